@@ -2,9 +2,11 @@
 //! Nothing here looks inside the broker.
 
 mod audit;
+mod epochs;
 mod lookup;
 mod lookups;
 mod offsets;
+mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,6 +88,15 @@ impl Partition {
     }
 }
 
+/// How far a broker of a cluster may be behind in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lag {
+    /// It leads, but may not have learned the high watermark yet.
+    Watermark,
+    /// It is a follower or a former leader. Only its records count.
+    Everything,
+}
+
 /// The history of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -138,6 +149,12 @@ pub struct History {
     pub unwritable: BTreeSet<Part>,
     /// What clients and the oracle have read.
     pub read_before: ReadBefore,
+    /// Each partition has leaders and leader epochs of its own.
+    pub(crate) is_replicated: bool,
+    /// The partitions in which the broker whose response is being judged may be behind.
+    pub(crate) lagging: BTreeMap<Part, Lag>,
+    /// No drill begins later, if that is not the usual time.
+    pub(crate) drills_until_us: Option<u64>,
 }
 
 impl History {
@@ -207,6 +224,9 @@ impl History {
     /// A leader epoch was told by the broker's present life.
     pub fn has_epoch(&mut self, epoch: i32) {
         let (known, life) = self.epoch;
+        if self.is_replicated {
+            return;
+        }
         if epoch < known || (life == self.life && epoch != known) {
             let text = format!(
                 "epoch {epoch} after {known}, lives {life} and {}",
@@ -420,58 +440,9 @@ impl History {
         }
     }
 
-    /// The record at this offset was appended in this leader epoch, as a batch or a lookup says.
-    pub fn of_epoch(&mut self, part: Part, offset: i64, epoch: i32) {
-        let epochs = &mut self.part(part).epochs;
-        let before = epochs.range(..offset).next_back().map(|(_, epoch)| *epoch);
-        let after = epochs.range(offset + 1..).next().map(|(_, epoch)| *epoch);
-        let known = *epochs.entry(offset).or_insert(epoch);
-        let falls =
-            before.is_some_and(|before| before > epoch) || after.is_some_and(|after| after < epoch);
-        if known != epoch || falls {
-            let text = format!("{part:?}@{offset}: {before:?}, {epoch} (was {known}), {after:?}");
-            self.violate("leader-epoch", text);
-        }
-    }
-
-    /// The end of a leader epoch was asked for and told: batches of it and of older ones lie below, those
-    /// of later ones do not.
-    pub fn epoch_end(&mut self, part: Part, asked: i32, (epoch, end): (i32, i64)) {
-        let (current, _) = self.epoch;
-        let partition = self.part(part);
-        let wrong = match epoch {
-            -1 => asked <= current,
-            epoch if epoch > asked => true,
-            _ => {
-                // Of what is deleted only the broker knows.
-                let from = match partition.retention {
-                    true => i64::MAX,
-                    false => partition.deleted_to.max(partition.started.0),
-                };
-                let mut all = partition.epochs.iter();
-                // Epoch 0 stands for the log's first. That of the first batch below the end is the only one it can be.
-                let first = all.clone().find(|(base, _)| (from..end).contains(base));
-                let asked = match (asked, first) {
-                    (0, Some((_, first))) => *first,
-                    _ => asked,
-                };
-                // One that goes on has more batches by the time its answer is heard.
-                let over = asked < current;
-                all.any(|(base, of)| match *of <= asked {
-                    true => over && *base >= end,
-                    false => *base < end && *base >= from,
-                })
-            }
-        };
-        if wrong {
-            let text = format!("{part:?}: {asked} is said to be {epoch}, up to {end}");
-            self.violate("epoch-end", text);
-        }
-    }
-
     /// A client was told this end offset; when it asked, `known` had been told already.
     pub fn end(&mut self, part: Part, end: i64, known: i64) {
-        if end < known {
+        if end < known && !self.lagging.contains_key(&part) {
             self.violate("H5", format!("{part:?}: end {end} after {known}"));
         }
         let partition = self.part(part);
@@ -506,6 +477,9 @@ impl History {
     /// it was asked to be deleted, or retention may remove it: by time what is old, whatever its
     /// timestamps say (KIP-937), by size what leaves enough.
     pub fn start(&mut self, part: Part, start: i64, asked_us: u64) {
+        if self.is_from_follower(part) {
+            return self.may_start(part, start);
+        }
         let now_us = self.now_us;
         let partition = self.part(part);
         let (told, told_us) = partition.started;

@@ -8,6 +8,8 @@ pub struct WallClock {
     /// What the broker has believed that was furthest behind.
     believed: i64,
     misled_ms: Option<i64>,
+    /// The brokers' clocks may be off by so much, each in its own way.
+    tolerance_ms: i64,
 }
 
 /// A clock that has jumped is believed after this long, or by the next start.
@@ -27,9 +29,14 @@ impl WallClock {
         }
     }
 
+    /// Each broker's clock may be off by so much at any time.
+    pub(crate) fn may_differ_by(&mut self, tolerance_ms: i64) {
+        self.tolerance_ms = tolerance_ms;
+    }
+
     /// It was wrong at some time.
     pub fn was_set(&self) -> bool {
-        !self.set.is_empty()
+        !self.set.is_empty() || self.tolerance_ms > 0
     }
 
     /// By how much it is ahead now, ms.
@@ -54,6 +61,7 @@ impl WallClock {
 
     /// The broker may have read this time between these two.
     pub fn may_show(&self, time_ms: i64, (from, to): (i64, i64)) -> bool {
+        let (from, to) = (from - self.tolerance_ms, to + self.tolerance_ms);
         let ends = self.set.iter().map(|(since, _)| *since).chain([i64::MAX]);
         let mut spans = [(i64::MIN, 0)]
             .into_iter()

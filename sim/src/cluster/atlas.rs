@@ -85,7 +85,9 @@ impl World {
             .insert((wound.node, wound.file.to_string()));
         self.findings.tell("fault", format_args!("{wound:?}"));
         let node = &mut self.nodes[wound.node];
-        self.history.bad_disks.insert(node.id);
+        self.history
+            .troubles
+            .damage(wound.node, wound.id, self.now_us);
         self.damage
             .dirs
             .extend(log_of(node, wound.id).map(|it| (wound.node, it.dir().to_string())));

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::log::{Log, SET_ASIDE};
-use seedlog_net::records::{self, Record};
+use seedlog_net::records::Record;
 
 use super::findings::{require, Verdict};
-use super::history::records_of;
+use super::history::{records_in, records_of};
 use super::world::World;
 use super::wounds::log_of;
 use crate::disk::{is_compacted, SimDisk};
@@ -20,6 +20,10 @@ impl World {
             for log in node.replicas().map(|it| it.log()) {
                 let named =
                     |(rule, text)| (rule, format!("{:?} on {:?}: {text}", log.id(), node.id));
+                if self.monitor.forfeited.contains(&log.id()) {
+                    self.audit_forfeited(log, &node.disk).map_err(named)?;
+                    continue;
+                }
                 self.audit_log(log, &node.disk).map_err(named)?;
                 self.audit_producers(log).map_err(named)?;
             }
@@ -72,7 +76,7 @@ impl World {
             .batches
             .range(log.start()..)
             .map(|(_, it)| it.0);
-        let folded: BTreeMap<i64, i64> = heads
+        let mut folded: BTreeMap<i64, i64> = heads
             .filter(|it| it.has_producer())
             .map(|it| (it.producer_id, it.base_offset))
             .collect();
@@ -81,11 +85,29 @@ impl World {
             .remembered()
             .filter_map(|(id, _, batches)| Some((id, batches.last()?.2)));
         let known: BTreeMap<i64, i64> = lasts.filter(|it| it.1 >= log.start()).collect();
+        // A producer expires a day after its last batch.
+        let expired_below = self.promises.ends_before_expiry.get(&log.id()).copied();
+        folded.retain(|id, base| known.contains_key(id) || Some(*base) >= expired_below);
         require!(
             known == folded,
             "producers",
             "{known:?}, and its batches say {folded:?}"
         );
+        Ok(())
+    }
+
+    /// After an unclean election, all replicas end up with the same batches.
+    fn audit_forfeited(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let own = stored_bytes(log, disk).concat();
+        for node in &self.nodes {
+            let other = log_of(node, log.id()).map(|it| stored_bytes(it, &node.disk).concat());
+            require!(
+                other.is_none_or(|it| it == own),
+                "diverged",
+                "{:?} has other batches",
+                node.id
+            );
+        }
         Ok(())
     }
 
@@ -98,8 +120,7 @@ impl World {
             .filter(is_kept)
             .peekable();
         let batches = self.monitor.commits[&log.id()].batches.values();
-        let committed =
-            batches.flat_map(|(head, body)| records::read(head, body.clone()).unwrap_or_default());
+        let committed = batches.flat_map(|(head, body)| records_in(head, body).unwrap_or_default());
         let committed: Vec<Record> = committed.filter(is_kept).collect();
         let last: BTreeMap<_, _> = committed
             .iter()
@@ -123,8 +144,9 @@ impl World {
                 "not-compacted",
                 "{record:?} is replaced below {cleaned_to}"
             );
+            let is_tombstone = log.config().compacts && record.value.is_none();
             require!(
-                is_there || is_replaced,
+                is_there || is_replaced || is_tombstone,
                 "audit",
                 "{record:?} is missing before {:?}",
                 stored.peek()

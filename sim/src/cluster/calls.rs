@@ -1,146 +1,150 @@
-//! Clients' calls on their way. Each has a connection of its own, unless it is pipelined, and reaches every broker that
-//! serves: a leader that is cut off from its peers still hears clients.
+//! Clients take their steps. A client has one call open at a time: a request, and those that it pipelines behind it.
+//!
+//! A broker that is cut off from its peers still hears clients.
 
 use seedlog_core::api::{Request, Response};
-use seedlog_core::contract::Input;
 use seedlog_core::ids::{CallId, ConnId};
 
 use super::clients::{Client, Scene};
-use super::findings::Verdict;
-use super::history::Phase;
+use super::connections::client_of;
+use super::findings::{require, Verdict};
 use super::world::{Event, World};
 use crate::trace::words;
 
-/// A connection's number ends in that of its client.
-const CLIENTS_MAX: u64 = 100;
-
 impl World {
-    fn scene(&mut self, client: usize) -> (&mut Client, Scene<'_>) {
+    fn scene(&mut self, index: usize) -> (&mut Client, Scene<'_>) {
+        let client = &mut self.clients[index];
         let scene = Scene {
             plan: &self.plan,
-            draw: self.draws.of("client", client as u64),
-            monitor: &self.monitor,
+            draw: self.draws.of("client", index as u64),
             history: &mut self.history,
             findings: &mut self.findings,
+            call: client.call,
+            old_routes: Vec::new(),
         };
-        (&mut self.clients[client], scene)
+        (client, scene)
     }
 
-    pub fn act(&mut self, index: usize) {
+    pub fn act(&mut self, index: usize) -> Verdict {
         // Fewer founders would make topics of fewer replicas than the plan counts on.
         if self.plan.brokers - self.plan.observers < 3
-            && self.clients[index].calls == 0
+            && self.clients[index].call.number == 0
             && !self.nodes.iter().all(|it| it.has_served)
         {
-            return self.after(50_000, Event::Act(index));
+            self.after(50_000, Event::Act(index));
+            return Ok(());
         }
         let (client, mut scene) = self.scene(index);
-        let Some((node, request)) = client.ask(&mut scene) else {
-            return self.after(50_000, Event::Act(index));
+        let Some(first) = client.ask(&mut scene) else {
+            let pause_us = client.idle_us(&scene);
+            self.after(pause_us, Event::Act(index));
+            return self.judge_step();
         };
-        client.calls += 1;
-        let conn = ConnId(client.calls * CLIENTS_MAX + index as u64);
-        client.conn = Some(conn);
-        let patience_ms = match scene.history.phase {
-            Phase::Chaos => scene.draw.pick(&[150, 400, 400, 2_000]),
-            _ => 2_000,
-        };
-        let behind = client.behind(&mut scene);
+        let (node, now_us) = (first.0, self.now_us);
+        let known = self.connection(index, node.0 as usize);
+        let conn = known.or_else(|| self.connect(index, node.0 as usize));
+        self.clients[index].call.begin(node, conn, now_us);
+        let (client, mut scene) = self.scene(index);
+        let (requests, timeout_us) = client.requests(first.1, &mut scene);
+        let (number, expects_response) = (client.call.number, client.expects_response());
         let mut delay_us = 0;
-        for ((after_us, request), call) in [(100, request)].into_iter().chain(behind).zip(0..) {
+        for (after_us, request, version) in requests {
             delay_us += after_us;
-            if self.options.trace {
-                let asked = words::asked(&request);
-                self.findings
-                    .tell("client", format_args!("c{index}>{node:?} {asked}"));
-            }
-            let (key, arrival_us) = ((conn, CallId(call)), self.now_us + delay_us);
-            self.observe_request(index, key, node.0 as usize, &request, arrival_us);
-            self.after(
-                delay_us,
-                Event::Request(conn, CallId(call), node.0 as usize, request),
-            );
+            let event = conn.map(|conn| Event::Send(conn, Box::new(request), version));
+            event.into_iter().for_each(|it| self.after(delay_us, it));
         }
-        self.after(delay_us + patience_ms * 1_000, Event::Answer(conn, None));
+        // A refused connection ends a call at once, and so does a Produce with acks=0.
+        let waits = conn.is_some() && expects_response;
+        let timeout_us = if waits { timeout_us } else { 100 };
+        self.after(delay_us + timeout_us, Event::Timeout(index, number));
+        self.judge_step()
     }
 
-    pub fn request(&mut self, conn: ConnId, call: CallId, node: usize, request: Request) {
-        let (index, node) = (conn.0 % CLIENTS_MAX, &self.nodes[node]);
-        let client = &mut self.clients[index as usize];
-        if call == CallId(0) && client.conn == Some(conn) {
-            if !(node.serves() || node.is_handing_over) {
-                return self.after(100, Event::Answer(conn, None));
-            }
-            let shards = if client.keeps_order() {
-                1
-            } else {
-                node.wanted_shards
-            };
-            let place = node.place(self.draws.of("accept", index).below(shards.into()) as usize);
-            client.place = Some(place);
-            self.deliver(place, Input::Connect { conn });
+    pub fn send_call(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
+        if let Some(it) = self.connections.get(&conn).filter(|_| self.options.trace) {
+            let (client, asked) = (client_of(conn), words::asked(request));
+            let text = format_args!("c{client}>n{} {asked}", it.node);
+            self.findings.tell("client", text);
         }
-        let client = &self.clients[index as usize];
-        if let Some(place) = client.place.filter(|_| client.conn == Some(conn)) {
-            self.deliver(
-                place,
-                Input::Client {
-                    conn,
-                    call,
-                    request,
-                    held: 1_024,
-                },
-            );
-        }
+        self.send_request(conn, request, version);
     }
 
+    /// A client gives up this call, if that is still open.
+    pub fn time_out(&mut self, index: usize, number: u64) -> Verdict {
+        let (client, troubles) = (&self.clients[index], &self.history.troubles);
+        let call = client.call;
+        if call.number != number || !call.is_open {
+            return Ok(());
+        }
+        let Some(conn) = call.conn.filter(|_| client.expects_response()) else {
+            return self.end_call(index, None);
+        };
+        let is_cut = self.connections.get(&conn).is_none_or(|it| it.is_cut);
+        let is_slow = self.nodes[call.node.0 as usize].slow_clients_until > call.sent_us;
+        require!(
+            !call.is_patient || is_cut || is_slow || !troubles.is_calm(call.sent_us),
+            "hung-call",
+            "{} has had no response from n{} since {} us",
+            client.name,
+            call.node.0,
+            call.sent_us
+        );
+        self.findings.count("timed-out");
+        self.answer(conn, None)
+    }
+
+    /// A response reaches a client, or its connection is gone.
     pub fn answer(&mut self, conn: ConnId, answer: Option<(CallId, Response)>) -> Verdict {
-        let index = (conn.0 % CLIENTS_MAX) as usize;
-        if self.clients[index].conn != Some(conn) {
+        if answer.is_none() {
+            self.close(conn);
+        }
+        let index = client_of(conn);
+        let call = self.clients[index].call;
+        if call.conn != Some(conn) || !call.is_open {
             return Ok(());
         }
         if self.options.trace {
-            let told = answer
-                .as_ref()
-                .map_or("no answer".into(), |it| words::told(&it.1));
+            let told = answer.as_ref().map(|it| words::told(&it.1));
+            let told = told.unwrap_or("no answer".into());
             self.findings
                 .tell("client", format_args!("c{index}< {told}"));
         }
         self.observe_response(index, conn, answer.as_ref());
+        self.end_call(index, answer.map(|it| it.1))
+    }
+
+    /// Gives a client the next response of its call, or tells it that no more will come.
+    fn end_call(&mut self, index: usize, response: Option<Response>) -> Verdict {
         let (client, mut scene) = self.scene(index);
-        if let Some(pause_us) = client.take(answer, &mut scene)? {
-            client.conn = None;
-            if let Some(place) = client.place.take() {
-                self.deliver(place, Input::Hangup { conn });
-            }
+        if let Some(pause_us) = client.take(response, &mut scene)? {
+            client.call.is_open = false;
             self.after(pause_us, Event::Act(index));
         }
-        while let Some((id, end)) = self.history.fresh_acks.pop() {
-            self.inside(self.monitor.acknowledged(id, end))?;
+        self.judge_step()
+    }
+
+    /// Judges what a client has just added to the history.
+    fn judge_step(&mut self) -> Verdict {
+        self.history.judge_load(&mut self.findings)?;
+        for promise in std::mem::take(&mut self.history.promises) {
+            let verdict = self.promises.check(promise, &self.monitor);
+            self.inside(verdict)?;
+        }
+        if let Some(blow) = self.history.take_blow() {
+            self.strike_coordinator(blow);
         }
         Ok(())
     }
 
-    /// Ends a client's call, so that no answer to it is heard.
+    /// A client's process ends, and its connections with it.
     pub fn hang_up(&mut self, index: usize) {
-        let client = &mut self.clients[index];
-        let Some(conn) = client.conn.take() else {
-            return;
-        };
-        if let Some(place) = client.place.take() {
-            self.deliver(place, Input::Hangup { conn });
+        for node in 0..self.nodes.len() {
+            self.connection(index, node)
+                .into_iter()
+                .for_each(|it| self.close(it));
         }
-        self.after(0, Event::Act(index));
-    }
-
-    pub fn break_connections(&mut self, node: usize) {
-        let there = self
-            .clients
-            .iter()
-            .filter(|it| it.place.is_some_and(|it| it.node == node));
-        for conn in there.filter_map(|it| it.conn) {
-            self.queue
-                .push(self.now_us + 100, Event::Answer(conn, None));
+        if std::mem::take(&mut self.clients[index].call.is_open) {
+            self.after(0, Event::Act(index));
         }
     }
 }

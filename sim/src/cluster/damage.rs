@@ -13,6 +13,7 @@ use super::findings::{require, Verdict, Violation};
 use super::node::{replicas_of, Place};
 use super::plan::Kind;
 use super::voters::are_most;
+use super::workload::UNCLEAN;
 use super::world::World;
 use super::wounds::{log_of, Harm, Siege, Wound};
 use crate::choices::Choices;
@@ -38,10 +39,6 @@ impl World {
         // Lower values would aim the others at journals.
         let value = draw.between(if kind == CompactedError { 0 } else { 2 }, 3);
         self.nodes[node].disk.arm(kind, value);
-        self.damage
-            .flaky
-            .extend([of_reads, CompactedError].contains(&kind).then_some(node));
-        self.history.bad_disks.insert(self.nodes[node].id);
     }
 
     /// Damage a node's log somewhere between these offsets. False if that cannot be, or is beyond the budget.
@@ -75,6 +72,9 @@ impl World {
         let logs = logs
             .map(|it| it.log())
             .filter(|it| it.start() < it.tail_start());
+        // The atlas does not know which copies an unclean election leaves.
+        let unclean = self.monitor.newest().named(UNCLEAN).map(|it| it.0);
+        let logs = logs.filter(|it| Some(it.id().topic) != unclean);
         // The metadata log has segments only now and then.
         let logs =
             logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 6 } else { 1 }));
@@ -302,14 +302,16 @@ impl World {
         Ok(match note {
             // No other file: a second repair would hide a first one that has gone wrong.
             Note::FaultyRange { file } => {
-                self.damage.flaky.contains(&place.node)
+                self.damage
+                    .struck
+                    .contains(&(place.node, place.life, file.clone()))
                     || self.damage.files.contains(&(place.node, file.clone()))
             }
             Note::Repaired { file: text }
             | Note::CannotRepair { dir: text, .. }
             | Note::CannotCompact { dir: text, .. }
             | Note::CannotLoad { why: text }
-            | Note::CannotReplicate { why: text } => self.damage.explains(place.node, text),
+            | Note::CannotReplicate { why: text } => self.damage.explains(place, text),
             _ => false,
         })
     }

@@ -18,6 +18,31 @@ const RING: u64 = 1;
 /// Beyond these a broker rightly refuses clients' timestamps (an hour behind) or forgets producers (a day ahead).
 const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 
+/// Faults of a disk that damage nothing that it holds.
+fn trouble_disk(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
+    use FaultKind::*;
+    match kind {
+        Kind::SlowDisk => node.slow_until = node.slow_until.max(until_us),
+        Kind::StalledDisk => node.stalled_until = node.stalled_until.max(until_us),
+        Kind::FullDisk => (node.disk.room, node.full_until) = (Some(draw.below(4_096)), until_us),
+        Kind::JournalError => node
+            .disk
+            .arm(draw.pick(&[WriteError, ShortWrite, SyncError]), RING),
+        _ => {
+            let kinds = [
+                ListError,
+                RenameError,
+                SyncDirError,
+                UnlinkError,
+                RemoveDirError,
+                GrowthError,
+                BootReadError,
+            ];
+            node.disk.arm(draw.pick(&kinds), draw.below(100));
+        }
+    }
+}
+
 impl World {
     pub fn fault(&mut self, fault: Fault) {
         let end_us = self.plan.chaos_ms * 1_000;
@@ -151,7 +176,7 @@ impl World {
     }
 
     /// The cluster is bound to survive the loss of this node's folder.
-    fn can_spare(&self, index: usize) -> bool {
+    pub fn can_spare(&self, index: usize) -> bool {
         let id = self.nodes[index].id;
         let has_other_copies = self
             .monitor
@@ -167,6 +192,9 @@ impl World {
     }
 
     pub fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
+        if kind.disturbs() {
+            self.history.troubles.disturb(index, until_us);
+        }
         let node = &mut self.nodes[index];
         match kind {
             Kind::Crash => self.kill(index, until_us),
@@ -189,6 +217,14 @@ impl World {
             }
             // The atlas does not know the wounds of a backup.
             Kind::Restore if self.plan.has_rot() => {}
+            Kind::JournalDamage if self.plan.has_rot() => {}
+            Kind::JournalDamage => {
+                node.has_damage_coming = true;
+                match draw.chance(2, 3) {
+                    true => self.ask_to_stop(index, until_us, false),
+                    false => self.kill(index, until_us),
+                }
+            }
             Kind::Restore => self.restore(index, until_us),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
@@ -197,13 +233,7 @@ impl World {
             }
             Kind::Wipe => {
                 self.kill(index, until_us);
-                let node = &mut self.nodes[index];
-                (node.disk, node.has_served) = (SimDisk::default(), false);
-                node.wipes += 1;
-                (node.backup, node.is_restored) = (None, false);
-                node.mistaken_shards = None;
-                self.damage.wounds.retain(|it| it.node != index);
-                self.monitor.wiped(index, node.directory());
+                self.wipe(index);
             }
             Kind::Pause | Kind::PauseShard => {
                 let one = draw.below(node.threads.len().max(1) as u64) as usize;
@@ -213,19 +243,11 @@ impl World {
                     }
                 }
             }
-            Kind::SlowDisk => node.slow_until = node.slow_until.max(until_us),
-            Kind::StalledDisk => node.stalled_until = node.stalled_until.max(until_us),
-            Kind::FullDisk => {
-                (node.disk.room, node.full_until) = (Some(draw.below(4_096)), until_us)
-            }
-            Kind::JournalError => {
-                let kinds = [
-                    FaultKind::WriteError,
-                    FaultKind::ShortWrite,
-                    FaultKind::SyncError,
-                ];
-                node.disk.arm(draw.pick(&kinds), RING);
-            }
+            Kind::SlowDisk
+            | Kind::StalledDisk
+            | Kind::FullDisk
+            | Kind::JournalError
+            | Kind::FolderError => trouble_disk(node, kind, until_us, draw),
             Kind::FileError
             | Kind::Rot
             | Kind::StuckRot
@@ -233,8 +255,37 @@ impl World {
             | Kind::StuckFull
             | Kind::Ruin => self.damage_disk(kind, index, draw),
             Kind::FalseHint => self.hint(index, 80),
+            Kind::Disconnect | Kind::CutClients | Kind::SlowClients => {
+                self.trouble_clients(kind, index, until_us, draw)
+            }
             _ => self.trouble_links(kind, index as u64, until_us, draw),
         }
+    }
+
+    /// The operator gives a node that is down an empty folder.
+    pub fn wipe(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        (node.disk, node.has_served) = (SimDisk::default(), false);
+        node.wipes += 1;
+        (node.backup, node.is_restored, node.damaged_journal) = (None, false, None);
+        node.mistaken_shards = None;
+        self.damage.wounds.retain(|it| it.node != index);
+        self.monitor.wiped(index, node.directory());
+    }
+
+    /// Strikes the coordinator of a group in the middle of a drill.
+    pub fn strike_coordinator(&mut self, (home, kind): (PartitionId, Kind)) {
+        let Some(node) = self.monitor.last_leader(home) else {
+            return;
+        };
+        let mut draw = self.draws.of("blow", 0);
+        let until_us = self.now_us + draw.between(10_000, 1_500_000);
+        self.blow_until_us = until_us;
+        self.findings.count("drill-blow");
+        self.findings
+            .tell("fault", format_args!("n{node}: {} in a drill", kind.name()));
+        self.observe_node_fault(node, kind.name(), until_us);
+        self.strike(kind, node, until_us, draw);
     }
 
     /// A copy is put back only where all others have applied a later start: else nobody could tell.
@@ -284,6 +335,9 @@ impl World {
     }
 
     fn cut_link(&mut self, kind: Kind, node: usize, peer: usize, until_us: u64) {
+        for end in [node, peer] {
+            self.history.troubles.disturb(end, until_us);
+        }
         self.observe_node_fault(node, &format!("{} to n{peer}", kind.name()), until_us);
         self.links.troubles.push(Trouble {
             kind,
@@ -298,7 +352,9 @@ impl World {
         let brokers = self.plan.brokers;
         let mut near: u8 = 1 << node;
         while kind == Kind::Split && u64::from(near.count_ones()) < brokers / 2 {
-            near |= 1 << draw.below(brokers);
+            let other = draw.below(brokers);
+            self.history.troubles.disturb(other as usize, until_us);
+            near |= 1 << other;
         }
         if matches!(kind, Kind::Cut | Kind::CutOneWay) {
             let peer = (node + draw.between(1, brokers.max(2) - 1)) % brokers;

@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use seedlog_core::batch::{verify, HEAD_LEN};
-use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::batch::{verify, BatchHeader, HEAD_LEN};
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use super::facts::{Contradicted, Fact};
 use super::findings::{require, Verdict, Violation};
 use super::groups::Group;
+use super::troubles::Troubles;
+use crate::check;
+use crate::plan::HOUR_US;
 use crate::report::Records;
 
 /// The phases of a run, in their order.
@@ -23,12 +27,45 @@ pub enum Phase {
     Minority,
     /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
     Healed,
+    /// Nothing happens for the plan's `idle_s`. Another `Healed` follows.
+    Idle,
     /// Every partition is written to.
     Writing,
     /// Everything is read from its start.
     Reading,
     Resting,
     Over,
+}
+
+/// What a response implies of the brokers' state. Only the white box can check it at once.
+#[derive(Clone, Debug)]
+pub enum Promise {
+    /// The partition is committed up to this offset.
+    Committed(PartitionId, i64),
+    /// This batch was committed below this offset, from where it may be deleted.
+    Deleted {
+        id: PartitionId,
+        producer: i64,
+        sequence: i32,
+        below: i64,
+    },
+    Topic(TopicChange),
+    /// The partition is moving to these replicas, or with `None` is not moving.
+    Reassigned(PartitionId, Option<Vec<NodeId>>),
+    /// Whether this node is a voter.
+    Voter(NodeId, bool),
+}
+
+/// A step of the admin client. Each of its creations and changes of configs has a number of its own, its tag.
+#[derive(Clone, Copy, Debug)]
+pub enum TopicChange {
+    Sent(u64),
+    Refused(u64),
+    Created(Uuid, u64),
+    Altered(&'static str, u64),
+    Grown(&'static str, u32),
+    Deleting(Uuid),
+    Deleted(Uuid),
 }
 
 /// A record that was sent. Its value begins with its index among all.
@@ -59,6 +96,8 @@ pub struct Known {
     /// The highest log start that was asked for, and the highest that was acknowledged.
     pub start_asked: i64,
     pub start_acked: i64,
+    /// The highest log start at which a replica has begun anew. As in Kafka, it knows no producer's batches below that.
+    pub restarted_at: i64,
 }
 
 impl Known {
@@ -78,7 +117,7 @@ impl Known {
         before
             .into_iter()
             .chain(after)
-            .all(|(first, second)| first < second || second < self.start_asked)
+            .all(|(first, second)| first < second || second < self.restarted_at)
     }
 
     pub fn end(&self) -> i64 {
@@ -97,20 +136,33 @@ pub struct History {
     pub frozen: u8,
     /// Those for which UnregisterBroker was sent.
     pub unregistered: BTreeSet<NodeId>,
-    /// The assignment of each generation of the classic group.
-    pub generations: BTreeMap<i32, Bytes>,
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
-    /// Brokers whose disk has failed them.
-    pub bad_disks: BTreeSet<NodeId>,
+    pub troubles: Troubles,
+    /// What the clients of the numbered topics know, and what their own judges take for the brokers' troubles.
+    pub load: check::history::History,
+    pub load_troubles: check::troubles::Troubles,
+    /// When the faults were over and the cluster had converged.
+    pub calm_us: Option<u64>,
+    /// Groups are drilled from then on.
+    pub has_drills: bool,
+    /// When the idle phase ends, once it has begun.
+    pub idle_until_us: u64,
     pub logs: BTreeMap<PartitionId, Known>,
-    /// Ends of acknowledged batches that the white box has not seen yet.
-    pub fresh_acks: Vec<(PartitionId, i64)>,
+    /// Those that the white box has not seen yet.
+    pub promises: Vec<Promise>,
     /// For each write to the first topic since the faults have ended: was it acknowledged?
     pub goodput: Vec<bool>,
     pub contradicted: Contradicted,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
+}
+
+/// The records in the body of a batch, which may be compressed.
+pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
+    let body = plain(head.attributes, body, 1 << 20);
+    let body = body.map_err(|_| ("garbled", format!("{head:?} cannot be decompressed")))?;
+    records::read(head, body).map_err(|it| ("garbled", it.0.to_string()))
 }
 
 /// The records of whole batches, and the offset after the last batch.
@@ -123,7 +175,7 @@ pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
             "garbled",
             "{head:?} after {next}"
         );
-        found.extend(records::read(&head, batch.slice(HEAD_LEN..)).map_err(|it| garbled(it.0))?);
+        found.extend(records_in(&head, &batch.slice(HEAD_LEN..))?);
         next = head.next_offset();
     }
     Ok((found, next))
@@ -137,6 +189,14 @@ impl History {
     pub fn begin(&mut self, phase: Phase, now_us: u64) {
         (self.phase, self.phase_since_us) = (phase, now_us);
         self.done.clear();
+        if phase == Phase::Writing {
+            self.calm_us = Some(now_us);
+        }
+    }
+
+    /// The cluster has been idle for hours. With a jump of a clock, that can add up to a day.
+    pub fn may_expire_producers(&self) -> bool {
+        self.idle_until_us > 10 * HOUR_US
     }
 
     pub fn log(&mut self, id: PartitionId) -> &mut Known {
@@ -200,7 +260,7 @@ impl History {
                 .or_insert(None);
             *last = sent.offset.max(*last);
         }
-        let mut records = Records::default();
+        let mut records = self.load.records();
         for sent in acknowledged() {
             let (log, offset) = (&self.logs[&sent.id], sent.offset.unwrap_or_default());
             let is_skipped = log.skipped.contains(&offset);
@@ -254,8 +314,7 @@ impl History {
             sent.not_before
         );
         let other = sent.offset.replace(offset).unwrap_or(offset);
-        // As in Kafka, a replica that began at the log start knows no producer's batches below it.
-        let is_once = other == offset || other.min(offset) < log.start_asked;
+        let is_once = other == offset || other.min(offset) < log.restarted_at;
         require!(
             self.contradicted
                 .unless(is_once, || Fact::record(id, other)),

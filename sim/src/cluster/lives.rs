@@ -11,6 +11,7 @@ use super::plan::Cue;
 use super::world::{Event, World};
 use crate::disk::concerns;
 use crate::draws::Draws;
+use crate::net::Sockets;
 
 impl World {
     pub fn start(&mut self, index: usize) -> Verdict {
@@ -18,6 +19,9 @@ impl World {
         if node.is_up() || node.down_until > self.now_us {
             return Ok(());
         }
+        self.damage_journal(index);
+        let node = &mut self.nodes[index];
+        node.has_stopped_cleanly = false;
         // Each start raises the count by which a copy is told from its original.
         if let Some((copy, _)) = node.backup.as_ref().filter(|_| node.is_restored) {
             node.disk = copy.clone();
@@ -85,7 +89,10 @@ impl World {
         node.busy_until.clear();
         (node.stopping_since, node.is_handing_over) = (None, false);
         node.life += 1;
-        self.break_connections(index);
+        node.sockets = Sockets::default();
+        self.history.troubles.disturb(index, self.now_us);
+        self.history.load.life += 1;
+        self.break_connections(|it| it.node == index);
         self.hint(index, self.plan.hints_percent);
     }
 
@@ -105,6 +112,7 @@ impl World {
 
     pub fn ask_to_stop(&mut self, index: usize, until_us: u64, hands_over: bool) {
         self.keep_down(index, until_us);
+        self.history.troubles.disturb(index, self.now_us);
         let node = &mut self.nodes[index];
         if node.is_up() && node.stopping_since.is_none() {
             node.is_handing_over = node.serves();
@@ -140,6 +148,9 @@ impl World {
         );
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
+            if self.nodes[place.node].damaged_journal.is_some() {
+                return self.refused_journal(place.node, reason);
+            }
         }
         let node = &mut self.nodes[place.node];
         let thread = &mut node.threads[place.shard];
@@ -171,6 +182,7 @@ impl World {
         };
         require!(has_cause, "halt", "{place:?}: {halt:?}");
         if matches!(halt, Halt::Fatal(_)) || node.threads.iter().all(|it| it.has_halted) {
+            node.has_stopped_cleanly = *halt == Halt::Clean;
             self.findings.count(counter);
             self.kill(place.node, self.now_us + down_us);
         }

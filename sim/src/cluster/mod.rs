@@ -2,11 +2,12 @@
 //!
 //! - `plan.rs`, `workload.rs`, `expect.rs`: a run as data; `language/`: as text
 //! - `shape.rs`, `shrink.rs`: how a seed draws a plan, and how a failing plan is made small
-//! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
+//! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `connections.rs`, `calls.rs`: how it works
 //! - `driver.rs`, `tasks.rs`: who steps it
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
-//! - `wounds.rs`, `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
-//! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `groups.rs`, `ndjson.rs`: the black box
+//! - `wounds.rs`, `atlas.rs`, `damage.rs`, `journals.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
+//! - `monitor.rs`, `commits.rs`, `voters.rs`, `promises.rs`, `audit.rs`: the white box
+//! - `clients/`, `history.rs`, `numbered.rs`, `groups.rs`, `ndjson.rs`: the black box; `troubles.rs`, `excuses.rs`: what explains an error
 //! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
@@ -14,9 +15,11 @@ mod audit;
 mod calls;
 mod clients;
 mod commits;
+mod connections;
 mod damage;
 mod driver;
 mod dump;
+mod excuses;
 mod expect;
 mod facts;
 mod faults;
@@ -24,16 +27,19 @@ mod findings;
 mod floors;
 mod groups;
 mod history;
+mod journals;
 mod language;
 mod links;
 mod lives;
 mod monitor;
 mod ndjson;
 mod node;
+mod numbered;
 mod ordeals;
 mod phases;
 mod plan;
 pub mod planted;
+mod promises;
 mod rules;
 mod shape;
 mod shrink;
@@ -41,6 +47,7 @@ mod shrink;
 mod stories;
 mod tasks;
 mod timeline;
+mod troubles;
 mod turns;
 mod voters;
 mod workload;

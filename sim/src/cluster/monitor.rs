@@ -16,6 +16,7 @@ use super::findings::{require, Findings, Verdict};
 use super::node::{replicas_of, Place};
 use super::plan::Cue;
 use super::voters::Voters;
+use super::workload::UNCLEAN;
 
 static NO_IMAGE: Image = Image::NONE;
 /// A follower is answered with nothing so often in a second at most, where its pause allows for four.
@@ -36,6 +37,8 @@ pub struct Monitor {
     pub images: BTreeMap<i64, Image>,
     /// The name of every topic that there has been.
     pub names: BTreeMap<Uuid, String>,
+    /// The partitions that have had an unclean election. Of their replicas it is only required that they converge.
+    pub forfeited: BTreeSet<PartitionId>,
     /// The offset of each shard's image, by node, life and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
     /// The folder that each node has now.
@@ -303,7 +306,8 @@ impl Monitor {
             // A shard that has ended does not count as recovered, and its last turn may have committed.
             let is_whole =
                 shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
-            if !is_whole || held.is_some_and(|it| it.marks == marks) {
+            if !is_whole || self.forfeited.contains(&id) || held.is_some_and(|it| it.marks == marks)
+            {
                 continue;
             }
             // A commit of this turn may have come under any image, or either set of voters, of this turn.
@@ -427,6 +431,10 @@ impl Monitor {
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
             self.tell_changes(image, findings);
+            let unclean = image.named(UNCLEAN).map(|it| it.0);
+            let lossy = partitions_of(image)
+                .filter(|it| it.1.loss.is_some() && Some(it.0.topic) == unclean);
+            self.forfeited.extend(lossy.map(|it| it.0));
             for (node, broker) in image.brokers() {
                 let process = image.members().get(node).map(|it| &it.incarnation);
                 if broker.directory == self.directories[node.0 as usize]
@@ -545,6 +553,9 @@ impl Monitor {
     }
 
     fn is_complete(&self, id: PartitionId) -> Verdict {
+        if self.forfeited.contains(&id) {
+            return Ok(());
+        }
         let image = self.newest();
         let members = image
             .partition(id)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use seedlog_core::config::{Config, Knobs, Settings};
 use seedlog_core::contract::Input;
 use seedlog_core::disk::DiskRequest;
@@ -12,13 +13,12 @@ use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 
 use super::plan::Plan;
-use super::workload::{HEARTBEAT_MS, SESSION_MS};
+use super::workload::{HEARTBEAT_MS, OFFSETS_PARTITIONS, SESSION_MS};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
+use crate::load::script::short_sessions;
+use crate::net::{Sockets, SMALL_POOLS};
 use crate::plan::Clock;
-
-/// Partitions of `__consumer_offsets`.
-pub const OFFSETS_PARTITIONS: u32 = 2;
 
 /// A shard of one process.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +57,12 @@ pub struct Node {
     pub is_restored: bool,
     /// A process has served clients from this folder.
     pub has_served: bool,
+    /// Its last process has ended on request, with everything synced.
+    pub has_stopped_cleanly: bool,
+    /// A file that a start reads is damaged before the next start.
+    pub has_damage_coming: bool,
+    /// The content and the name of that file, until a process serves or refuses it.
+    pub damaged_journal: Option<(Option<Bytes>, String)>,
     pub wanted_shards: u16,
     /// Its next process is asked for so many instead.
     pub mistaken_shards: Option<u16>,
@@ -64,6 +70,11 @@ pub struct Node {
     pub life: u64,
     pub shards: Vec<Shard>,
     pub threads: Vec<Thread>,
+    pub sockets: Sockets,
+    /// A bit for each client that cannot reach it, and until when.
+    pub cut_clients: (u64, u64),
+    /// Its clients read nothing before then.
+    pub slow_clients_until: u64,
     /// When the process was asked to stop.
     pub stopping_since: Option<u64>,
     /// It still takes clients.
@@ -83,12 +94,13 @@ pub struct Node {
 impl Node {
     pub fn new(plan: &Plan, index: u64) -> Node {
         let mut draw = Choices::new(plan.seed, "machine", index);
+        let is_off = i64::from(plan.exact_clocks == 0);
         Node {
             id: NodeId(index as i32),
             clock: Clock {
                 uptime_s: draw.pick(&[0, 1, 5_000, 900_000]),
-                skew_ms: draw.below(20_000) as i64 - 10_000,
-                drift_ppm: draw.pick(&[0, 100, -100, 20_000, -20_000]),
+                skew_ms: is_off * (draw.below(20_000) as i64 - 10_000),
+                drift_ppm: is_off * draw.pick(&[0, 100, -100, 20_000, -20_000]),
             },
             wanted_shards: draw.between(1, plan.shards) as u16,
             ..Node::default()
@@ -174,7 +186,7 @@ impl Node {
                 through_bytes: plan.through_bytes,
                 key_bytes: 2 << 10,
                 producer_id_block: 3,
-                ..Limits::DEFAULT
+                ..[Limits::DEFAULT, SMALL_POOLS][plan.small_pools as usize]
             },
             journal_initial_bytes: 128 << 10,
             journal_max_bytes: plan.journal_kib / 4 * 4_096,
@@ -190,9 +202,12 @@ fn settings(plan: &Plan) -> Settings {
     let mut settings = Settings {
         offsets_partitions: OFFSETS_PARTITIONS.into(),
         offsets_segment_bytes: 2_048,
-        initial_rebalance_delay_ms: 0,
+        initial_rebalance_delay_ms: if plan.has_members() { 100 } else { 0 },
         scrub_interval_ms: if plan.has_rot() { 1_000 } else { 60_000 },
-        ..Settings::DEFAULT
+        ..match plan.has_members() {
+            true => short_sessions(),
+            false => Settings::DEFAULT,
+        }
     };
     if !plan.workload.groups.is_empty() {
         (

@@ -44,6 +44,7 @@ impl World {
                 .tell("fault", format_args!("n{node}: {} for good", kind.name()));
             self.observe_node_fault(node, kind.name(), NEVER_US);
             if kind == Kind::Cut {
+                self.history.troubles.disturb_quorum(NEVER_US);
                 let (near, bridge) = (1 << node, 1 << ((node + dead) % count));
                 self.links.troubles.push(Trouble {
                     kind,
@@ -94,6 +95,7 @@ impl World {
     pub fn thaw(&mut self) {
         self.history.frozen = 0;
         self.links.troubles.clear();
+        self.history.troubles.end_faults(self.now_us);
         for op in self.queue.take(|_, it| matches!(it, Event::Disk(..))) {
             self.after(0, op);
         }
@@ -116,11 +118,29 @@ impl World {
         }
     }
 
+    /// Cuts the power of all nodes, and lets time pass until then. Brokers at rest would take too long to simulate.
+    pub fn power_down(&mut self, until_us: u64) {
+        self.observe_blackout(until_us);
+        self.strike(
+            Kind::Blackout,
+            0,
+            self.now_us,
+            Choices::new(self.plan.seed, "idle", 0),
+        );
+        let ends = self.monitor.commits.iter().map(|(id, it)| (*id, it.end));
+        self.promises.ends_before_expiry = ends.collect();
+        for look in self.queue.take(|_, it| matches!(it, Event::Look)) {
+            self.queue.push(until_us, look);
+        }
+        (0..self.nodes.len()).for_each(|node| self.keep_down(node, until_us));
+    }
+
     /// In a copy of the world all lose power now, with what was on its way between them, and the chaos is over.
     pub fn fork(&mut self, value: u64) -> Verdict {
         let plan = Plan {
             chaos_ms: self.now_us / 1_000,
             dead: 0,
+            idle_s: 0,
             sustained: 0,
             ..Plan::clone(&self.plan)
         };
@@ -131,6 +151,7 @@ impl World {
         };
         fork.queue
             .take(|_, it| matches!(it, Event::Datagram(_) | Event::Fork(_)));
+        fork.history.has_drills = false;
         fork.observe_blackout(self.now_us);
         fork.strike(
             Kind::Blackout,

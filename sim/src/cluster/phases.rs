@@ -23,6 +23,10 @@ const GOODPUT_OF: usize = 10;
 /// Datagrams a second from one shard to another at rest: heartbeats are 15 at most.
 const CHATTER_MAX: u64 = 25;
 const PHASE_WITHIN_US: u64 = 30_000_000;
+/// Groups are drilled and the compacted topic is cleaned while clients read. Those clients have bounds of their own.
+const READING_WITHIN_US: u64 = 60_000_000;
+/// A cluster that is to be idle for longer is without power meanwhile.
+const POWERED_FOR_S: u64 = 3_600;
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// More events between two looks are a storm of messages that feed each other.
 const EVENTS_MAX: u64 = 100_000;
@@ -47,12 +51,16 @@ impl World {
     pub fn look(&mut self) -> Verdict {
         self.events = 0;
         self.after(LOOK_EVERY_US, Event::Look);
+        self.note_lasting_troubles(self.now_us + LOOK_EVERY_US);
         self.stops_end()?;
         if self.is_besieged()? {
             return Ok(());
         }
         if self.history.phase == Phase::Minority && !self.is_minority_frozen() {
             return self.begin(Phase::Healed);
+        }
+        if self.history.phase == Phase::Idle {
+            return self.stay_idle();
         }
         let (phase, spent_us) = (
             self.history.phase,
@@ -63,7 +71,8 @@ impl World {
         } else {
             0
         });
-        self.is_controlled(spent_us, known_us)?;
+        let since_blow_us = self.now_us.saturating_sub(self.blow_until_us);
+        self.is_controlled(spent_us.min(since_blow_us), known_us.min(since_blow_us))?;
         if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
             self.takes_writes()?;
         }
@@ -84,7 +93,10 @@ impl World {
             Phase::Chaos => (Ok(()), Phase::Healed),
             Phase::Minority if self.plan.frozen > 0 && known_us < FROZEN_FOR_US => return Ok(()),
             Phase::Minority => (self.takes_writes(), Phase::Healed),
-            Phase::Healed => (self.has_converged(), Phase::Writing),
+            Phase::Healed if self.plan.idle_s > 0 && self.history.idle_until_us == 0 => {
+                (self.has_converged(), Phase::Idle)
+            }
+            Phase::Healed | Phase::Idle => (self.has_converged(), Phase::Writing),
             Phase::Writing => (
                 self.takes_writes().and(self.clients_are_done()),
                 Phase::Reading,
@@ -100,13 +112,43 @@ impl World {
                 Phase::Over,
             ),
         };
+        self.proceed(reached, next)
+    }
+
+    /// Begins the next phase if the present one has `reached` its aim. Fails if that is overdue.
+    fn proceed(&mut self, reached: Verdict, next: Phase) -> Verdict {
+        let phase = self.history.phase;
+        let within_us = match phase {
+            Phase::Reading => READING_WITHIN_US,
+            _ => PHASE_WITHIN_US,
+        };
         match reached {
             Ok(()) => self.begin(next),
-            Err((rule, text)) if spent_us > PHASE_WITHIN_US => {
+            Err((rule, text)) if self.now_us > self.history.phase_since_us + within_us => {
                 Err((rule, format!("{phase:?}: {text}")))
             }
             Err(_) => Ok(()),
         }
+    }
+
+    /// A cluster without clients and faults keeps its controller and its leaders, however long that lasts.
+    fn stay_idle(&mut self) -> Verdict {
+        if self.now_us >= self.history.idle_until_us {
+            self.controlled_us = self.now_us;
+            return self.begin(Phase::Healed);
+        }
+        let since_us = self.history.phase_since_us + CALM_US;
+        let troubles = &self.history.troubles;
+        let changed = troubles
+            .partitions
+            .iter()
+            .find(|it| it.1.changed_us > since_us);
+        require!(
+            changed.is_none(),
+            "unseated",
+            "in an idle cluster: {changed:?}"
+        );
+        Ok(())
     }
 
     /// L1, so long into a phase, and so long after the cluster could know who is broken in it.
@@ -181,9 +223,19 @@ impl World {
         );
         self.history.begin(phase, self.now_us);
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        // The network has recovered, and TCP ends the connections that it had given up.
+        self.break_connections(|it| it.is_cut || phase == Phase::Resting);
         match phase {
             Phase::Minority => self.freeze(),
             Phase::Healed => self.thaw(),
+            Phase::Idle => {
+                self.findings.count("idle");
+                self.history.idle_until_us = self.now_us + self.plan.idle_s * 1_000_000;
+                if self.plan.idle_s > POWERED_FOR_S {
+                    self.power_down(self.history.idle_until_us);
+                }
+            }
+            Phase::Writing => self.history.troubles.converged(self.now_us),
             Phase::Over => {
                 let shards: u64 = self
                     .nodes
@@ -200,7 +252,7 @@ impl World {
                 self.history.keeps_last_values()?;
                 self.inside(self.audit())?;
             }
-            Phase::Chaos | Phase::Writing | Phase::Reading | Phase::Resting => {}
+            Phase::Chaos | Phase::Reading | Phase::Resting => {}
         }
         Ok(())
     }
@@ -242,10 +294,10 @@ impl World {
     }
 
     fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
-        let offsets = self.monitor.newest().names().get(OFFSETS_TOPIC);
-        self.monitor
-            .partitions()
-            .filter(move |(id, _)| Some(&id.topic) != offsets)
+        let image = self.monitor.newest();
+        let is_shared = move |name: &str| name != OFFSETS_TOPIC && !self.plan.is_numbered(name);
+        let all = self.monitor.partitions();
+        all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))
     }
 
     /// Every partition has acknowledged a write of this phase, unless it needs one of the dead for that.
@@ -254,7 +306,10 @@ impl World {
         for (id, state) in self.of_clients() {
             let has_copies =
                 state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);
-            let can_lead = state.isr.iter().chain(&state.elr).any(|it| lives(&it));
+            // Min ISR replicas stay eligible whatever happens, unless their folders are lost (KIP-966).
+            let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
+            let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
+                || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
             let is_due = has_copies && can_lead;
             require!(
                 !is_due || self.history.done.contains(&id),
@@ -280,7 +335,8 @@ impl World {
         let busy = self
             .clients
             .iter()
-            .position(|it| !it.is_done(self.history.phase));
+            .find(|it| !it.is_done(self.history.phase));
+        let busy = busy.map(|it| &it.name);
         require!(busy.is_none(), "not-served", "client {busy:?}");
         Ok(())
     }
@@ -344,7 +400,12 @@ impl World {
 
     /// These replicas hold all that is committed, know so, and hold no more.
     fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
-        let end = self.monitor.commits.get(&id).map_or(0, |it| it.end);
+        let end = match self.monitor.forfeited.contains(&id) {
+            true => self
+                .replica(nodes[0], id)
+                .map_or(0, Replica::high_watermark),
+            false => self.monitor.commits.get(&id).map_or(0, |it| it.end),
+        };
         for node in nodes {
             let ends = self
                 .replica(*node, id)

@@ -66,6 +66,10 @@ named! {
         JournalError = "journal-error",
         /// A read, write or sync of a segment fails once.
         FileError = "file-error",
+        /// A listing, a rename, a removal, a sync of a folder, the growth of a file or a read at a start fails once.
+        FolderError = "folder-error",
+        /// It stops, and a journal, checkpoint log or the local store is damaged or lost, if the cluster can afford that.
+        JournalDamage = "journal-damage",
         /// Segments are damaged, its own and others', as far as the atlas allows.
         Rot = "rot",
         /// The sieges of `damage.rs`.
@@ -96,6 +100,27 @@ named! {
         HoldMetadata = "hold-metadata",
         /// Copies of datagrams arrive seconds later, perhaps at another incarnation.
         Echo = "echo",
+        /// Some of its clients' connections are reset, or die in one direction, at any byte.
+        Disconnect = "disconnect",
+        /// About half of the clients cannot reach it.
+        CutClients = "cut-clients",
+        /// Its clients read no responses.
+        SlowClients = "slow-clients",
+    }
+}
+
+impl Kind {
+    pub fn loses_folder(self) -> bool {
+        matches!(self, Kind::Wipe | Kind::Restore | Kind::JournalDamage)
+    }
+
+    /// It may keep its broker from serving or replicating.
+    pub fn disturbs(self) -> bool {
+        use Kind::*;
+        !matches!(
+            self,
+            Oracle | ClockJump | Duplicate | CutClients | Disconnect | SlowClients
+        )
     }
 }
 
@@ -253,18 +278,34 @@ header! {
     frozen = 0, 0..=7;
     /// Producers with several requests on a connection.
     pipeliners = 0, 0..=4;
-    /// Members of a group of the consumer protocol.
+    /// Above 0: two groups of three members, who speak the consumer protocol.
     members = 0, 0..=4;
     /// An operator reassigns partitions, so many times slower than the pace; 0 for none.
     mover = 0, 0..=20;
     /// Brokers are in so many racks in turn, and consumers read from them in turn; 0 for none.
     racks = 0, 0..=3;
-    /// Members of a classic group.
+    /// Above 0: members of those groups speak the classic protocol, or either one if `members` is set too.
     classic_members = 0, 0..=4;
     /// A client asks for what cannot be, while the others must be served.
     abuser = 0, 0..=1;
     /// Clients keep their pace when the faults end, until nine writes of ten succeed.
     sustained = 0, 0..=1;
+    /// Clients that use every option of Produce, Fetch and ListOffsets, on topics whose configs the seed draws.
+    mixed_clients = 0, 0..=8;
+    /// One of them has a fetch session.
+    sessions = 0, 0..=1;
+    /// A writer and a reader use a compacted topic with tombstones.
+    tombstones = 0, 0..=1;
+    /// An operator forces unclean elections in a topic of its own.
+    unclean = 0, 0..=1;
+    /// The brokers' memory pools are so small that clients use them up.
+    small_pools = 0, 0..=1;
+    /// The brokers' clocks neither drift nor differ, so that rules about retention times can be judged.
+    exact_clocks = 0, 0..=1;
+    /// Each client now and then does nothing for up to so long.
+    nap_ms = 0, 0..=60_000;
+    /// Clients do nothing for so long after the faults. For more than an hour, the brokers are without power.
+    idle_s = 0, 0..=200_000;
     /// madsim schedules the shards as its tasks, and kills and starts the processes.
     tasks = 0, 0..=1;
 }
@@ -310,6 +351,21 @@ impl Plan {
                 .all(|it| matches!(it.kind, SlowDisk | Duplicate | ClockJump | Oracle))
     }
 
+    pub(super) fn has_members(&self) -> bool {
+        self.members + self.classic_members > 0
+    }
+
+    /// Every broker's wall clock shows the right time throughout.
+    pub(super) fn has_right_time(&self) -> bool {
+        self.exact_clocks > 0 && self.faults.iter().all(|it| it.kind != Kind::ClockJump)
+    }
+
+    /// The topics of the mixed clients, the members and the compacted topic's writer are named `topic-N`. Only those
+    /// clients use them.
+    pub(super) fn is_numbered(&self, topic: &str) -> bool {
+        self.workload.is_standard() && topic.starts_with("topic-")
+    }
+
     /// How many nodes hold replicas: the first ones.
     pub(super) fn holders(&self) -> u64 {
         self.brokers - self.controllers
@@ -317,8 +373,6 @@ impl Plan {
 
     /// Folders are lost in it. The last three nodes then stay voters: fewer could not spare one.
     pub(super) fn loses_folders(&self) -> bool {
-        self.faults
-            .iter()
-            .any(|it| matches!(it.kind, Kind::Wipe | Kind::Restore))
+        self.faults.iter().any(|it| it.kind.loses_folder())
     }
 }

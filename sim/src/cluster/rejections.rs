@@ -72,7 +72,13 @@ fn wrong_answers_about_logs_are_rejected() {
             it.topics[0].partitions[0].error = ErrorCode::NotLeaderOrFollower;
         }
     };
-    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "no-reads");
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "implausible");
+    let withholds = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            it.topics[0].partitions[0].records.clear();
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, withholds), "no-reads");
 }
 
 #[test]
@@ -82,15 +88,15 @@ fn wrong_answers_about_groups_and_voters_are_rejected() {
             it.groups[0].error = ErrorCode::CoordinatorLoadInProgress;
         }
     };
-    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "not-served");
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "implausible");
     let forgets = |it: &mut Response| {
         if let Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse { error, .. }) = it {
             *error = ErrorCode::UnknownMemberId;
         }
     };
     assert_eq!(
-        rule_of_answers("brokers 1\nmembers 2", Phase::Writing, forgets),
-        "member-lost"
+        rule_of_answers("brokers 1\nmembers 2", Phase::Reading, forgets),
+        "evicted"
     );
     let pretends = |it: &mut Response| {
         if let Response::RemoveRaftVoter(it) = it {
@@ -101,14 +107,6 @@ fn wrong_answers_about_groups_and_voters_are_rejected() {
         rule_of_answers("brokers 1\noperator 1", Phase::Chaos, pretends),
         "change-lost"
     );
-    for (generation, broken) in [(1, "two-owners"), (999, "zombie-commit")] {
-        let knows =
-            |it: &mut World| drop(it.history.generations.insert(generation, "other".into()));
-        assert_eq!(
-            rule("brokers 1\nclassic_members 1", Phase::Chaos, knows),
-            broken
-        );
-    }
 }
 
 #[test]
@@ -149,16 +147,34 @@ fn what_no_shard_may_send_is_rejected() {
         }
     };
     assert_eq!(rule("", Phase::Chaos, cuts_short), "datagram");
-    let plan = Plan::default();
-    let mut world = World::new(&plan, Options::default());
-    let out = Effects {
-        closes: vec![(ConnId(0), CloseReason::Idle)],
-        ..Effects::default()
+    let closes = |world: &mut World| {
+        let Some(conn) = world.connection(1, 0) else {
+            return;
+        };
+        let out = Effects {
+            closes: vec![(conn, CloseReason::Idle)],
+            ..Effects::default()
+        };
+        let verdict = world.carry_out(world.nodes[0].place(0), out);
+        assert!(matches!(verdict, Err(("closed", _))));
+        world.after(0, Event::Malformed("seen".into()));
     };
-    assert!(matches!(
-        world.carry_out(world.nodes[0].place(0), out),
-        Err(("closed", _))
-    ));
+    assert_eq!(rule(ONE, Phase::Writing, closes), "wire");
+}
+
+#[test]
+fn a_call_without_a_response_is_rejected_unless_a_fault_explains_it() {
+    let swallows = |world: &mut World| {
+        if let Some(Event::Answer(conn, Some(_))) = world.queue.first_mut() {
+            *conn = ConnId(0);
+        }
+    };
+    assert_eq!(rule(ONE, Phase::Reading, swallows), "hung-call");
+    let is_troubled = |world: &mut World| {
+        swallows(world);
+        world.history.troubles.disturb(0, world.now_us);
+    };
+    assert_eq!(rule(ONE, Phase::Reading, is_troubled), "no-reads");
 }
 
 #[test]

@@ -2,8 +2,18 @@
 
 #[rustfmt::skip]
 pub const RULES: &[(&str, &str)] = &[
+    ("G1", "A partition has one owner among a group's members in good standing."),
+    ("G2", "A group's offset is one that can have been committed last, by a current member."),
+    ("G5", "A group's offsets are neither deleted nor expired while it reads their topic."),
+    ("G6", "After the last fault or change, a group becomes stable and serves its offsets."),
+    ("H1", "A batch is stored after those that were acknowledged before it was sent."),
+    ("H2", "A record is read with exactly the bytes that were written."),
+    ("H4", "The offsets in one fetch response follow each other."),
+    ("H5", "A leader's log start and log end never go back."),
+    ("H6", "A batch that a broker has refused for good is not in the log."),
     ("abuse-taken", "A broker refuses a request that asks for something impossible."),
     ("alarm", "A broker reports damage only where a fault has caused some."),
+    ("answer-shape", "A response has the partitions and fields that its request asks for."),
     ("audit", "At the end, each replica's files hold exactly the committed records."),
     ("busy-loop", "A broker does not repeat work that makes no progress."),
     ("change-lost", "An acknowledged change of the voters stays in effect."),
@@ -12,26 +22,40 @@ pub const RULES: &[(&str, &str)] = &[
     ("clean-stop", "A broker with a working disk stops within 10 s of being asked."),
     ("closed", "A broker does not close the connection of a well-behaved client."),
     ("commit-lost", "A group's committed offset is the last one acknowledged, or a later one that was sent."),
+    ("compacted-early", "Compaction keeps a record for min.compaction.lag.ms."),
+    ("compacted-lost", "Compaction keeps the last value of each key."),
+    ("compacted-wrong", "Compaction changes neither a record nor its offset."),
     ("datagram", "A broker sends only well-formed messages, and only to nodes that exist."),
     ("deposed-answers", "A controller answers no request that was sent after its successor's first commit."),
     ("diverged", "All replicas hold the same batch at each committed offset."),
+    ("diverging", "A consumer that has read only committed records is never told to truncate."),
+    ("duplicate", "A batch of an idempotent producer is stored once."),
     ("duplicated", "A record is stored at one offset only, however often its producer retries."),
     ("earlier-epoch", "A controller commits a batch of an earlier epoch only with one of its own."),
     ("early-ack", "A record is committed before it is acknowledged."),
     ("early-change", "The voters change only after the previous change is committed."),
     ("empty-epoch", "A log lists no leader epoch that starts beyond its records."),
     ("end-back", "A log end offset that clients were told never goes back."),
+    ("epoch-end", "OffsetForLeaderEpoch returns the offset at which the epoch ends."),
+    ("evicted", "A coordinator removes a member only after its session or rebalance timeout."),
     ("garbled", "A fetch returns whole, valid batches in offset order."),
+    ("generation", "A member is never told a generation below one that it has synced in."),
     ("halt", "A broker stops by itself only after a fault that justifies it."),
+    ("hung-call", "A broker in a healthy cluster answers every request in time."),
     ("image", "All brokers derive the same metadata from the same committed offset."),
     ("implausible", "A response fits its request, and a fault explains each error."),
+    ("inconsistent-offsets", "An offset always holds the same record."),
     ("isr-lacks", "Each replica in the ISR or the ELR holds every committed record."),
     ("isr-not-full", "After the faults end, every replica returns to the ISR."),
+    ("leader-epoch", "The leader epochs of a log's batches never fall."),
     ("leader-lacks", "A new leader holds every committed record."),
     ("leak", "At the end, a broker keeps no stray file or connection."),
     ("long-lease", "A broker's lease ends 1.5 s after its last answered heartbeat."),
     ("lost", "A record that was acknowledged or read stays readable until it is deleted."),
+    ("lost-write", "An acknowledged record stays until it is deleted or expires."),
+    ("low-watermark", "DeleteRecords moves the log start to the offset that it was given."),
     ("malformed", "A history from real clients is well formed."),
+    ("member-epoch", "A member's epoch never goes back."),
     ("member-lost", "A coordinator remembers each member until its session expires."),
     ("moved-too-soon", "A reassignment removes a copy only while enough others are in sync."),
     ("never-sent", "Clients read only what some client has sent."),
@@ -41,6 +65,8 @@ pub const RULES: &[(&str, &str)] = &[
     ("no-rest", "After the clients stop, the cluster becomes idle."),
     ("no-task", "madsim runs the task of each shard whose turn is due."),
     ("no-writes", "Each partition with enough working replicas accepts writes."),
+    ("nonmonotonic-poll", "A consumer that reads on gets no earlier record."),
+    ("nonmonotonic-send", "A producer's batches are stored in the order in which it sent them."),
     ("not-compacted", "Compaction leaves one record per key in the range that it has cleaned."),
     ("not-level", "After the faults end, every replica catches up with its leader."),
     ("not-ready", "After the faults end, every broker serves clients."),
@@ -49,24 +75,35 @@ pub const RULES: &[(&str, &str)] = &[
     ("not-served", "After the faults end, every client gets its work done."),
     ("overtaken", "A leader accepts the oldest unacknowledged batch of an idempotent producer."),
     ("panic", "A broker's own assertions hold."),
+    ("poll-skip", "A consumer that reads on misses no record."),
+    ("producer-head", "Compaction keeps the header of each producer's last batch."),
     ("producer-id", "No producer id is given out twice."),
     ("producers", "A replica's producer state matches the batches in its log."),
+    ("refusal", "A broker that refuses a damaged journal names the file, and leaves it as it is."),
     ("refused-is-there", "A record that a broker has refused is not in the log."),
     ("reordered", "A record is stored after those that were acknowledged before it was sent."),
+    ("retained-too-short", "Retention removes no record before its time, or below its size."),
     ("scrub-rate", "The scrubber reads no faster than its setting allows."),
+    ("session", "A fetch session's response has every partition that has changed, in a fair order."),
     ("silent-damage", "A broker reports damage that it cannot repair."),
+    ("tombstone-early", "Compaction keeps a tombstone for delete.retention.ms."),
     ("too-few-copies", "A record is committed only once enough replicas have synced it."),
     ("too-few-votes", "A controller is elected by a majority of the voters."),
     ("topic-change", "An acknowledged change of a topic takes effect exactly once."),
+    ("topic-id", "A topic keeps its id."),
     ("two-leaders", "A leader epoch has one leader, and that leader never resumes it after a restart."),
     ("two-owners", "A partition has one owner in a group at a time."),
     ("undeleted", "Records whose deletion was acknowledged do not come back."),
+    ("unexpected-answer", "Each error fits its request, or a fault explains it."),
+    ("unexpected-error", "Each error that a group or a compacted topic returns has a cause."),
     ("unfit-leads", "A leader that cannot read or write its log resigns if another replica can lead."),
-    ("unseated", "A slow disk alone does not cause an election."),
+    ("unseated", "Neither a slow disk nor idleness alone causes an election."),
+    ("unseen", "A record that was read stays until it is deleted or expires."),
     ("vote-changed", "A voter votes once per epoch, and its epoch never goes back."),
     ("watermark-back", "A replica's high watermark never goes back while its broker runs."),
     ("wiped-votes", "A node that has lost its directory does not vote until it is admitted again."),
-    ("zombie-commit", "A member of a past generation cannot commit offsets."),
+    ("wire", "Each side can decode the other's bytes, and the API versions are right."),
+    ("wrong-time", "A record keeps its timestamp, and a lookup by time finds the first that fits."),
 ];
 
 /// The sentence that states a rule.
@@ -91,8 +128,33 @@ mod tests {
     }
 
     #[test]
+    fn the_black_box_imports_nothing_from_the_white_box() {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let mut all = ["cluster/clients", "load", "check"]
+            .map(|it| sources(&source.join(it)))
+            .concat();
+        for file in ["history", "numbered", "groups", "troubles", "ndjson"] {
+            let text = std::fs::read_to_string(source.join(format!("cluster/{file}.rs")));
+            all += &text.expect("text").replace("super::", "cluster::");
+        }
+        for module in [
+            "monitor", "commits", "voters", "promises", "node", "world", "shard",
+        ] {
+            for parent in ["cluster", "crate", "seedlog_core"] {
+                assert!(
+                    !all.contains(&format!("{parent}::{module}")),
+                    "{parent}::{module}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn the_list_has_the_rules_that_checkers_require_and_no_other() {
-        let all = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cluster"));
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let all = ["cluster", "load", "check"]
+            .map(|it| sources(&source.join(it)))
+            .concat();
         for call in all.split("require!(").skip(1) {
             let mut strings = call.split('"').skip(1).step_by(2);
             let is_listed = strings.by_ref().take(2).any(|it| statement(it).is_some());

@@ -29,8 +29,8 @@ impl Plan {
             controllers: draw.below(2) * draw.below(brokers.max(3) - 2),
             operator: draw.pick(&[0, 0, 1]),
             pipeliners: draw.pick(&[0, 1, 2]),
-            members: draw.pick(&[0, 0, 3]),
-            classic_members: draw.pick(&[0, 0, 0, 2]),
+            members: draw.pick(&[0, 0, 0, 0, 3]),
+            classic_members: draw.pick(&[0, 0, 0, 0, 2]),
             mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
             racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
             abuser: Choices::new(seed, "cluster-abuser", 0).chance(1, 5).into(),
@@ -38,6 +38,28 @@ impl Plan {
                 .chance(1, 3)
                 .into(),
             tasks: (seed % TASKS_ONE_IN == 5).into(),
+            ..Plan::with_clients(seed)
+        }
+    }
+
+    /// Draws which further clients a seed has, and what they meet.
+    fn with_clients(seed: u64) -> Plan {
+        let mut draw = Choices::new(seed, "cluster-clients", 0);
+        let mixed_clients = draw.pick(&[0, 0, 0, 5, 6]);
+        Plan {
+            mixed_clients,
+            sessions: u64::from(draw.chance(1, 2) && mixed_clients > 0),
+            tombstones: draw.chance(1, 5).into(),
+            unclean: draw.chance(1, 5).into(),
+            small_pools: draw.chance(1, 4).into(),
+            exact_clocks: draw.chance(1, 2).into(),
+            nap_ms: draw.pick(&[0, 0, 0, 8_000]),
+            idle_s: match draw.below(200) {
+                0 => 660,
+                1..=8 => 90_000,
+                9..=12 => 50,
+                _ => 0,
+            },
             ..Plan::default()
         }
     }
@@ -50,11 +72,18 @@ impl Plan {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::ALL)));
         // Where one copy may be the only one, no folder can be spared.
-        kinds.retain(|kind| !matches!(kind, Kind::Wipe | Kind::Restore));
+        kinds.retain(|kind| !kind.loses_folder());
         if plan.least_copies > 1 && draw.chance(1, 2) {
-            kinds.extend(draw.pick(&[&[Kind::Wipe][..], &[Kind::Restore; 2]]));
+            kinds.extend(draw.pick(&[
+                &[Kind::Wipe][..],
+                &[Kind::Restore; 2],
+                &[Kind::JournalDamage; 2],
+            ]));
         }
-        kinds.extend(rot(&mut draw));
+        if !kinds.contains(&Kind::JournalDamage) {
+            kinds.extend(rot(&mut draw));
+        }
+        kinds.extend(draw.chance(1, 2).then_some(Kind::Disconnect));
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
         let motif = motif(&mut draw, &plan, &kinds);
         while at_ms < plan.chaos_ms {
@@ -158,8 +187,23 @@ impl Plan {
         (self.operator, self.faults) = (0, steps.into_iter().map(fault).collect());
     }
 
+    /// n0 leaves every ISR, and is back just after n1 has gone. Only an unclean election can then make it lead.
+    fn strand_first_replica(&mut self, draw: &mut Choices) {
+        let at_ms = draw.between(1_000, self.chaos_ms - 4_000);
+        for (after_ms, node, for_ms) in [(0, 0, 1_900), (1_800, 1, 2_500)] {
+            let fault = Fault::new(at_ms + after_ms, Kind::Crash, Target::Node(node), for_ms, 0);
+            let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
+            self.faults.insert(place, fault);
+        }
+    }
+
     fn vary(&mut self, draw: &mut Choices) {
         self.take_rare_shape(draw);
+        // Its topic may be down to one copy.
+        self.unclean &= u64::from(!self.loses_folders() && self.holders() > 1);
+        if self.unclean > 0 && self.faults.len() > 4 {
+            self.strand_first_replica(draw);
+        }
         // Those two move leaders all the time, and writes fail for that.
         self.sustained &= u64::from(self.operator + self.mover == 0);
         if self.seed % 25 == 7 {

@@ -64,6 +64,19 @@ pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
         attempt(&mut plan, &|it| {
             (it.pipeliners, it.members, it.classic_members) = (0, 0, 0)
         });
+        attempt(&mut plan, &|it| (it.mixed_clients, it.sessions) = (0, 0));
+        for key in [
+            "tombstones",
+            "unclean",
+            "sessions",
+            "small_pools",
+            "nap_ms",
+            "idle_s",
+        ] {
+            attempt(&mut plan, &|it| {
+                it.setting(key).into_iter().for_each(|it| *it.0 = 0)
+            });
+        }
         attempt(&mut plan, &|it| it.shards = 1);
         attempt(&mut plan, &|it| it.tasks = 0);
         attempt(&mut plan, &|it| {

@@ -10,8 +10,7 @@ mod retention;
 mod write_through;
 
 use seedlog_core::api::*;
-use seedlog_core::contract::Input;
-use seedlog_core::ids::{CallId, ConnId, NodeId};
+use seedlog_core::ids::{ConnId, NodeId};
 use seedlog_core::metadata::METADATA;
 use seedlog_core::partition::Replica;
 use seedlog_net::records;
@@ -213,21 +212,9 @@ impl World {
                 Choices::new(0, "story", 0),
             ),
             _ => {
-                let (place, conn) = (
-                    self.nodes[nodes[0].0 as usize].place(0),
-                    ConnId(self.now_us),
-                );
-                let request = request(verb, &nodes, self.now_us);
-                self.deliver(place, Input::Connect { conn });
-                self.deliver(
-                    place,
-                    Input::Client {
-                        conn,
-                        call: CallId(0),
-                        request,
-                        held: 1_024,
-                    },
-                );
+                if let Some(conn) = self.connect(0, nodes[0].0 as usize) {
+                    self.send_request(conn, &request(verb, &nodes, self.now_us), None);
+                }
             }
         }
         let until_us = self.now_us + for_ms * 1_000;

@@ -11,7 +11,7 @@ use super::commits::Commits;
 use super::driver::run;
 use super::findings::{Findings, Violation};
 use super::floors::too_few;
-use super::history::{History, Phase};
+use super::history::{History, Phase, Promise};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::shrink::shrink;
@@ -43,6 +43,7 @@ fn first_of(world: &World, name: &str) -> PartitionId {
 }
 
 fn cut_for_good(world: &mut World, kind: Kind) {
+    world.history.troubles.disturb_quorum(1 << 50);
     for near in [1, 2] {
         world.links.troubles.push(Trouble {
             kind,
@@ -95,8 +96,12 @@ fn a_cluster_that_differs_from_what_was_told_is_rejected() {
     let delete_more =
         |world: &mut World| world.history.log(first_of(world, TRIMMED)).start_acked = 999;
     assert_eq!(doctored(Phase::Reading, delete_more), "undeleted");
-    let acknowledge_more =
-        |world: &mut World| world.history.fresh_acks.push((first_of(world, PLAIN), 999));
+    let acknowledge_more = |world: &mut World| {
+        world
+            .history
+            .promises
+            .push(Promise::Committed(first_of(world, PLAIN), 999))
+    };
     assert_eq!(doctored(Phase::Reading, acknowledge_more), "early-ack");
     doctored(Phase::Resting, |world| {
         let place = world.nodes[0].place(0);

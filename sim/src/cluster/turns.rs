@@ -16,6 +16,8 @@ use super::node::Place;
 use super::world::{Event, World};
 use crate::disk::path_of;
 use crate::draws::number_of;
+use crate::net::Host;
+use crate::world::paths::dir_of;
 
 /// A shard's own invariants are asserted every so many turns.
 const CHECK_EVERY: u64 = 8;
@@ -101,7 +103,11 @@ impl World {
             "busy-loop",
             "{place:?} takes turns and does nothing"
         );
+        let newest = self.monitor.newest().offset();
         let verdict = self.monitor.look(place, shard, &mut self.findings);
+        if self.monitor.newest().offset() > newest {
+            self.note_metadata();
+        }
         self.observe_turn(place);
         let verdict = verdict.and(self.leases_are_earned(place, &out));
         self.inside(verdict)?;
@@ -150,16 +156,12 @@ impl World {
             self.note(place, note)?;
         }
         for (conn, call, response) in out.replies {
-            let bytes = response.held_bytes();
-            self.deliver(place, Input::Sent { conn, bytes });
-            self.after(100, Event::Answer(conn, Some((call, response))));
+            self.reply(place.node, (conn, call), response);
         }
-        require!(
-            out.closes.is_empty(),
-            "closed",
-            "{place:?}: {:?}",
-            out.closes
-        );
+        for (conn, why) in out.closes {
+            self.closed_by_broker(place, conn, why)?;
+        }
+        self.machine(place.node).look_at_waiting_links(place.shard);
         self.spring_faults(place.node);
         out.halt.map_or(Ok(()), |halt| self.halted(place, &halt))
     }
@@ -199,9 +201,14 @@ impl World {
         if matches!(&request, DiskRequest::Read { file, .. } if file.ends_with(".log")) {
             self.findings.count("cold-read");
         }
-        if error.is_some_and(|it| *it != DiskError::NotFound) {
+        let has_failed = error.is_some_and(|it| *it != DiskError::NotFound);
+        if !std::mem::take(&mut node.disk.fired).is_empty() {
+            self.damage.strike_file(place, path_of(&request));
+            self.history.troubles.fail_disk(place.node, self.now_us);
+        }
+        if has_failed {
             node.threads[place.shard].failed.push(request);
-            self.history.bad_disks.insert(id);
+            self.history.troubles.fail_disk(place.node, self.now_us);
         }
         self.deliver(place, Input::Disk { op, result });
     }
@@ -211,6 +218,12 @@ impl World {
         let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
         require!(is_voter, "datagram", "to nobody: {datagram:?}");
         self.datagrams += 1;
+        if let PeerMessage::Pulled(pulled) = message {
+            for it in pulled.continuations.iter().filter(|it| it.restart_at >= 0) {
+                let log = self.history.log(it.position.id);
+                log.restarted_at = log.restarted_at.max(it.restart_at);
+            }
+        }
         let verdict = self.monitor.overhear(datagram, &mut self.findings);
         let times =
             self.links
@@ -275,9 +288,12 @@ impl World {
             return Ok(());
         }
         let node = &mut self.nodes[place.node];
-        let has_failed = !node.threads[place.shard].failed.is_empty();
+        let failed = &node.threads[place.shard].failed;
+        let has_failed = |dir: &str| failed.iter().any(|it| touches(it, dir));
         match note {
-            Note::Ready if node.serves() => (node.has_served, node.is_restored) = (true, false),
+            Note::Ready if node.serves() => {
+                (node.has_served, node.is_restored, node.damaged_journal) = (true, false, None)
+            }
             Note::Restored if node.is_restored => self.findings.count("restored"),
             Note::Stalled(Some(_)) => self.findings.count("stalled"),
             Note::HandedOver => self.shut_down(place.node),
@@ -305,7 +321,7 @@ impl World {
             Note::WrittenThrough { .. } => self.findings.count("written-through"),
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),
-            Note::CannotWrite { .. } | Note::CannotCompact { .. } if has_failed => {}
+            Note::CannotWrite { dir } | Note::CannotCompact { dir, .. } if has_failed(dir) => {}
             // Nothing has damaged what is stored there, or taken it back.
             Note::CannotWrite { .. }
             | Note::CannotCompact { .. }
@@ -323,6 +339,15 @@ impl World {
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// The operation is on this directory, or on a file in it.
+fn touches(request: &DiskRequest, dir: &str) -> bool {
+    let is_in = |path: &str| path == dir || dir_of(path) == dir;
+    match request {
+        DiskRequest::SyncMany { files, dirs } => files.iter().chain(dirs).any(|it| is_in(it)),
+        _ => is_in(path_of(request)),
     }
 }
 

@@ -7,6 +7,13 @@ pub const TRIMMED: &str = "trimmed";
 /// The standard topic that is compacted.
 pub const KEYED: &str = "keyed";
 
+/// The topic in which unclean elections are forced.
+pub const UNCLEAN: &str = "topic-400";
+/// The config in which the admin numbers its changes. It counts from so much that no record expires.
+pub const TAG: &str = "retention.ms";
+pub const FIRST_TAG: u64 = 1_000_000_000;
+/// Partitions of `__consumer_offsets`.
+pub const OFFSETS_PARTITIONS: u32 = 2;
 /// The session timeout of the groups that a scenario declares.
 pub const SESSION_MS: u64 = 10_000;
 /// Their heartbeat interval.

@@ -1,6 +1,6 @@
 //! A cluster, its clients and its judges, stepped event by event.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use bytes::Bytes;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::Input;
 use seedlog_core::disk::DiskOp;
-use seedlog_core::ids::{CallId, ConnId};
+use seedlog_core::ids::{CallId, ConnId, NodeId};
+use seedlog_net::client;
 
 use super::clients::Client;
 use super::findings::{readable, Findings, Verdict};
@@ -17,9 +18,12 @@ use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{Node, Place};
 use super::plan::{Fault, Plan};
+use super::promises::Promises;
 use super::timeline::Timeline;
 use super::wounds::Damage;
 use crate::draws::Draws;
+use crate::load::hello::Hello;
+use crate::net::LinkEvent;
 use crate::trace::Rolling;
 use crate::world::panic_text;
 use crate::world::queue::Queue;
@@ -45,14 +49,35 @@ pub enum Event {
     Fault(Fault),
     /// A client's next call.
     Act(usize),
-    /// A request reaches a node.
-    Request(ConnId, CallId, usize, Request),
-    /// A call ends; without an answer if its connection broke or its client gave up.
+    /// A client sends a request, in this version if it names one.
+    Send(ConnId, Box<Request>, Option<i16>),
+    /// Something is due on a connection of this node.
+    Link(usize, ConnId, LinkEvent),
+    /// A broker could not decode what a client has sent.
+    Malformed(String),
+    /// A client gives up its call of this number.
+    Timeout(usize, u64),
+    /// A client has decoded a response. Without one, its connection is gone.
     Answer(ConnId, Option<(CallId, Response)>),
     /// The power-cut oracle, with a value for its draws.
     Fork(u64),
     /// See whether the phase is over.
     Look,
+}
+
+/// A client's end of a connection.
+#[derive(Clone)]
+pub struct Connection {
+    pub node: usize,
+    pub codec: client::Connection,
+    /// Its ApiVersions request, until that is answered.
+    pub hello: Option<Hello>,
+    /// When the client last sent something.
+    pub used_us: u64,
+    /// A fault makes its bytes vanish.
+    pub is_cut: bool,
+    /// It has carried a Produce with acks=0.
+    pub has_unanswered: bool,
 }
 
 #[derive(Clone)]
@@ -68,6 +93,7 @@ pub struct World {
     pub due_turns: Option<BTreeSet<Place>>,
     pub links: Links,
     pub clients: Vec<Client>,
+    pub connections: BTreeMap<ConnId, Connection>,
     /// Faults that wait for their cue.
     pub lurking: Vec<Fault>,
     pub last_struck: usize,
@@ -77,12 +103,17 @@ pub struct World {
     pub datagrams: u64,
     /// Events since the last look.
     pub events: u64,
+    /// When the last fault of a drill ends.
+    pub blow_until_us: u64,
     /// The last look that found a controller.
     pub controlled_us: u64,
     /// In a mild plan: the controller's epoch, once all nodes were up and unfenced.
     pub steady_epoch: Option<i32>,
     pub damage: Damage,
+    /// The controller and its epoch in the newest metadata.
+    pub controller: Option<(NodeId, i32)>,
     pub monitor: Monitor,
+    pub promises: Promises,
     pub history: History,
     pub findings: Findings,
     /// Kept only for a run that is to be explained.
@@ -115,10 +146,14 @@ impl World {
             rolling: Vec::new(),
             datagrams: 0,
             events: 0,
+            blow_until_us: 0,
             controlled_us: 0,
             steady_epoch: None,
             damage: Damage::default(),
-            history: History::default(),
+            connections: BTreeMap::new(),
+            controller: None,
+            promises: Promises::default(),
+            history: History::of(plan),
             timeline: None,
             findings: Findings {
                 trace: options.trace.then(String::new),
@@ -185,8 +220,11 @@ impl World {
             Event::Disk(place, op) => self.disk_op(place, op),
             Event::Datagram(bytes) => self.receive(bytes)?,
             Event::Fault(fault) => self.fault(fault),
-            Event::Act(client) => self.act(client),
-            Event::Request(conn, call, node, request) => self.request(conn, call, node, request),
+            Event::Act(client) => self.act(client)?,
+            Event::Send(conn, request, version) => self.send_call(conn, &request, version),
+            Event::Link(node, conn, event) => self.link_event(node, conn, event)?,
+            Event::Malformed(reason) => return Err(("wire", reason)),
+            Event::Timeout(client, call) => self.time_out(client, call)?,
             Event::Fork(value) => self.fork(value)?,
             Event::Answer(conn, response) => self.answer(conn, response)?,
             Event::Look => self.look()?,

@@ -9,9 +9,10 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
 use seedlog_core::log::{Log, Segment, SET_ASIDE};
 
-use super::node::Node;
+use super::node::{Node, Place};
 use crate::choices::Choices;
 use crate::disk::SECTOR;
+use crate::world::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
@@ -188,26 +189,37 @@ pub struct Damage {
     pub of_unlisted: BTreeSet<(usize, String)>,
     /// Files that have had a wound.
     pub files: BTreeSet<(usize, String)>,
-    /// Nodes of which a read may have brought wrong bytes, or none.
-    pub flaky: BTreeSet<usize>,
+    /// By node and life: the files whose reads or writes a fault has spoilt.
+    pub struck: BTreeSet<(usize, u64, String)>,
     /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
     pub full: BTreeSet<(usize, u64, usize)>,
     pub scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
 }
 
 impl Damage {
-    /// The node has reason to complain of the file or folder that this text begins with.
-    pub fn explains(&self, node: usize, text: &str) -> bool {
-        self.flaky.contains(&node)
-            || self
-                .dirs
-                .iter()
-                .any(|it| it.0 == node && text.starts_with(&it.1))
+    pub fn strike_file(&mut self, place: Place, path: &str) {
+        self.struck.insert((place.node, place.life, path.into()));
+    }
+
+    /// This process has reason to complain of the file or folder that this text begins with.
+    pub fn explains(&self, place: Place, text: &str) -> bool {
+        let mut struck = self
+            .struck
+            .iter()
+            .filter(|it| (it.0, it.1) == (place.node, place.life));
+        struck.any(|it| text.starts_with(dir_of(&it.2))) || self.has_wounded(place.node, text)
+    }
+
+    fn has_wounded(&self, node: usize, text: &str) -> bool {
+        self.dirs
+            .iter()
+            .any(|it| it.0 == node && text.starts_with(&it.1))
     }
 
     /// Beside damage a start keeps what a crash has left: it may be the better copy.
     pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
-        (path.contains(SET_ASIDE) && self.explains(node, path))
-            || self.of_unlisted.contains(&(node, path.into()))
+        let is_beside = |it: &(usize, u64, String)| it.0 == node && dir_of(&it.2) == dir_of(path);
+        let is_damaged = self.has_wounded(node, path) || self.struck.iter().any(is_beside);
+        (path.contains(SET_ASIDE) && is_damaged) || self.of_unlisted.contains(&(node, path.into()))
     }
 }

@@ -5,6 +5,7 @@ mod damage;
 #[cfg(test)]
 mod extents;
 mod file;
+mod journals;
 mod pages;
 mod store;
 

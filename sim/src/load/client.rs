@@ -100,7 +100,7 @@ pub struct Client {
     /// The producer id and epoch that it had before, and where the one that it has now is known.
     pub(super) before: Option<(i64, i16)>,
     /// With the last sequence that was acknowledged there.
-    pub(super) known_in: BTreeMap<Part, i32>,
+    pub(crate) known_in: BTreeMap<Part, i32>,
     features: BTreeSet<Feature>,
     /// It has just had records of this partition deleted.
     pub(super) trimmed: Option<Part>,
@@ -113,6 +113,8 @@ pub struct Client {
     /// What it does, if it follows a script.
     pub script: Option<Script>,
     opted_out: Option<usize>,
+    /// In a cluster: the partitions that its broker leads, as far as it knows.
+    pub(crate) reach: Vec<Part>,
     /// Topics whose records the broker stamps.
     pub(super) stamped: Vec<bool>,
 }
@@ -154,7 +156,25 @@ impl Client {
             churn: Churn::new(seed, plan.features.contains(&Feature::LongNames)),
             script: None,
             opted_out: plan.opted_out_topic(),
+            reach: Vec::new(),
             stamped: plan.topics.iter().map(Topic::is_stamped).collect(),
+        }
+    }
+
+    /// The same for a cluster, where it goes on until it is stopped.
+    ///
+    /// Idempotent producers avoid the topic from which records are deleted: a replica that begins at the log start cannot
+    /// recognise their retries.
+    pub(crate) fn in_cluster(plan: &Plan, number: usize) -> Client {
+        Client {
+            opted_out: Some(0),
+            is_calm: false,
+            ..Client::new(
+                plan,
+                number as u64,
+                Role::of(number, plan.clients),
+                u64::MAX,
+            )
         }
     }
 
@@ -320,6 +340,9 @@ impl Client {
 
     /// A partition, with its topic drawn first.
     fn some_part(&self, choice: &mut Choices, topics: &[u32]) -> Part {
+        if !self.reach.is_empty() {
+            return choice.pick(&self.reach);
+        }
         let topic = choice.below(topics.len() as u64) as usize;
         (topic, choice.below(u64::from(topics[topic])) as i32)
     }
@@ -375,6 +398,7 @@ impl Client {
     fn trim(&mut self, choice: &mut Choices, topics: &[u32], history: &mut History) -> Op {
         let part = match self.some_part(choice, topics) {
             WHOLE => (0, 0),
+            (1.., _) if history.is_replicated => (0, 0),
             part => part,
         };
         let known = history.part(part);

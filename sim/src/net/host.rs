@@ -26,7 +26,7 @@ const KEEPALIVE_US: u64 = 2_000_000;
 const LATENCY_US: (u64, u64) = (50, 1_500);
 
 /// The connections of one broker process.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Sockets {
     pub links: BTreeMap<ConnId, Link>,
     /// For each shard, the connection that is read although the shard has no budget.

@@ -44,7 +44,7 @@ pub struct Answer {
 }
 
 /// A connection, as the network and the broker's end of it see it.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Link {
     pub client: usize,
     pub shard: usize,

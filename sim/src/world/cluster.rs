@@ -80,15 +80,7 @@ impl Cluster {
         let seed = plan.seed;
         let mut history = History::default();
         history.node = NodeId(plan.node);
-        for (number, topic) in plan.topics.iter().enumerate() {
-            for index in 0..topic.partitions {
-                let part = history.part((number, index as i32));
-                part.retention = topic.has_retention();
-                part.kept_ms = topic.kept_ms();
-                let kept = topic.config("retention.bytes");
-                part.kept_bytes = kept.and_then(|bytes| u64::try_from(bytes).ok());
-            }
-        }
+        history.expect_topics(&plan.topics);
         let partitions = plan.topics.iter().map(|topic| u64::from(topic.partitions));
         let partitions: u64 = partitions.sum();
         let report = Report {

@@ -1,10 +1,6 @@
 //! Damage after the end, beyond what one replica can bear: the broker refuses loudly and leaves the
 //! file as it is, or everything is still there.
 
-use seedlog_core::log::journal::{FILE_HEADER, FILE_PRELUDE, PAGE};
-
-use seedlog_core::shard::LOCAL_STORE;
-
 use super::ending::Stage;
 use super::event::Event;
 use super::view::View;
@@ -15,9 +11,6 @@ use crate::plan::{Choices, Ending};
 const QUIET_US: u64 = 200_000;
 /// A broker goes on for up to so long on a damaged journal, which it reads only at a start.
 const IN_USE_US: u64 = 8_000_000;
-/// A header page: where the version stands, and the checksums, each over all bytes before it.
-const VERSION_AT: usize = 11;
-const CRCS_AT: [usize; 2] = [FILE_PRELUDE, FILE_HEADER];
 
 impl View<'_> {
     /// Everything was read once. Wait for quiet, damage a journal, start again.
@@ -43,39 +36,10 @@ impl View<'_> {
         if kind != Ending::JournalRotInUse {
             self.stop_broker();
         }
-        let mut choices = Choices::new(value, "ending", 0);
-        let file = self.file_to_damage(kind, &mut choices);
-        match kind {
-            Ending::JournalRot | Ending::JournalRotInUse => {
-                self.node.disk.change(&file, &mut |bytes| {
-                    let page = choices.below((bytes.len() as u64).div_ceil(PAGE)) * PAGE;
-                    let at = (page + choices.below(512)) as usize % bytes.len();
-                    bytes[at] ^= 1 << choices.below(8);
-                })
-            }
-            Ending::JournalLost => self.node.disk.lose(&file),
-            Ending::JournalsLost => {
-                for (name, _) in self.node.disk.list("journal") {
-                    self.node.disk.lose(&format!("journal/{name}"));
-                }
-            }
-            Ending::JournalCut => {
-                let bytes = self.node.disk.bytes(&file).unwrap_or_default();
-                let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-                let len = choices.below(used as u64 + 1) as usize;
-                self.node.disk.lose(&file);
-                self.node.disk.put(&file, bytes.slice(..len));
-            }
-            Ending::NewerFormat => self.node.disk.change(&file, &mut |bytes| {
-                for page in bytes.chunks_mut(PAGE as usize).take(2) {
-                    page[VERSION_AT] += 1;
-                    for at in CRCS_AT {
-                        let crc = crc32c::crc32c(&page[..at]);
-                        page[at..at + 4].copy_from_slice(&crc.to_be_bytes());
-                    }
-                }
-            }),
-        }
+        let file =
+            self.node
+                .disk
+                .damage_journal(kind, false, &mut Choices::new(value, "ending", 0));
         self.mark(kind.name());
         self.node.changed.insert(file.clone());
         if kind == Ending::JournalRotInUse {
@@ -83,19 +47,6 @@ impl View<'_> {
             return self.at(self.now_us + value % IN_USE_US, Event::Ending);
         }
         self.damaged_by(kind, file);
-    }
-
-    /// A journal; or, half of the time where a stopped broker's file rots or is lost, another that a start reads.
-    fn file_to_damage(&self, kind: Ending, choices: &mut Choices) -> String {
-        let disk = &self.node.disk;
-        let other =
-            matches!(kind, Ending::JournalRot | Ending::JournalLost) && choices.chance(1, 2);
-        let is_read = |path: &&str| path.starts_with("journal/") || *path == LOCAL_STORE;
-        let fits = |path: &&str| {
-            path.ends_with(".ring") != other && disk.bytes(path).is_some_and(|it| !it.is_empty())
-        };
-        let files: Vec<&str> = disk.paths().filter(is_read).filter(fits).collect();
-        files[choices.below(files.len() as u64) as usize].to_string()
     }
 
     /// The broker is stopped and its file is damaged.

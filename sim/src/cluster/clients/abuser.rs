@@ -3,10 +3,11 @@
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::NodeId;
+use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records;
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{require, Violation};
 use crate::plan::Clock;
 
@@ -16,6 +17,7 @@ const TIMEOUT_MS: i32 = 1_000;
 pub struct Abuser {
     /// What its last call may be refused with.
     refusals: &'static [ErrorCode],
+    id: PartitionId,
 }
 
 /// A batch of which one bit is wrong. A reader that gets it finds it garbled.
@@ -55,12 +57,10 @@ impl Script for Abuser {
         let offset = scene.draw.pick(&[i64::MIN, -7, 1 << 40, i64::MAX]);
         // The first id that holds no replicas is a controller's, or nobody's.
         let stranger = [0, scene.plan.holders() as i32];
+        self.id = route.id;
         let request;
         (request, self.refusals) = match scene.draw.below(6) {
-            0 => (
-                fetch(route, -1, offset),
-                &[OffsetOutOfRange, OffsetNotAvailable][..],
-            ),
+            0 => (fetch(route, -1, offset), &[OffsetOutOfRange][..]),
             1 => (fetch(route, i32::MAX, 0), &[UnknownLeaderEpoch][..]),
             2 => (
                 route.delete_before(offset),
@@ -74,10 +74,7 @@ impl Script for Abuser {
                     &[InvalidReplicaAssignment][..],
                 )
             }
-            _ => (
-                corrupt(route, scene),
-                &[CorruptMessage, NotEnoughReplicas][..],
-            ),
+            _ => (corrupt(route, scene), &[CorruptMessage][..]),
         };
         Some((route.leader, request))
     }
@@ -91,10 +88,19 @@ impl Script for Abuser {
             other => return Err(unasked(other)),
         };
         require!(error != ErrorCode::None, "abuse-taken", "{response:?}");
+        let (subject, refusals) = match response {
+            // The controller may know of the topic's deletion.
+            Response::AlterPartitionReassignments(_) => (
+                Subject::Controller,
+                &[ErrorCode::UnknownTopicOrPartition][..],
+            ),
+            _ => (Subject::Partition(self.id), &[][..]),
+        };
         scene.allows(
             "What cannot be",
+            subject,
             error,
-            &[self.refusals, ELSEWHERE, &[ErrorCode::RequestTimedOut]],
+            &[self.refusals, refusals].concat(),
         )?;
         if error == self.refusals[0] {
             scene.findings.count("abuse-refused");

@@ -1,8 +1,6 @@
 //! The administrator. Each creation and each change of configs carries a number of its own, so that the newest
 //! metadata shows which of them have taken effect, and how often.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use seedlog_core::api::{
     ConfigChange, ConfigChanges, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     IncrementalAlterConfigsRequest, NewConfig, NewTopic, Request, Response, TopicGrowth,
@@ -10,20 +8,16 @@ use seedlog_core::api::{
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
-use seedlog_core::metadata::Image;
 
+use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::Phase;
-use crate::cluster::monitor::setting;
-use crate::cluster::workload::{KEYED, PLAIN, TRIMMED};
+use crate::cluster::findings::Violation;
+use crate::cluster::history::{Phase, Promise, TopicChange};
+use crate::cluster::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
 
 const LASTING: [&str; 3] = [PLAIN, TRIMMED, KEYED];
 const PASSING: [&str; 2] = ["x", "y"];
 
-/// The config that carries the number. It is added to so much that no record expires.
-const TAG: &str = "retention.ms";
-const FIRST_TAG: u64 = 1_000_000_000;
 const TIMEOUT_MS: i32 = 1_500;
 
 #[derive(Clone, Default)]
@@ -35,19 +29,12 @@ pub struct Admin {
     name: &'static str,
     id: Uuid,
     total: u32,
-    /// Numbers that may yet take effect, once.
-    maybe: BTreeSet<u64>,
-    /// The number that each topic has.
-    tags: BTreeMap<Uuid, u64>,
-    /// Topics whose deletion was asked for, and whether it was acknowledged.
-    deleted: BTreeMap<Uuid, bool>,
-    partitions: BTreeMap<&'static str, u32>,
     served_in: Phase,
 }
 
 impl Admin {
     fn configs(&mut self, scene: &mut Scene) -> Vec<NewConfig> {
-        self.maybe.insert(self.calls);
+        record(TopicChange::Sent(self.calls), scene);
         let mut configs = vec![NewConfig::new(TAG, &(FIRST_TAG + self.calls).to_string())];
         if scene.draw.chance(1, 3) {
             let least =
@@ -137,7 +124,7 @@ impl Admin {
             return self.create(name, scene);
         };
         self.id = route.id.topic;
-        self.deleted.entry(self.id).or_default();
+        record(TopicChange::Deleting(self.id), scene);
         let topics = vec![TopicToDelete {
             name: None,
             id: self.id,
@@ -148,41 +135,10 @@ impl Admin {
             ..Default::default()
         })
     }
+}
 
-    /// The metadata has all that was acknowledged, and else only what may have happened.
-    fn holds(&mut self, image: &Image) -> Verdict {
-        for (id, topic) in image.topics() {
-            let Some(tag) = setting(topic, TAG).map(|it| it - FIRST_TAG) else {
-                continue;
-            };
-            let (name, before) = (topic.name(), self.tags.insert(*id, tag));
-            let is_known = before == Some(tag) || self.maybe.remove(&tag);
-            require!(
-                is_known,
-                "topic-change",
-                "{name} is as call {tag} left it, after {before:?}"
-            );
-            require!(
-                self.deleted.get(id) != Some(&true),
-                "topic-change",
-                "{name} was deleted"
-            );
-            let least = self.partitions.get(name).copied().unwrap_or(1);
-            require!(
-                topic.partitions() >= least,
-                "topic-change",
-                "{name} had {least} partitions"
-            );
-        }
-        for id in self.tags.keys().filter(|it| !self.deleted.contains_key(it)) {
-            require!(
-                image.topics().contains_key(id),
-                "topic-change",
-                "{id:?} is gone"
-            );
-        }
-        Ok(())
-    }
+fn record(change: TopicChange, scene: &mut Scene) {
+    scene.history.promises.push(Promise::Topic(change));
 }
 
 impl Script for Admin {
@@ -203,7 +159,6 @@ impl Script for Admin {
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let image = scene.monitor.newest();
         let (counter, error, refusal) = match &response {
             Response::CreateTopics(it) => (
                 "topic-created",
@@ -225,31 +180,26 @@ impl Script for Admin {
             }
             other => return Err(unasked(other)),
         };
-        // Not all brokers are registered yet, or still.
-        if error == ErrorCode::InvalidReplicationFactor
-            && (scene.plan.observers > 0 || !scene.history.unregistered.is_empty())
-        {
-            self.maybe.remove(&self.calls);
-            return Ok(false);
-        }
-        scene.allows(counter, error, &[&[refusal, ErrorCode::RequestTimedOut]])?;
+        scene.allows(counter, Subject::Controller, error, &[refusal])?;
         if error == ErrorCode::None || error == refusal {
-            self.maybe.remove(&self.calls);
             self.made = LASTING.len().min(self.made + 1);
             self.served_in = scene.history.phase;
         }
-        if error == ErrorCode::None {
-            scene.findings.count(counter);
-            match &response {
-                Response::CreateTopics(it) => self.tags.extend([(it.topics[0].id, self.calls)]),
-                Response::DeleteTopics(_) => self.deleted.extend([(self.id, true)]),
-                Response::CreatePartitions(_) => self.partitions.extend([(self.name, self.total)]),
-                _ => self
-                    .tags
-                    .extend(image.named(self.name).map(|(id, _)| (id, self.calls))),
+        let change = match &response {
+            _ if [ErrorCode::RequestTimedOut, ErrorCode::KafkaStorageError].contains(&error) => {
+                return Ok(false)
             }
-        }
-        self.holds(image).map(|()| false)
+            _ if error != ErrorCode::None => TopicChange::Refused(self.calls),
+            Response::CreateTopics(it) => TopicChange::Created(it.topics[0].id, self.calls),
+            Response::DeleteTopics(_) => TopicChange::Deleted(self.id),
+            Response::CreatePartitions(_) => TopicChange::Grown(self.name, self.total),
+            _ => TopicChange::Altered(self.name, self.calls),
+        };
+        scene
+            .findings
+            .count_many(counter, (error == ErrorCode::None).into());
+        record(change, scene);
+        Ok(false)
     }
 
     fn is_done(&self, phase: Phase) -> bool {

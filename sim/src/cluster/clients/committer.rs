@@ -9,7 +9,8 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Routes, Scene, Script, NO_COORDINATOR};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::facts::Fact;
 use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::Phase;
@@ -123,8 +124,11 @@ impl Script for Committer {
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let home = scene.home_of(&self.group);
+        let mut subject = Subject::Group(home);
         let (api, error) = match response {
             Response::FindCoordinator(told) => {
+                subject = Subject::Coordinator(home);
                 self.asked = told.coordinators[0].node;
                 ("FindCoordinator", told.coordinators[0].error)
             }
@@ -148,7 +152,7 @@ impl Script for Committer {
         };
         self.coordinator = (error == ErrorCode::None).then_some(self.asked);
         scene
-            .allows(api, error, &[NO_COORDINATOR])
+            .allows(api, subject, error, &[])
             .map(|()| error == ErrorCode::None)
     }
 

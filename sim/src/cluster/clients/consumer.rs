@@ -9,20 +9,14 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::facts::Fact;
 use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::Phase;
 
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
-
-/// A leader has changed, and somebody has not caught up with that (KIP-320, KIP-207).
-pub const NEW_LEADER: &[ErrorCode] = &[
-    ErrorCode::FencedLeaderEpoch,
-    ErrorCode::UnknownLeaderEpoch,
-    ErrorCode::OffsetNotAvailable,
-];
 
 #[derive(Clone, Default)]
 pub struct Consumer {
@@ -53,12 +47,12 @@ impl Consumer {
             return Ok(());
         }
         if told.error != ErrorCode::None {
-            return scene.allows("Fetch", told.error, &[ELSEWHERE, NEW_LEADER]);
+            return scene.allows("Fetch", Subject::Partition(id), told.error, &[]);
         }
         // A fetch of committed records needs no lease. So a former leader may serve some that were deleted since, or
         // send the consumer to a follower for them.
         let is_sent_on = told.preferred_read_replica.0 >= 0 && from < told.high_watermark;
-        if (told.bytes() > 0 || is_sent_on) && !scene.is_last_leader(id, self.route.leader) {
+        if (told.bytes() > 0 || is_sent_on) && !scene.has_led(id) {
             self.least_start = 0;
         }
         self.starts_at(told.log_start_offset, scene)?;
@@ -211,7 +205,7 @@ impl Script for Consumer {
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         match response {
             Response::Fetch(told) => {
-                scene.allows("Fetch", told.error, &[])?;
+                scene.allows("Fetch", Subject::Controller, told.error, &[])?;
                 let told = &told.topics[0].partitions[0];
                 self.fetched(told, scene)
                     .map(|()| told.error == ErrorCode::None)
@@ -221,7 +215,12 @@ impl Script for Consumer {
                     self.listed(told.offset, scene).map(|()| true)
                 }
                 told => scene
-                    .allows("ListOffsets", told.error, &[ELSEWHERE, NEW_LEADER])
+                    .allows(
+                        "ListOffsets",
+                        Subject::Partition(self.route.id),
+                        told.error,
+                        &[],
+                    )
                     .map(|()| false),
             },
             other => Err(unasked(&other)),

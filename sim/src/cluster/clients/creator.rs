@@ -3,6 +3,7 @@
 use seedlog_core::api::{CreateTopicsRequest, NewConfig, NewTopic, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
+use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
@@ -53,9 +54,7 @@ impl Script for Creator {
         };
         match told.topics[0].error {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(self.missing.pop()),
-            // Not all brokers are registered yet.
-            ErrorCode::InvalidReplicationFactor => {}
-            error => scene.allows("CreateTopics", error, &[&[ErrorCode::RequestTimedOut]])?,
+            error => scene.allows("CreateTopics", Subject::Controller, error, &[])?,
         }
         Ok(false)
     }

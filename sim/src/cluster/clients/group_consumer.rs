@@ -8,14 +8,13 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::consumer::NEW_LEADER;
-use super::scene::{
-    unasked, Call, Route, Routes, Scene, Script, ELSEWHERE, LEASE_US, NO_COORDINATOR,
-};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::facts::Fact;
 use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::groups::Group;
 use crate::cluster::history::Phase;
+use crate::cluster::troubles::LEASE_US;
 use crate::cluster::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
 
 /// A member stops using its partitions so long after it sent its last answered heartbeat. That is its session on the
@@ -263,7 +262,7 @@ impl GroupConsumer {
                 require!(may_be, "lost", "{id:?}: {from} is out of range");
                 from.max(start)
             }
-            error => return scene.allows("Fetch", error, &[ELSEWHERE, NEW_LEADER]),
+            error => return scene.allows("Fetch", Subject::Partition(id), error, &[]),
         };
         scene.findings.count_many("consumed", (next - from) as u64);
         self.session.positions.insert(id, Some(next));
@@ -351,12 +350,16 @@ impl Script for GroupConsumer {
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         if let Response::Fetch(told) = &response {
-            scene.allows("Fetch", told.error, &[])?;
+            scene.allows("Fetch", Subject::Controller, told.error, &[])?;
             let told = &told.topics[0].partitions[0];
             return self
                 .heard_fetch(told, scene)
                 .map(|()| told.error == ErrorCode::None);
         }
+        let subject = match response {
+            Response::FindCoordinator(_) => Subject::Coordinator(scene.home_of(&self.group)),
+            _ => Subject::Group(scene.home_of(&self.group)),
+        };
         let error = self.heard_coordinator(response, scene)?;
         let is_out_of_date = OUT_OF_DATE.contains(&error);
         if is_out_of_date {
@@ -364,7 +367,7 @@ impl Script for GroupConsumer {
         }
         let is_there = self.is_current && (error == ErrorCode::None || is_out_of_date);
         self.session.coordinator = is_there.then_some(self.asked);
-        scene.allows("A group consumer", error, &[NO_COORDINATOR, OUT_OF_DATE])?;
+        scene.allows("A group consumer", subject, error, OUT_OF_DATE)?;
         Ok(is_there)
     }
 

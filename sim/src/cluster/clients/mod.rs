@@ -2,30 +2,36 @@
 
 mod abuser;
 mod admin;
-mod classic;
+mod answers;
+mod auditor;
 mod committer;
 mod consumer;
 mod creator;
 mod group_consumer;
-mod members;
+mod mixed;
 mod mover;
 mod operator;
 mod pipeliner;
 mod producer;
 mod scene;
+mod scripted;
 mod trimmer;
+mod unclean;
 
-use std::collections::BTreeMap;
-
-use seedlog_core::api::{MetadataRequest, MetadataResponse, Request, Response};
-use seedlog_core::ids::{CallId, ConnId, PartitionId};
+use seedlog_core::api::{MetadataResponse, Request, Response};
+use seedlog_core::ids::PartitionId;
 
 use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
-use super::node::Place;
 use super::plan::Plan;
+use answers::Subject;
 pub use scene::Scene;
-use scene::{Call, Route, Routes, Script};
+use scene::{Call, LastCall, Route, Routes, Script};
+
+/// A client that waits so long has waited for longer than a healthy broker takes.
+const PATIENT_US: u64 = 1_500_000;
+/// A client with nothing to do looks again after this time.
+const POLL_US: u64 = 50_000;
 
 /// A script, what it knows of leaders, and its call.
 #[derive(Clone)]
@@ -37,11 +43,17 @@ pub struct Client {
     slowness: u64,
     routes: Routes,
     trusts_routes: bool,
-    /// The calls of its connection that it has not heard of, with the answers that have overtaken others.
-    open: BTreeMap<CallId, Option<Response>>,
-    pub calls: u64,
-    pub conn: Option<ConnId>,
-    pub place: Option<Place>,
+    /// Its last call fetches metadata, and so many in a row have.
+    metadata_calls: u64,
+    /// Its last call is a Produce.
+    is_producing: bool,
+    /// It does nothing before then, unless the faults end.
+    naps_until_us: u64,
+    /// The responses to that call that have not come.
+    expected: usize,
+    pub call: LastCall,
+    /// How many connections it has opened.
+    pub connections: u64,
 }
 
 impl Client {
@@ -52,10 +64,12 @@ impl Client {
             slowness,
             routes: Routes::new(),
             trusts_routes: false,
-            open: BTreeMap::new(),
-            calls: 0,
-            conn: None,
-            place: None,
+            metadata_calls: 0,
+            is_producing: false,
+            naps_until_us: 0,
+            expected: 0,
+            call: LastCall::default(),
+            connections: 0,
         }
     }
 
@@ -112,24 +126,10 @@ impl Client {
                 1,
             ));
         }
-        for nth in 0..plan.classic_members {
-            all.push(Client::new(
-                format!("classic {nth}"),
-                classic::Member::default(),
-                2,
-            ));
-        }
         if plan.operator > 0 {
             all.push(Client::new(
                 "operator".into(),
                 operator::Operator::default(),
-                1,
-            ));
-        }
-        if plan.members > 0 {
-            all.push(Client::new(
-                "members".into(),
-                members::Members::new(plan.members),
                 1,
             ));
         }
@@ -143,6 +143,26 @@ impl Client {
         if plan.abuser > 0 {
             all.push(Client::new("abuser".into(), abuser::Abuser::default(), 1));
         }
+        if plan.unclean > 0 {
+            all.push(Client::new(
+                "unclean operator".into(),
+                unclean::Unclean::default(),
+                1,
+            ));
+        }
+        for (nth, script) in mixed::Mixed::all(plan).into_iter().enumerate() {
+            all.push(Client::new(format!("mixed {nth}"), script, 1));
+        }
+        if plan.mixed_clients > 0 {
+            all.push(Client::new(
+                "last reader".into(),
+                auditor::Auditor::new(plan),
+                1,
+            ));
+        }
+        for (name, script) in scripted::Scripted::all(plan) {
+            all.push(Client::new(name, script, 1));
+        }
         all
     }
 
@@ -152,80 +172,143 @@ impl Client {
     }
 
     pub fn is_done(&self, phase: Phase) -> bool {
-        self.script.is_done(phase)
+        // A write that is still open could be acknowledged after its partition has been read.
+        let is_writing = phase == Phase::Writing && self.call.is_open && self.is_producing;
+        self.script.is_done(phase) && !is_writing
     }
 
     pub fn ask(&mut self, scene: &mut Scene) -> Option<Call> {
-        if matches!(scene.history.phase, Phase::Healed | Phase::Resting) {
+        if matches!(
+            scene.history.phase,
+            Phase::Healed | Phase::Idle | Phase::Resting
+        ) {
             self.trusts_routes = false;
             return None;
         }
-        if !self.script.is_running(scene.findings.now_us) {
+        if !self.script.is_running(scene.findings.now_us) || self.naps(scene) {
             return None;
         }
-        if !self.trusts_routes || scene.draw.chance(1, 12) {
-            let request = MetadataRequest {
-                topics: None,
-                ..MetadataRequest::default()
-            };
-            return Some((scene.any_node(), Request::Metadata(request)));
+        if self.script.wakes_us().is_none() && (!self.trusts_routes || scene.draw.chance(1, 12)) {
+            return Some(scene.fetch_metadata());
         }
         self.script.ask(&self.routes, scene)
+    }
+
+    fn naps(&mut self, scene: &mut Scene) -> bool {
+        let (plan, now_us) = (scene.plan, scene.findings.now_us);
+        if plan.nap_ms == 0 || now_us >= plan.chaos_ms * 1_000 {
+            return false;
+        }
+        if now_us >= self.naps_until_us && scene.draw.chance(1, 50) {
+            scene.findings.count("nap");
+            self.naps_until_us = now_us + scene.draw.below(plan.nap_ms * 1_000);
+        }
+        now_us < self.naps_until_us
+    }
+
+    /// How long it waits after it has had nothing to ask.
+    pub fn idle_us(&self, scene: &Scene) -> u64 {
+        let now_us = scene.findings.now_us;
+        let wakes_us = self.script.wakes_us().filter(|it| *it > now_us);
+        let wakes_us = wakes_us.unwrap_or(now_us + POLL_US);
+        wakes_us.max(scene.history.idle_until_us) - now_us
     }
 
     pub fn keeps_order(&self) -> bool {
         self.script.keeps_order()
     }
 
-    /// See [`Script::behind`].
-    pub fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
-        let behind = self.script.behind(scene);
-        self.open = (0..)
-            .map(|call| (CallId(call), None))
-            .take(1 + behind.len())
-            .collect();
-        behind
+    /// The requests of the call that begins with `first`, and how long it waits after the last. Each comes with the
+    /// microseconds since the one before, and its version.
+    pub fn requests(
+        &mut self,
+        first: Request,
+        scene: &mut Scene,
+    ) -> (Vec<(u64, Request, Option<i16>)>, u64) {
+        let is_metadata = matches!(&first, Request::Metadata(it) if it.topics.is_none());
+        self.metadata_calls = if is_metadata {
+            self.metadata_calls + 1
+        } else {
+            0
+        };
+        self.is_producing = matches!(first, Request::Produce(_)) && !self.script.is_numbered();
+        let mut requests = vec![(0, first, self.script.version())];
+        if !is_metadata {
+            let behind = self.script.behind(scene).into_iter();
+            requests.extend(behind.map(|(after_us, request)| (after_us, request, None)));
+        }
+        let is_answered =
+            |request: &Request| !matches!(request, Request::Produce(it) if it.acks == 0);
+        self.expected = requests.iter().filter(|it| is_answered(&it.1)).count();
+        let timeout_us = self.script.timeout_us(scene);
+        self.call.is_patient = timeout_us >= PATIENT_US;
+        (requests, timeout_us)
     }
 
-    /// An answer has come, or none will. Once no call is open, returns the microseconds until the next.
+    pub fn expects_response(&self) -> bool {
+        self.expected > 0
+    }
+
+    /// A response has come, or no more will. Once its call is over, returns the microseconds until the next.
     pub fn take(
         &mut self,
-        answer: Option<(CallId, Response)>,
+        response: Option<Response>,
         scene: &mut Scene,
     ) -> Result<Option<u64>, Violation> {
-        let Some((call, response)) = answer else {
-            return self.hear(None, scene).map(Some);
+        self.expected = response.as_ref().map_or(0, |_| self.expected - 1);
+        let partitions = &scene.history.troubles.partitions;
+        let is_old = |it: &&Route| {
+            partitions
+                .get(&it.id)
+                .is_none_or(|now| now.leader_epoch != it.epoch)
         };
-        self.open.insert(call, Some(response));
-        let mut pause_us = 0;
-        while let Some(first) = self.open.first_entry().filter(|it| it.get().is_some()) {
-            let response = first.remove();
-            pause_us = self.hear(response, scene)?;
+        scene.old_routes = self
+            .routes
+            .values()
+            .filter(is_old)
+            .map(|it| it.id)
+            .collect();
+        match response {
+            Some(Response::Metadata(told)) if self.metadata_calls > 0 => {
+                self.learn(&told, scene)?;
+                return Ok(Some(if self.metadata_calls > 1 {
+                    POLL_US
+                } else {
+                    100
+                }));
+            }
+            Some(response) => self.trusts_routes = self.script.hear(response, scene)?,
+            None => {
+                self.trusts_routes = false;
+                self.script.missed(scene);
+            }
         }
-        Ok(self.open.is_empty().then_some(pause_us))
+        Ok((self.expected == 0).then(|| self.pause_us(scene)))
     }
 
-    fn hear(&mut self, response: Option<Response>, scene: &mut Scene) -> Result<u64, Violation> {
-        match response {
-            Some(Response::Metadata(told)) => return self.learn(&told, scene).map(|()| 100),
-            Some(response) => self.trusts_routes = self.script.hear(response, scene)?,
-            None => self.trusts_routes = false,
+    fn pause_us(&self, scene: &mut Scene) -> u64 {
+        let (plan, now_us) = (scene.plan, scene.findings.now_us);
+        if let Some(wakes_us) = self.script.wakes_us() {
+            return wakes_us.saturating_sub(now_us);
         }
         let pace_ms = match scene.history.phase {
             Phase::Chaos if self.script.is_done(Phase::Chaos) && scene.draw.chance(3, 4) => {
-                scene.plan.pace_ms * self.slowness
+                plan.pace_ms * self.slowness
             }
             _ if self.trusts_routes => 2,
             _ => 50,
         };
-        Ok(scene.draw.below(pace_ms * 2_000))
+        scene.draw.below(pace_ms * 2_000)
     }
 
     fn learn(&mut self, told: &MetadataResponse, scene: &Scene) -> Verdict {
         self.routes.clear();
         self.trusts_routes = true;
-        for topic in told.topics.iter().filter(|it| !it.is_internal) {
-            scene.allows("Metadata", topic.error, &[])?;
+        self.script.learn(told);
+        let is_numbered = self.script.is_numbered();
+        let topics = told.topics.iter().filter(|it| !it.is_internal);
+        for topic in topics.filter(|it| scene.plan.is_numbered(it.name()) == is_numbered) {
+            scene.allows("Metadata", Subject::Controller, topic.error, &[])?;
             for partition in topic.partitions.iter().filter(|it| it.leader.0 >= 0) {
                 let (leader, epoch) = (partition.leader, partition.leader_epoch);
                 let host = told

@@ -6,49 +6,52 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::metadata::{PartitionState, ThrottleKeys, OFFSETS_TOPIC};
+use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
+use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::{Phase, Promise};
 
 const TIMEOUT_MS: i32 = 1_500;
 /// Bytes a second at which what a run writes is still copied well within a phase.
 const RATES: [&str; 2] = ["150000", "600000"];
 /// What a controller may say to any of these.
 const NOT_NOW: &[ErrorCode] = &[
-    ErrorCode::RequestTimedOut,
     ErrorCode::ThrottlingQuotaExceeded,
     ErrorCode::UnknownTopicOrPartition,
 ];
 
 #[derive(Clone, Default)]
 pub struct Mover {
+    /// Each partition's topic and replicas, by the last metadata.
+    partitions: BTreeMap<PartitionId, (String, Vec<NodeId>)>,
     /// Of the last call: its partition, and where that is to go.
     id: PartitionId,
     target: Option<Vec<NodeId>>,
+    /// The partition whose reassignment was acknowledged last.
+    moving: Option<PartitionId>,
     /// Changes that have had no answer, and may come about at any time.
     open: BTreeMap<PartitionId, u64>,
 }
 
 impl Mover {
-    fn reassign(&mut self, name: String, state: &PartitionState, scene: &mut Scene) -> Request {
-        let brokers = scene
-            .monitor
-            .newest()
-            .members()
-            .values()
-            .filter(|it| it.is_broker);
-        let mut target = Vec::from_iter(brokers.map(|it| it.node));
-        let count = scene.draw.between(scene.plan.least_copies, 4) as usize;
+    fn reassign(&mut self, name: String, replicas: &[NodeId], scene: &mut Scene) -> Request {
+        let mut target = Vec::from_iter((0..scene.plan.holders() as i32).map(NodeId));
+        // With one replica, a numbered topic's `flush.messages` would give up durability.
+        let least = scene
+            .plan
+            .least_copies
+            .max(1 + u64::from(scene.plan.is_numbered(&name)));
+        let count = scene.draw.between(least, 4) as usize;
         target.sort_by_cached_key(|_| scene.draw.below(1 << 20));
         match scene.draw.chance(1, 5) {
-            true => target.retain(|it| state.replicas.contains(it)),
+            true => target.retain(|it| replicas.contains(it)),
             false => target.truncate(count),
         }
         let cancels = scene
             .draw
-            .chance(1, if state.target.is_empty() { 20 } else { 2 });
+            .chance(1, if self.moving == Some(self.id) { 3 } else { 20 });
         self.target = Some(target).filter(|_| !cancels);
         *self.open.entry(self.id).or_default() += 1;
         let route = Route {
@@ -65,19 +68,19 @@ impl Mover {
             ErrorCode::InvalidReplicaAssignment,
             ErrorCode::NoReassignmentInProgress,
         ];
+        let refusals = [NOT_NOW, &refusals[..=usize::from(self.target.is_none())]].concat();
         scene.allows(
             "AlterPartitionReassignments",
+            Subject::Controller,
             error,
-            &[NOT_NOW, &refusals[..=usize::from(self.target.is_none())]],
+            &refusals,
         )?;
         let open = self.open.entry(self.id).or_default();
         *open -= u64::from(error != ErrorCode::RequestTimedOut);
-        let image = scene.monitor.newest();
-        let (Some(topic), Some(state), ErrorCode::None) =
-            (image.topic_of(self.id), image.partition(self.id), error)
-        else {
+        if error != ErrorCode::None {
             return Ok(());
-        };
+        }
+        self.moving = self.target.as_ref().map(|_| self.id);
         scene.findings.count(if self.target.is_some() {
             "reassigned"
         } else {
@@ -85,19 +88,11 @@ impl Mover {
         });
         // A late request may have been meant for an earlier topic of another one's name.
         let lasting = scene.plan.workload.topic_names();
-        let is_known =
-            *open == 0 && (lasting.contains(&topic.name()) || topic.name() == OFFSETS_TOPIC);
-        let is_so = self
-            .target
-            .as_ref()
-            .map_or(state.target.is_empty(), |it| it == state.final_replicas());
-        require!(
-            is_so || !is_known,
-            "not-reassigned",
-            "{:?} is {state:?}, and was to be {:?}",
-            self.id,
-            self.target
-        );
+        let name = &self.partitions[&self.id].0[..];
+        if *open == 0 && (lasting.contains(&name) || name == OFFSETS_TOPIC) {
+            let promise = Promise::Reassigned(self.id, self.target.clone());
+            scene.history.promises.push(promise);
+        }
         Ok(())
     }
 }
@@ -135,17 +130,13 @@ fn throttle(topic: String, scene: &mut Scene) -> Request {
 
 impl Script for Mover {
     fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        let (monitor, image) = (scene.monitor, scene.monitor.newest());
         if scene.history.phase != Phase::Chaos {
             return None;
         }
-        if scene.draw.chance(1, 2) {
-            self.id = scene.any_of(monitor.partitions().map(|it| it.0))?;
+        if scene.draw.chance(1, 2) || !self.partitions.contains_key(&self.id) {
+            self.id = scene.any_of(self.partitions.keys().copied())?;
         }
-        let (name, state) = (
-            image.topic_of(self.id)?.name().to_string(),
-            image.partition(self.id)?,
-        );
+        let (name, replicas) = self.partitions[&self.id].clone();
         let request = match scene.draw.below(8) {
             0 => throttle(name, scene),
             1 | 2 => {
@@ -161,9 +152,23 @@ impl Script for Mover {
                     timeout_ms: TIMEOUT_MS,
                 })
             }
-            _ => self.reassign(name, state, scene),
+            _ => self.reassign(name, &replicas, scene),
         };
         Some((scene.any_node(), request))
+    }
+
+    fn learn(&mut self, told: &MetadataResponse) {
+        self.partitions.clear();
+        for topic in &told.topics {
+            for it in &topic.partitions {
+                let id = PartitionId {
+                    topic: topic.id,
+                    index: it.index as u32,
+                };
+                self.partitions
+                    .insert(id, (topic.name().into(), it.replicas.clone()));
+            }
+        }
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
@@ -172,19 +177,20 @@ impl Script for Mover {
                 self.reassigned(told.topics[0].partitions[0].error, scene)?
             }
             Response::ElectLeaders(told) => {
-                scene.allows("ElectLeaders", told.error, &[&[ErrorCode::RequestTimedOut]])?;
+                scene.allows("ElectLeaders", Subject::Controller, told.error, &[])?;
                 for it in told.topics.iter().flat_map(|it| &it.partitions) {
                     match it.error {
                         ErrorCode::None => scene.findings.count("preferred-elected"),
                         ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => {}
-                        error => scene.allows("ElectLeaders", error, &[NOT_NOW])?,
+                        error => {
+                            scene.allows("ElectLeaders", Subject::Controller, error, NOT_NOW)?
+                        }
                     }
                 }
             }
-            Response::IncrementalAlterConfigs(told) => told
-                .results
-                .iter()
-                .try_for_each(|it| scene.allows("a throttle", it.error, &[NOT_NOW]))?,
+            Response::IncrementalAlterConfigs(told) => told.results.iter().try_for_each(|it| {
+                scene.allows("a throttle", Subject::Controller, it.error, NOT_NOW)
+            })?,
             other => return Err(unasked(&other)),
         }
         Ok(true)

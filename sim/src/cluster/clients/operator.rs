@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::api::{
-    AddRaftVoterRequest, RemoveRaftVoterRequest, Request, Response, UnregisterBrokerRequest,
+    AddRaftVoterRequest, MetadataResponse, RemoveRaftVoterRequest, Request, Response,
+    UnregisterBrokerRequest,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::OFFSETS_TOPIC;
 
+use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::{require, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::findings::Violation;
+use crate::cluster::history::{Phase, Promise};
 
 #[derive(Clone, Default)]
 pub struct Operator {
@@ -21,26 +23,33 @@ pub struct Operator {
     maybe: BTreeSet<(u64, NodeId, bool)>,
     /// What was acknowledged last.
     is_voter: BTreeMap<NodeId, bool>,
+    /// What any response has implied last.
+    seems_voter: BTreeMap<NodeId, bool>,
+    /// By the last metadata: the unfenced brokers, and whether the offsets topic exists.
+    brokers: Vec<NodeId>,
+    has_offsets: bool,
 }
 
 impl Script for Operator {
     fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        let (image, plan) = (scene.monitor.newest(), scene.plan);
+        let plan = scene.plan;
         if scene.history.phase != Phase::Chaos {
             return None;
         }
-        let away = image
-            .members()
-            .keys()
-            .copied()
-            .filter(|it| image.unfenced(*it).is_none());
+        scene
+            .history
+            .troubles
+            .disturb_quorum(scene.findings.now_us + 5_000_000);
+        let away = (0..plan.holders() as i32)
+            .map(NodeId)
+            .filter(|it| !self.brokers.contains(it));
         let away = scene.any_of(away).filter(|_| scene.draw.chance(1, 3));
         let node = away.unwrap_or(NodeId(scene.draw.below(plan.brokers) as i32));
-        let adds = scene.monitor.voters.newest() & 1 << node.0 == 0;
+        let is_founder = node.0 as u64 >= plan.observers;
+        let adds = !self.seems_voter.get(&node).copied().unwrap_or(is_founder);
         // The offsets keep the replicas that they get, and a registration is what tells a restored folder.
-        let may_unregister = image.named(OFFSETS_TOPIC).is_some() && !plan.loses_folders();
-        if may_unregister && ((adds && image.unfenced(node).is_none()) || scene.draw.chance(1, 10))
-        {
+        let may_unregister = self.has_offsets && !plan.loses_folders();
+        if may_unregister && ((adds && away == Some(node)) || scene.draw.chance(1, 10)) {
             scene.history.unregistered.insert(node);
             return Some((
                 scene.any_node(),
@@ -64,6 +73,11 @@ impl Script for Operator {
         Some((scene.any_node(), request))
     }
 
+    fn learn(&mut self, told: &MetadataResponse) {
+        self.brokers = told.brokers.iter().map(|it| it.node).collect();
+        self.has_offsets = told.topics.iter().any(|it| it.name() == OFFSETS_TOPIC);
+    }
+
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         let (counter, error, refusal) = match &response {
             Response::AddRaftVoter(it) => ("voter-added", it.error, ErrorCode::DuplicateVoter),
@@ -75,12 +89,9 @@ impl Script for Operator {
         };
         scene.allows(
             counter,
+            Subject::Controller,
             error,
-            &[&[
-                refusal,
-                ErrorCode::InvalidRequest,
-                ErrorCode::RequestTimedOut,
-            ]],
+            &[refusal, ErrorCode::InvalidRequest],
         )?;
         if error == ErrorCode::None {
             scene.findings.count(counter);
@@ -88,16 +99,16 @@ impl Script for Operator {
         if error != ErrorCode::RequestTimedOut && !matches!(response, Response::UnregisterBroker(_))
         {
             self.maybe.remove(&self.asked);
+            let is_so = error == ErrorCode::None || error == refusal;
+            self.seems_voter
+                .extend(is_so.then_some((self.asked.1, self.asked.2)));
             self.is_voter
                 .extend((error == ErrorCode::None).then_some((self.asked.1, self.asked.2)));
         }
         for (node, was) in &self.is_voter {
-            let is = scene.monitor.voters.newest() & 1 << node.0 != 0;
-            require!(
-                is == *was || self.maybe.iter().any(|it| (it.1, it.2) == (*node, is)),
-                "change-lost",
-                "{node:?} is a voter: {is}"
-            );
+            if !self.maybe.iter().any(|it| (it.1, it.2) == (*node, !was)) {
+                scene.history.promises.push(Promise::Voter(*node, *was));
+            }
         }
         Ok(true)
     }

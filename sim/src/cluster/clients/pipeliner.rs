@@ -8,9 +8,10 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE, NO_COORDINATOR};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::history::{Phase, Promise};
 use crate::cluster::workload::{PLAIN, TRIMMED};
 use crate::plan::Clock;
 
@@ -25,8 +26,6 @@ pub struct Pipeliner {
     /// How many of them have had their answer on this connection.
     answered: usize,
     unsent: Vec<Request>,
-    /// They went to another broker than the last leader.
-    is_misled: bool,
 }
 
 impl Pipeliner {
@@ -52,20 +51,16 @@ impl Pipeliner {
         }
     }
 
-    /// This batch was committed and may be deleted. As in Kafka, a replica that began behind it cannot know it again.
-    fn is_deleted(&self, sequence: i32, scene: &mut Scene) -> bool {
-        let start = scene.history.log(self.route.id).start_asked;
-        let mut deleted = scene.monitor.commits[&self.route.id].batches.range(..start);
-        deleted.any(|(_, (it, _))| (Some(it.producer_id), it.base_sequence) == (self.id, sequence))
-    }
-
     fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Verdict {
         let (id, is_first) = (self.route.id, self.answered == 0);
         let (sequence, record) = self.window[self.answered].clone();
         let is_over = match told.error {
             ErrorCode::None => {
                 scene.findings.count("pipelined");
-                scene.history.fresh_acks.push((id, told.base_offset + 1));
+                scene
+                    .history
+                    .promises
+                    .push(Promise::Committed(id, told.base_offset + 1));
                 scene.history.acknowledged(
                     id,
                     &Record {
@@ -75,22 +70,30 @@ impl Pipeliner {
                 )?;
                 is_first
             }
-            ErrorCode::OutOfOrderSequenceNumber if is_first && !self.is_misled => {
+            // As in Kafka, a replica that began behind a committed batch cannot know it again.
+            ErrorCode::OutOfOrderSequenceNumber if is_first && scene.has_led(id) => {
+                let (producer, below) = (self.id.unwrap_or(-1), scene.history.log(id).restarted_at);
                 require!(
-                    self.is_deleted(sequence, scene),
+                    below > 0,
                     "overtaken",
-                    "{id:?} refuses {sequence}, the oldest batch of producer {:?}",
-                    self.id
+                    "{id:?} refuses {sequence}, the oldest batch of producer {producer}"
                 );
+                scene.history.promises.push(Promise::Deleted {
+                    id,
+                    producer,
+                    sequence,
+                    below,
+                });
                 true
             }
+            error if scene.has_forgotten_producer(id, error) => false,
             error => {
-                let again = [
-                    ErrorCode::OutOfOrderSequenceNumber,
-                    ErrorCode::NotEnoughReplicas,
-                    ErrorCode::RequestTimedOut,
-                ];
-                scene.allows("Produce", error, &[ELSEWHERE, &again])?;
+                scene.allows(
+                    "Produce",
+                    Subject::Partition(id),
+                    error,
+                    &[ErrorCode::OutOfOrderSequenceNumber],
+                )?;
                 false
             }
         };
@@ -125,7 +128,7 @@ impl Script for Pipeliner {
             .get(&self.route.id)
             .filter(|_| !is_chaos || scene.draw.chance(2, 3));
         let node = leader.map_or_else(|| scene.any_node(), |it| it.leader);
-        (self.answered, self.is_misled) = (0, !scene.is_last_leader(self.route.id, node));
+        self.answered = 0;
         self.unsent = self.window.iter().map(|it| self.request(it)).collect();
         Some((node, self.unsent.remove(0)))
     }
@@ -145,7 +148,7 @@ impl Script for Pipeliner {
                 self.sequences.clear();
             }
             Response::InitProducerId(told) => {
-                scene.allows("InitProducerId", told.error, &[NO_COORDINATOR])?
+                scene.allows("InitProducerId", Subject::Controller, told.error, &[])?
             }
             Response::Produce(told) => self.produced(&told.topics[0].partitions[0], scene)?,
             other => return Err(unasked(&other)),

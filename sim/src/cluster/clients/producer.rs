@@ -10,9 +10,10 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{Verdict, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::history::{Phase, Promise};
 use crate::plan::Clock;
 
 /// A producer's way to one partition.
@@ -22,8 +23,6 @@ struct Lane {
     /// The batch that is not acknowledged, and when it was made.
     records: Vec<Record>,
     made_in: Phase,
-    /// It went to a former leader, which cannot know the batches before it.
-    is_misled: bool,
     /// The place of its last try in `History::goodput`.
     counted: Option<usize>,
 }
@@ -45,7 +44,6 @@ impl Producer {
 
     fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
         let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
-        lane.is_misled = !scene.is_last_leader(id, route.leader);
         let counts = route.name == scene.plan.workload.first_topic()
             && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
         lane.counted = counts.then_some(scene.history.goodput.len());
@@ -76,31 +74,31 @@ impl Producer {
         scene: &mut Scene,
     ) -> Verdict {
         let lane = self.lanes.entry(id).or_default();
+        // A former leader does not know the batches that its successor has taken.
+        if told.error == ErrorCode::OutOfOrderSequenceNumber && !scene.has_led(id) {
+            return Ok(());
+        }
+        if !(self.is_idempotent && scene.has_forgotten_producer(id, told.error)) {
+            scene.allows("Produce", Subject::Partition(id), told.error, &[])?;
+        }
         match told.error {
             ErrorCode::None => {}
-            ErrorCode::OutOfOrderSequenceNumber if lane.is_misled => return Ok(()),
             ErrorCode::NotEnoughReplicas => {
                 scene.findings.count("not-enough-replicas");
                 let mut given_up = lane.records.iter().filter(|_| !self.is_idempotent);
                 return given_up.try_for_each(|it| scene.history.refused(it));
             }
-            error => {
-                return scene.allows(
-                    &format!("Produce to {id:?}"),
-                    error,
-                    &[ELSEWHERE, &[ErrorCode::RequestTimedOut]],
-                )
-            }
+            _ => return Ok(()),
         }
         scene.findings.count("acknowledged");
         if let Some(at) = lane.counted {
             scene.history.goodput[at] = true;
         }
         lane.sequence += lane.records.len() as i32;
-        scene
-            .history
-            .fresh_acks
-            .push((id, told.base_offset + lane.records.len() as i64));
+        scene.history.promises.push(Promise::Committed(
+            id,
+            told.base_offset + lane.records.len() as i64,
+        ));
         if lane.made_in == scene.history.phase && lane.made_in != Phase::Chaos {
             scene.history.done.insert(id);
         }
@@ -163,12 +161,7 @@ impl Script for Producer {
                 self.id.get_or_insert(told.producer_id);
             }
             Response::InitProducerId(told) => {
-                let later = [
-                    ErrorCode::RequestTimedOut,
-                    ErrorCode::CoordinatorLoadInProgress,
-                    ErrorCode::CoordinatorNotAvailable,
-                ];
-                scene.allows("InitProducerId", told.error, &[&later])?;
+                scene.allows("InitProducerId", Subject::Controller, told.error, &[])?;
                 is_well = false;
             }
             Response::Produce(told) => {

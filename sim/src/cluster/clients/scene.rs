@@ -4,36 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::error_code::ErrorCode;
-use seedlog_core::group::partition_of;
-use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use crate::choices::Choices;
-use crate::cluster::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::findings::{Findings, Violation};
 use crate::cluster::history::{History, Phase};
-use crate::cluster::monitor::Monitor;
-use crate::cluster::node::OFFSETS_PARTITIONS;
 use crate::cluster::plan::Plan;
-
-/// Two sessions on the slowest clock: a former controller grants leases while its own lasts.
-pub const LEASE_US: u64 = 3_070_000;
-
-/// What a broker says that does not lead a partition, or does not know it yet or any more.
-pub const ELSEWHERE: &[ErrorCode] = &[
-    ErrorCode::NotLeaderOrFollower,
-    ErrorCode::UnknownTopicId,
-    ErrorCode::UnknownTopicOrPartition,
-];
-
-/// The same of a group.
-pub const NO_COORDINATOR: &[ErrorCode] = &[
-    ErrorCode::NotCoordinator,
-    ErrorCode::CoordinatorNotAvailable,
-    ErrorCode::CoordinatorLoadInProgress,
-    ErrorCode::RequestTimedOut,
-    ErrorCode::UnknownTopicOrPartition,
-];
 
 /// A partition with a leader, as Metadata has told it.
 #[derive(Clone, Debug, Default)]
@@ -115,6 +91,27 @@ pub type Routes = BTreeMap<PartitionId, Route>;
 /// A request, and whom it is for.
 pub type Call = (NodeId, Request);
 
+/// A client's last call.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LastCall {
+    /// Counts from 1.
+    pub number: u64,
+    pub node: NodeId,
+    /// `None` if the broker has refused to connect.
+    pub conn: Option<ConnId>,
+    pub sent_us: u64,
+    pub is_open: bool,
+    /// The client waits for longer than a healthy broker takes.
+    pub is_patient: bool,
+}
+
+impl LastCall {
+    pub fn begin(&mut self, node: NodeId, conn: Option<ConnId>, sent_us: u64) {
+        (self.number, self.is_open) = (self.number + 1, true);
+        (self.node, self.conn, self.sent_us) = (node, conn, sent_us);
+    }
+}
+
 /// What lets a world be forked with its clients.
 pub trait Boxed {
     fn boxed(&self) -> Box<dyn Script>;
@@ -132,13 +129,42 @@ impl Clone for Box<dyn Script> {
     }
 }
 
-/// A kind of client. It has one connection at a time.
+/// A kind of client. It has one call open at a time.
 pub trait Script: Boxed + Send {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
 
     /// What follows its last call on the same connection, each so many microseconds after the one before.
     fn behind(&mut self, _scene: &mut Scene) -> Vec<(u64, Request)> {
         Vec::new()
+    }
+
+    /// The version of its last call's first request, if that matters.
+    fn version(&self) -> Option<i16> {
+        None
+    }
+
+    /// How long it waits for the responses to its last call.
+    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+        match scene.history.phase {
+            Phase::Chaos => scene.draw.pick(&[150_000, 400_000, 400_000, 2_000_000]),
+            _ => 2_000_000,
+        }
+    }
+
+    /// No more responses to its last call will come.
+    fn missed(&mut self, _scene: &mut Scene) {}
+
+    /// Its client has fetched metadata.
+    fn learn(&mut self, _told: &MetadataResponse) {}
+
+    /// It uses the numbered topics, and no others.
+    fn is_numbered(&self) -> bool {
+        false
+    }
+
+    /// When it wants its next step, if it sets its own pace. It then also decides when to fetch metadata.
+    fn wakes_us(&self) -> Option<u64> {
+        None
     }
 
     /// Its protocol counts on it that a call which it gave up is not overtaken by its next at the same broker.
@@ -166,9 +192,11 @@ pub trait Script: Boxed + Send {
 pub struct Scene<'a> {
     pub plan: &'a Plan,
     pub draw: Choices,
-    pub monitor: &'a Monitor,
     pub history: &'a mut History,
     pub findings: &'a mut Findings,
+    pub call: LastCall,
+    /// The partitions of which this client has an outdated leader epoch.
+    pub old_routes: Vec<PartitionId>,
 }
 
 impl Scene<'_> {
@@ -186,19 +214,17 @@ impl Scene<'_> {
         (self.any_node(), Request::FindCoordinator(request))
     }
 
+    pub fn fetch_metadata(&mut self) -> Call {
+        let request = MetadataRequest {
+            topics: None,
+            ..MetadataRequest::default()
+        };
+        (self.any_node(), Request::Metadata(request))
+    }
+
     /// The partition that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
-        let topic = self
-            .monitor
-            .newest()
-            .names()
-            .get(OFFSETS_TOPIC)
-            .copied()
-            .unwrap_or_default();
-        PartitionId {
-            topic,
-            index: partition_of(group, OFFSETS_PARTITIONS),
-        }
+        self.history.troubles.home_of(group)
     }
 
     pub fn any_of<T: Copy>(&mut self, all: impl Iterator<Item = T>) -> Option<T> {
@@ -215,32 +241,25 @@ impl Scene<'_> {
         self.any_of(due.into_iter())
     }
 
-    /// What this broker answers must be up to date: it is the last leader, or the lease of any other is over.
+    /// What this broker answers from now on must be up to date.
     pub fn must_be_current(&self, id: PartitionId, node: NodeId) -> bool {
-        let is_long_ago = self
-            .monitor
-            .commits
-            .get(&id)
-            .is_some_and(|it| it.elected_us + LEASE_US < self.findings.now_us);
-        is_long_ago || self.is_last_leader(id, node)
+        self.history
+            .troubles
+            .must_be_current(id, node, self.findings.now_us)
     }
 
-    /// No other broker has led in a later epoch.
-    pub fn is_last_leader(&self, id: PartitionId, node: NodeId) -> bool {
-        self.monitor.last_leader(id) == Some(node.0 as usize)
+    /// The broker of the last call has led this partition in one epoch throughout that call.
+    pub fn has_led(&self, id: PartitionId) -> bool {
+        self.history
+            .troubles
+            .has_led(id, self.call.node, self.call.sent_us)
     }
 
-    /// The error is one of these, or one that a disk accounts for.
-    pub fn allows(&self, api: &str, error: ErrorCode, allowed: &[&[ErrorCode]]) -> Verdict {
-        let is_of_disk =
-            error == ErrorCode::KafkaStorageError && !self.history.bad_disks.is_empty();
-        let is_allowed = error == ErrorCode::None || allowed.iter().any(|it| it.contains(&error));
-        require!(
-            is_allowed || is_of_disk,
-            "implausible",
-            "{api} is answered with {error:?}"
-        );
-        Ok(())
+    /// It has also had no reason not to serve it.
+    pub fn is_steady(&self, id: PartitionId) -> bool {
+        self.history
+            .troubles
+            .is_steady(id, self.call.node, self.call.sent_us)
     }
 }
 

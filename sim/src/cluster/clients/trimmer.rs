@@ -4,7 +4,8 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use super::scene::{unasked, Call, Routes, Scene, Script, ELSEWHERE};
+use super::answers::Subject;
+use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::findings::{require, Violation};
 use crate::cluster::history::Phase;
 use crate::cluster::workload::TRIMMED;
@@ -12,13 +13,6 @@ use crate::cluster::workload::TRIMMED;
 #[derive(Clone, Default)]
 pub struct Trimmer {
     asked: (PartitionId, i64),
-    had_eligible: bool,
-}
-
-/// Below the min ISR a deletion does not wait for an eligible replica that is down, which may lead later with the records.
-fn has_eligible(id: PartitionId, scene: &Scene) -> bool {
-    let state = scene.monitor.newest().partition(id);
-    state.is_some_and(|it| !it.elr.is_empty())
 }
 
 impl Script for Trimmer {
@@ -29,7 +23,6 @@ impl Script for Trimmer {
         let offset = (log.end() - scene.draw.pick(&[0, 1, 4, 12])).max(0);
         log.start_asked = log.start_asked.max(offset);
         self.asked = (route.id, offset);
-        self.had_eligible = has_eligible(route.id, scene);
         Some((route.leader, route.delete_before(offset)))
     }
 
@@ -40,9 +33,10 @@ impl Script for Trimmer {
         let (told, (id, offset)) = (told.topics[0].partitions[0], self.asked);
         if told.error != ErrorCode::None {
             // A new leader's high watermark may be behind what was acknowledged.
-            let later = [ErrorCode::OffsetOutOfRange, ErrorCode::RequestTimedOut];
+            let later =
+                Vec::from_iter((!scene.is_steady(id)).then_some(ErrorCode::OffsetOutOfRange));
             return scene
-                .allows("DeleteRecords", told.error, &[ELSEWHERE, &later])
+                .allows("DeleteRecords", Subject::Partition(id), told.error, &later)
                 .map(|()| false);
         }
         require!(
@@ -51,7 +45,8 @@ impl Script for Trimmer {
             "{id:?}: {told:?} for {offset}"
         );
         scene.findings.count("records-deleted");
-        if !self.had_eligible && !has_eligible(id, scene) {
+        // Below the min ISR a deletion does not wait for an eligible replica that is down, which may lead later.
+        if scene.history.troubles.partitions[&id].elr_until_us < scene.call.sent_us {
             let log = scene.history.log(id);
             log.start_acked = log.start_acked.max(offset);
         }

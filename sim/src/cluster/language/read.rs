@@ -12,7 +12,15 @@ use crate::plan::line::{Line, TextError};
 /// The words that begin a line in `sim 3`, beside the header keys and `at`.
 const WORDS: [&str; 5] = ["duration", "topic", "clients", "group", "expect"];
 /// Header keys that add clients of the standard topics.
-const STANDARD_CLIENTS: [&str; 4] = ["pipeliners", "members", "classic_members", "abuser"];
+const STANDARD_CLIENTS: [&str; 7] = [
+    "pipeliners",
+    "members",
+    "classic_members",
+    "abuser",
+    "mixed_clients",
+    "tombstones",
+    "unclean",
+];
 /// Without a `duration`, clients go on for so long after the last fault.
 const AFTERMATH_MS: u64 = 2_000;
 
@@ -55,6 +63,10 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
     for mut line in lines_of(text, "at") {
         let faults = faults::read(&mut line, &plan, end_ms)?;
         plan.faults.extend(faults);
+    }
+    if plan.loses_folders() {
+        let why = "unclean does not go with a lost folder, which may hold its topic's only copy";
+        refuse_above_zero(text, "unclean", why)?;
     }
     if is_open_ended {
         let fault_ends = plan.faults.iter().map(|it| match it.for_ms {
@@ -129,8 +141,17 @@ fn check_header(text: &str, plan: &Plan) -> Result<(), TextError> {
         }
     }
     if !plan.workload.groups.is_empty() {
-        let why = "members does not go with a group line, which shortens all sessions";
-        refuse_above_zero(text, "members", why)?;
+        for key in ["members", "classic_members"] {
+            let why = format!("{key} does not go with a group line, which needs longer sessions");
+            refuse_above_zero(text, key, &why)?;
+        }
+    }
+    if plan.mixed_clients == 0 {
+        refuse_above_zero(
+            text,
+            "sessions",
+            "sessions needs mixed_clients, whose topics it reads",
+        )?;
     }
     Ok(())
 }

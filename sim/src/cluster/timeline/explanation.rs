@@ -9,8 +9,8 @@ use super::event::{seconds, Event, Lane, Timeline, METADATA_NAME};
 use crate::cluster::driver::run_until;
 use crate::cluster::facts::Fact;
 use crate::cluster::findings::Findings;
-use crate::cluster::node::OFFSETS_PARTITIONS;
 use crate::cluster::plan::Plan;
+use crate::cluster::workload::OFFSETS_PARTITIONS;
 use crate::cluster::world::{Options, World};
 
 /// A run with all its events in words.

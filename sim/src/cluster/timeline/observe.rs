@@ -16,7 +16,7 @@ use crate::cluster::world::World;
 use crate::trace::words::noted;
 
 /// The time that a client's request or response is under way.
-const CALL_US: u64 = 100;
+const CALL_US: u64 = 50;
 
 fn nodes(all: &[NodeId]) -> String {
     Vec::from_iter(all.iter().map(|it| format!("n{}", it.0))).join(" ")
@@ -139,6 +139,7 @@ impl World {
             Phase::Chaos | Phase::Over => return,
             Phase::Minority => "faults end, but a minority stays broken",
             Phase::Healed => "all faults have ended; clients wait for the replicas to converge",
+            Phase::Idle => "the cluster is idle",
             Phase::Writing => "clients write to every partition",
             Phase::Reading => "clients read every partition from its start",
             Phase::Resting => "clients stop",
@@ -232,14 +233,12 @@ impl World {
         });
     }
 
-    /// A request leaves `client` so that it arrives at `arrival_us`.
     pub fn observe_request(
         &mut self,
         client: usize,
         call: (ConnId, CallId),
         node: usize,
         request: &Request,
-        arrival_us: u64,
     ) {
         if let Some(timeline) = &mut self.timeline {
             timeline.calls.insert(call, (node, request.clone()));
@@ -248,7 +247,7 @@ impl World {
             lane: Lane::Client(client),
             to: Some(Arrival {
                 lane: Lane::Node(node),
-                at_us: Some(arrival_us),
+                at_us: Some(world.now_us + CALL_US),
             }),
             ..calls::asked(request, &world.monitor.names)
         });
@@ -264,7 +263,12 @@ impl World {
         let Some(timeline) = &mut self.timeline else {
             return;
         };
-        let call = (conn, answer.map_or(CallId(0), |it| it.0));
+        let last = timeline
+            .calls
+            .range(..=(conn, CallId(u64::MAX)))
+            .next_back();
+        let last = last.map_or(CallId(0), |it| it.0 .1);
+        let call = (conn, answer.map_or(last, |it| it.0));
         let Some((node, request)) = timeline.calls.remove(&call) else {
             return;
         };

@@ -41,7 +41,7 @@ impl Drills {
         let troubles = scene.at.troubles;
         let has_stood = troubles.idle_us(now_us) > troubles.idle_us(looked_us);
         // Other clients may keep heartbeats from being read.
-        let is_crowded = !scene.history.groups.are_alone && now_us < LAST_US;
+        let is_crowded = !scene.history.groups.are_alone && now_us < last_us(scene);
         if life != scene.history.life
             || is_crowded
             || has_stood
@@ -87,7 +87,7 @@ impl Drills {
                 .iter()
                 .for_each(|_| scene.history.mark("group-converged")),
         }
-        if self.begun == DRILLS || sound.is_empty() || scene.at.now_us > LAST_US {
+        if self.begun == DRILLS || sound.is_empty() || scene.at.now_us > last_us(scene) {
             return Task::Done;
         }
         self.begun += 1;
@@ -117,6 +117,10 @@ impl Drills {
         (groups.drill, groups.changed_us) = (Some(drill), scene.at.now_us);
         task
     }
+}
+
+fn last_us(scene: &Scene) -> u64 {
+    scene.history.drills_until_us.unwrap_or(LAST_US)
 }
 
 /// One member is given a deed, or two. One at least stays.

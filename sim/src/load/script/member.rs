@@ -16,7 +16,7 @@ pub struct Member {
     pub(super) group: usize,
     pub(super) slot: usize,
     /// Of two processes so many are classic.
-    classic_of_two: u64,
+    pub(super) classic_of_two: u64,
     pub(super) joins: u64,
     pub(super) me: Option<Process>,
     /// How the last process began: half of them are started again as they were.

@@ -19,6 +19,7 @@ use seedlog_core::api::{Request, Response};
 
 use crate::plan::{Feature, Plan, HOUR_US};
 pub use after_cut::read_after_cut;
+pub(crate) use scene::{group_name, short_sessions};
 pub use scene::{settings, waits_us, Next, Scene, KEYED, OFFSETS};
 use scene::{GROUPS, MEMBERS};
 
@@ -68,6 +69,24 @@ impl Script {
             calm_us,
             wakes_us: 0,
         }))
+    }
+
+    /// What a timeline calls it.
+    pub(crate) fn name(&self) -> String {
+        match &self.kind {
+            Kind::Member(it) => format!("{}/{}", group_name(it.group), it.slot),
+            Kind::Operator(_) => "group operator".into(),
+            Kind::Writer(_) => "keyed writer".into(),
+            Kind::Reader(_) => "keyed reader".into(),
+            Kind::Session(_) => "fetch session".into(),
+        }
+    }
+
+    /// A member's processes speak the classic protocol so many times out of two.
+    pub(crate) fn set_classic_of_two(&mut self, count: u64) {
+        if let Kind::Member(it) = &mut self.kind {
+            it.classic_of_two = count;
+        }
     }
 
     /// Nothing of it is under way.

@@ -40,11 +40,19 @@ pub fn settings(plan: &Plan) -> Settings {
         return Settings::DEFAULT;
     }
     Settings {
+        offsets_check_ms: if plan.idle_hours > 0 { 600_000 } else { 700 },
+        ..short_sessions()
+    }
+}
+
+/// Settings under which members come and go within a run.
+pub(crate) fn short_sessions() -> Settings {
+    Settings {
         initial_rebalance_delay_ms: 100,
         min_session_ms: SESSION_MS,
         consumer_session_ms: SESSION_MS,
         consumer_heartbeat_ms: HEARTBEAT_MS,
-        offsets_check_ms: if plan.idle_hours > 0 { 600_000 } else { 700 },
+        offsets_check_ms: 700,
         offsets_retention_minutes: i32::MAX as u64,
         offsets_partitions: OFFSETS_PARTITIONS.into(),
         offsets_segment_bytes: 6_000,
@@ -142,7 +150,7 @@ pub fn waits_us(request: &Request) -> u64 {
     }
 }
 
-pub(super) fn group_name(group: usize) -> String {
+pub(crate) fn group_name(group: usize) -> String {
     format!("g{group}")
 }
 

@@ -137,6 +137,7 @@ impl Session {
             scene.history.violate("session", text);
         }
         let is_stale = |(part, told): &(&Part, &Told)| match told.bounds {
+            Some(_) if scene.history.lagging.contains_key(part) => false,
             Some((start, end)) => start < told.known.0 || end < told.known.1,
             None => !failed.contains(part),
         };
@@ -168,7 +169,10 @@ impl Session {
     fn judge_backlog(&self, response: &FetchResponse, scene: &mut Scene) {
         let mut rows = response.topics.iter().flat_map(|it| &it.partitions);
         let is_served = rows.any(|it| it.error != ErrorCode::None || !it.records.is_empty());
-        let behind = self.parts.iter().find(|(_, it)| it.offset < it.known.1);
+        let behind = self
+            .parts
+            .iter()
+            .find(|(part, it)| it.offset < it.known.1 && !scene.history.lagging.contains_key(part));
         match behind {
             Some(_) if is_served => scene.history.mark("session-backlog"),
             Some(behind) => scene

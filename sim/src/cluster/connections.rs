@@ -1,0 +1,311 @@
+//! Clients' connections to brokers. They carry Kafka's bytes through `net`, and last until a fault or a timeout ends them.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use seedlog_core::api::{Request, Response};
+use seedlog_core::contract::{CloseReason, Input};
+use seedlog_core::ids::{CallId, ConnId};
+use seedlog_core::limits::Limits;
+use seedlog_core::shard::Shard;
+use seedlog_net::{client, server};
+
+use super::findings::{require, Verdict};
+use super::node::Place;
+use super::plan::Kind;
+use super::world::{Connection, Event, World};
+use crate::choices::Choices;
+use crate::load::hello::Hello;
+use crate::net::{Host, Link, LinkEvent, Sockets};
+
+/// The broker closes a connection that is idle for this long, by the fastest clock.
+const IDLE_US: u64 = Limits::DEFAULT.idle_ms * 980;
+/// The broker closes a stalled connection at most so long after the stall has ended.
+const STALL_NOTICED_US: u64 = 700_000;
+
+/// The client that has opened this connection.
+pub fn client_of(conn: ConnId) -> usize {
+    (conn.0 >> 32) as usize
+}
+
+/// One node of a world, as its socket handling sees it.
+pub struct Machine<'a> {
+    world: &'a mut World,
+    node: usize,
+}
+
+impl Host for Machine<'_> {
+    fn now_us(&self) -> u64 {
+        self.world.now_us
+    }
+
+    fn sockets(&mut self) -> Option<&mut Sockets> {
+        Some(&mut self.world.nodes[self.node].sockets)
+    }
+
+    fn shard(&self, shard: usize) -> Option<(&Shard, &VecDeque<Input>)> {
+        let node = &self.world.nodes[self.node];
+        Some((node.shards.get(shard)?, &node.threads[shard].inbox))
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.world.nodes[self.node].stopping_since.is_some()
+    }
+
+    fn deliver(&mut self, shard: usize, input: Input) {
+        let place = self.world.nodes[self.node].place(shard);
+        self.world.deliver(place, input);
+    }
+
+    fn schedule(&mut self, at_us: u64, conn: ConnId, event: LinkEvent) {
+        let event = Event::Link(self.node, conn, event);
+        self.world.queue.push(at_us, event);
+    }
+
+    fn draw(&mut self, site: &'static str, conn: ConnId) -> Choices {
+        self.world.draws.of(site, client_of(conn) as u64)
+    }
+
+    fn arrival_us(
+        &mut self,
+        site: &'static str,
+        link: (ConnId, bool),
+        delay_us: (u64, u64),
+    ) -> u64 {
+        self.world.now_us + self.draw(site, link.0).between(delay_us.0, delay_us.1)
+    }
+
+    fn count(&mut self, name: &'static str) {
+        // A fault has that name too.
+        self.world
+            .findings
+            .count(if name == "split" { "bytes-split" } else { name });
+    }
+
+    fn malformed(&mut self, reason: String) {
+        self.world.after(0, Event::Malformed(reason));
+    }
+}
+
+/// The version of a Produce or a Fetch: topic ids replace names from version 13 on.
+fn usual_version(request: &Request, draw: &mut Choices) -> Option<i16> {
+    match request {
+        Request::Produce(it) => Some(if it.by_id { 13 } else { 12 }),
+        Request::Fetch(it) if it.by_id => Some(draw.pick(&[13, 17, 17])),
+        Request::Fetch(_) => Some(12),
+        _ => None,
+    }
+}
+
+impl World {
+    pub fn machine(&mut self, node: usize) -> Machine<'_> {
+        Machine { world: self, node }
+    }
+
+    /// Opens a connection and asks for the API versions, if the broker takes clients.
+    pub fn connect(&mut self, client: usize, index: usize) -> Option<ConnId> {
+        let node = &mut self.nodes[index];
+        if !(node.serves() || node.is_handing_over) {
+            return None;
+        }
+        self.clients[client].connections += 1;
+        let conn = ConnId((client as u64) << 32 | self.clients[client].connections);
+        let mut draw = self.draws.of("accept", client as u64);
+        let config = node.shards[0].config();
+        let shard = match self.clients[client].keeps_order() {
+            true => 0,
+            false => draw.below(config.shards.into()) as usize,
+        };
+        let codec = server::Connection::new(format!("n{index}"), 9092, config.limits);
+        let mut link = Link::new(client, shard, codec);
+        link.reads_from = node.slow_clients_until;
+        let is_cut =
+            self.now_us < node.cut_clients.1 && node.cut_clients.0 >> (client % 64) & 1 == 1;
+        link.dead = [is_cut; 2];
+        node.sockets.links.insert(conn, link);
+        let (hello, bytes) = Hello::ask(draw.chance(1, 4));
+        let connection = Connection {
+            node: index,
+            codec: client::Connection::new("sim"),
+            hello: Some(hello),
+            used_us: self.now_us,
+            is_cut,
+            has_unanswered: false,
+        };
+        self.connections.insert(conn, connection);
+        self.findings.count("connected");
+        self.machine(index).deliver(shard, Input::Connect { conn });
+        self.machine(index).put_on_link(conn, &bytes);
+        Some(conn)
+    }
+
+    /// The connection that this client has to this broker.
+    pub fn connection(&self, client: usize, node: usize) -> Option<ConnId> {
+        let mut own = self.connections.range(ConnId((client as u64) << 32)..);
+        let found = own.find(|(conn, it)| client_of(**conn) > client || it.node == node);
+        found.map(|it| *it.0).filter(|it| client_of(*it) == client)
+    }
+
+    /// Encodes a request and sends it. Without a `version`, it takes the highest that fits.
+    pub fn send_request(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
+        let Some(connection) = self.connections.get_mut(&conn) else {
+            return;
+        };
+        let (client, api, node) = (client_of(conn), request.api(), connection.node);
+        let mut draw = self.draws.of("version", client as u64);
+        if let Some(version) = version.or_else(|| usual_version(request, &mut draw)) {
+            connection.codec.set_version(api.key, version);
+        }
+        let (correlation, bytes) = connection.codec.request(request);
+        connection.used_us = self.now_us;
+        connection.has_unanswered |= matches!(request, Request::Produce(it) if it.acks == 0);
+        self.observe_request(client, (conn, CallId(correlation as u64)), node, request);
+        self.machine(node).put_on_link(conn, &bytes);
+    }
+
+    /// A shard's response goes to its socket.
+    pub fn reply(&mut self, node: usize, (conn, call): (ConnId, CallId), response: Response) {
+        let mut machine = self.machine(node);
+        let Some(link) = machine.link(conn) else {
+            return;
+        };
+        let held = response.held_bytes();
+        link.server.reply(call, response);
+        let bytes = Bytes::from(link.server.take_output().concat());
+        machine.answer_on_link(conn, bytes, held);
+    }
+
+    pub fn link_event(&mut self, node: usize, conn: ConnId, event: LinkEvent) -> Verdict {
+        match event {
+            LinkEvent::ToServer => self.machine(node).at_server(conn),
+            LinkEvent::Dies => self.machine(node).reset_link(conn, 0),
+            LinkEvent::ToClient => return self.read_responses(node, conn),
+        }
+        Ok(())
+    }
+
+    /// Bytes reach a client, unless it is not reading now.
+    fn read_responses(&mut self, node: usize, conn: ConnId) -> Verdict {
+        let (now_us, is_open) = (self.now_us, self.connections.contains_key(&conn));
+        let mut machine = self.machine(node);
+        let mut draw = machine.draw("split-down", conn);
+        let Some(link) = machine.link(conn) else {
+            return Ok(());
+        };
+        if is_open && link.reads_nothing(now_us) {
+            let at_us = link.reads_from;
+            machine.schedule(at_us, conn, LinkEvent::ToClient);
+            return Ok(());
+        }
+        let (mut bytes, is_lost) = (link.take_for_client(&mut draw), link.dead[1]);
+        match is_open {
+            true => machine.flush_link(conn, (1, 400)),
+            false => machine.reset_link(conn, 0),
+        }
+        let Some(connection) = self.connections.get_mut(&conn).filter(|_| !is_lost) else {
+            return Ok(());
+        };
+        if let Some(hello) = &mut connection.hello {
+            let Some((is_right, rest)) = hello.take(&bytes) else {
+                return Ok(());
+            };
+            require!(is_right, "wire", "n{node} lists wrong API versions");
+            (connection.hello, bytes) = (None, rest);
+        }
+        let responses = connection.codec.receive(bytes);
+        for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
+            let answer = (CallId(correlation as u64), response);
+            self.after(0, Event::Answer(conn, Some(answer)));
+        }
+        Ok(())
+    }
+
+    /// The client closes its side.
+    pub fn close(&mut self, conn: ConnId) {
+        if let Some(connection) = self.connections.remove(&conn) {
+            self.machine(connection.node).close_link(conn);
+        }
+    }
+
+    /// Clients give up the connections that `is_meant` selects.
+    pub fn break_connections(&mut self, is_meant: impl Fn(&Connection) -> bool) {
+        for (conn, _) in self.connections.iter().filter(|it| is_meant(it.1)) {
+            self.queue
+                .push(self.now_us + 100, Event::Answer(*conn, None));
+        }
+    }
+
+    /// A broker closes a connection, for which it needs a reason.
+    pub fn closed_by_broker(&mut self, place: Place, conn: ConnId, why: CloseReason) -> Verdict {
+        let links = &self.nodes[place.node].sockets.links;
+        let (Some(link), Some(connection)) = (links.get(&conn), self.connections.get(&conn)) else {
+            self.machine(place.node).drop_link(conn);
+            return Ok(());
+        };
+        let since_us = self.now_us.saturating_sub(STALL_NOTICED_US);
+        let is_stalled = |it: &Link| it.dead != [false; 2] || it.reads_nothing(since_us);
+        let troubles = &self.history.troubles;
+        let has_stood = troubles.disturbed(since_us) & 1 << place.node != 0;
+        let (is_explained, counter) = match why {
+            CloseReason::UnansweredFailure => (connection.has_unanswered, "closed-unanswered"),
+            CloseReason::Idle => (
+                self.now_us > connection.used_us + IDLE_US || is_stalled(link),
+                "closed-idle",
+            ),
+            CloseReason::StalledReader => (is_stalled(link) || has_stood, "closed-slow-reader"),
+            // A request that waits for room in a small pool is not read either.
+            CloseReason::StalledRequest => {
+                let is_starved = link.starved || link.starved_us > since_us;
+                let is_pressed = self.plan.small_pools > 0 && (is_starved || has_stood);
+                (is_stalled(link) || is_pressed, "closed-stalled-request")
+            }
+        };
+        let name = &self.clients[client_of(conn)].name;
+        require!(
+            is_explained,
+            "closed",
+            "n{} closes the connection of {name}: {why:?}",
+            place.node
+        );
+        self.findings.count(counter);
+        self.machine(place.node).drop_link(conn);
+        self.after(100, Event::Answer(conn, None));
+        Ok(())
+    }
+
+    /// Strikes the connections between clients and this broker.
+    pub fn trouble_clients(&mut self, kind: Kind, node: usize, until_us: u64, mut draw: Choices) {
+        let struck = draw.below(u64::MAX);
+        match kind {
+            Kind::CutClients => self.nodes[node].cut_clients = (struck, until_us),
+            Kind::SlowClients => self.nodes[node].slow_clients_until = until_us,
+            _ => {}
+        }
+        let there = self.connections.iter().filter(|it| it.1.node == node);
+        for conn in Vec::from_iter(there.map(|it| *it.0)) {
+            let mut machine = self.machine(node);
+            let bytes = draw.below(machine.on_their_way(conn) as u64 + 1) as usize;
+            let directions = match (kind, draw.below(4)) {
+                (Kind::SlowClients, _) => {
+                    machine
+                        .link(conn)
+                        .into_iter()
+                        .for_each(|it| it.reads_from = until_us);
+                    continue;
+                }
+                _ if struck >> (client_of(conn) % 64) & 1 == 0 => continue,
+                (Kind::CutClients, _) => 0..2,
+                (_, direction @ (0 | 1)) => direction as usize..direction as usize + 1,
+                _ => {
+                    machine.reset_link(conn, bytes);
+                    self.after(0, Event::Answer(conn, None));
+                    continue;
+                }
+            };
+            directions.for_each(|it| machine.kill_link(conn, it, bytes));
+            self.connections
+                .entry(conn)
+                .and_modify(|it| it.is_cut = true);
+        }
+    }
+}
