@@ -33,7 +33,7 @@ def replace(broker, binary, traffic, is_back):
 
 
 def alone(broker, traffic):
-    for binary in NEW, LONE, NEW:
+    for binary in NEW, NEW:
         replace(broker, binary, traffic, broker.is_ready)
 
 

@@ -23,7 +23,7 @@ pub struct Turn<'a> {
     pub config: &'a Config,
     /// The committed metadata; [`Image::NONE`] until the metadata shard has published it.
     pub image: &'a Image,
-    /// In a cluster, the time until which the image counts as current (`quorum/lease.rs`).
+    /// The time until which the image counts as current (`quorum/lease.rs`).
     pub lease: Instant,
     /// The effects for the driver.
     pub out: &'a mut Effects,
@@ -49,8 +49,8 @@ impl Turn<'_> {
     /// The error for a partition that has no replica on this shard.
     pub fn not_hosted(&self, id: PartitionId) -> ErrorCode {
         match self.image.partition(id) {
-            Some(_) if !self.config.is_alone() => ErrorCode::NotLeaderOrFollower,
-            _ => ErrorCode::UnknownTopicOrPartition,
+            Some(_) => ErrorCode::NotLeaderOrFollower,
+            None => ErrorCode::UnknownTopicOrPartition,
         }
     }
 
@@ -79,9 +79,15 @@ impl Turn<'_> {
         self.image.offset() >= 0
     }
 
-    /// Whether the shard holds a read lease. Without one, its leaderships and configs may be out of date.
+    /// Whether the shard holds a read lease. Without one, its leaderships and configs may be out of date. The only node
+    /// of a cluster needs none: another can take over only from a leader that has seen it in the metadata.
     pub fn has_lease(&self) -> bool {
-        self.config.is_alone() || self.now.mono < self.lease || planted!(self, NoReadLease)
+        self.now.mono < self.lease || self.is_only_node() || planted!(self, NoReadLease)
+    }
+
+    /// Whether this node is the whole cluster, as far as this shard's metadata says.
+    pub(crate) fn is_only_node(&self) -> bool {
+        self.image.is_only_node(self.config)
     }
 
     pub(crate) fn knobs(&self) -> &Knobs {

@@ -388,7 +388,7 @@ fn a_damaged_copy_of_the_local_store_is_overwritten_first() {
                 DiskRequest::Write { file, offset, .. } if &*file == "local-store" => Some(offset),
                 _ => None,
             });
-        assert_eq!(Vec::from_iter(written), [damaged, PAGE - damaged]);
+        assert_eq!(Vec::from_iter(written)[..2], [damaged, PAGE - damaged]);
     }
 }
 

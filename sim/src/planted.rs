@@ -1,4 +1,4 @@
-//! Searches the seeds of a standalone broker for a planted bug. `core/src/planted/list.rs` lists the bugs.
+//! Searches the seeds of a single broker for a planted bug. `core/src/planted/list.rs` lists the bugs.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ impl From<Bug> for Planted {
     }
 }
 
-/// Every planted bug that the seeds of a standalone broker find.
+/// Every planted bug that the seeds of a single broker find.
 pub fn all() -> Vec<Planted> {
     let bugs = Bug::ALL.iter().copied();
     let found = bugs.filter(|bug| bug.finders().contains(&Finder::Seeds));

@@ -1,4 +1,4 @@
-//! Seeds of a standalone broker in every `cargo test`.
+//! Seeds of a single broker in every `cargo test`.
 
 use std::time::Instant;
 

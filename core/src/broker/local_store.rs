@@ -35,10 +35,10 @@ schema! {
         vote_epoch: i32;
         /// The candidate of that vote.
         voted_for: NodeId = NodeId(-1);
-        /// The checksum of [`crate::config::Config::voters`], or 0 on a standalone broker. Older builds left zeros from
+        /// The checksum of [`crate::config::Config::voters`], or 0 in a standalone directory. Older builds left zeros from
         /// this field on.
         voters: u32;
-        /// In a cluster: this node votes.
+        /// This node votes.
         is_voter: bool;
         /// The newest voter set that this node knows.
         voter_set: VoterSet;
@@ -82,7 +82,7 @@ impl Stored {
     }
 }
 
-/// For migrations: the file of a standalone broker that has started `starts` times and has `shards` journals.
+/// For migrations: the file of a standalone directory whose broker has started `starts` times and has `shards` journals.
 pub fn standalone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
     let state = NodeState {
         incarnation: starts,

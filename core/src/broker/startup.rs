@@ -1,6 +1,10 @@
-//! The start of a broker, which the quorum's shard leads. It waits for all journals, checks that nothing is lost, loads
-//! the metadata, and reshards if the shard count has changed. The local store then counts a new incarnation, and the
-//! broker registers.
+//! The start of a broker, which the quorum's shard leads. It waits for all journals, checks that nothing is lost, and
+//! reshards if the shard count has changed. The local store then counts a new incarnation, and the broker joins the
+//! quorum.
+//!
+//! Older builds ran a single broker without a quorum, and left a standalone directory. Its first start converts it in
+//! two atomic steps: the write of the incarnation makes the node a voter, and the first batch of its epoch makes it a
+//! member (`quorum/view.rs`). A start after a crash between them is that of any sole voter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,19 +13,16 @@ use crate::config::Config;
 use crate::contract::{HaltCause, ShardEvent, ShardMessage};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
-use crate::image::{Image, Record, RegisterBrokerRecord};
 use crate::log::Log;
-use crate::metadata::{partitions_max, store_settings};
+use crate::metadata::journals_capacity;
 use crate::turn::Turn;
 
 /// What the shard must do next for the start.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    /// Standalone: lead the metadata log in this epoch, and load it. Nothing is appended before the vote is durable.
-    Load(i32),
-    /// Standalone: the vote is durable, so begin the epoch with these records.
-    Register(Vec<Record>),
-    /// In a cluster: join the quorum with this state.
+    /// Read the metadata log, and call [`Startup::metadata_checked`] if the broker may append to it.
+    Check,
+    /// Join the quorum with this state.
     Join(NodeState),
     /// The broker must halt.
     Halt(HaltCause),
@@ -32,16 +33,18 @@ enum Phase {
     /// Waiting for every shard's journal.
     #[default]
     Opening,
-    /// Waiting for the metadata, if there is any, so that a refused start has written nothing.
+    /// A sole voter reads its metadata, so that a refused start has written nothing.
     Checking,
+    /// The metadata is sound. Shards that have seen newer metadata are told that it was rolled back.
+    Checked,
     /// Storing that partitions are about to move.
     BeforeReshard,
     /// Partitions are moving, and these shards are done.
     Resharding(BTreeSet<ShardId>),
     /// Storing that they have moved. The broker then reboots.
     AfterReshard,
-    /// Storing the incarnation and the vote.
-    Voting,
+    /// Storing the incarnation.
+    Joining,
     /// The start is complete.
     Over,
 }
@@ -57,11 +60,19 @@ struct Opened {
     seen: i64,
 }
 
+/// The partitions in a shard's journal.
+#[derive(Clone, Copy, Debug)]
+struct Hosted {
+    all: u64,
+    uncommitted: u64,
+}
+
 /// The progress of a start.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Startup {
     phase: Phase,
     opened: BTreeMap<ShardId, Opened>,
+    hosted: BTreeMap<ShardId, Hosted>,
     store: LocalStore,
 }
 
@@ -96,6 +107,16 @@ impl Startup {
         self.opened.insert(from, Opened { fresh, holds, seen });
     }
 
+    /// Records how many partitions a shard's journal holds, and how many of them have an uncommitted tail.
+    pub fn shard_hosts(&mut self, from: ShardId, all: u64, uncommitted: u64) {
+        self.hosted.insert(from, Hosted { all, uncommitted });
+    }
+
+    /// Records that [`Step::Check`] has found nothing to refuse.
+    pub fn metadata_checked(&mut self) {
+        self.phase = Phase::Checked;
+    }
+
     /// Records that a shard has moved all its outgoing partitions.
     pub fn shard_resharded(&mut self, from: ShardId) {
         if let Phase::Resharding(done) = &mut self.phase {
@@ -103,13 +124,8 @@ impl Startup {
         }
     }
 
-    /// Advances the start as far as possible. `log` is the metadata log if it exists, and `image` its loaded state.
-    pub fn advance(
-        &mut self,
-        turn: &mut Turn,
-        log: Option<&Log>,
-        image: Option<&Image>,
-    ) -> Option<Step> {
+    /// Advances the start as far as possible. `log` is the metadata log if it exists.
+    pub fn advance(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
         if self.store.running().is_some() {
             return None;
         }
@@ -117,7 +133,11 @@ impl Startup {
         match &self.phase {
             _ if self.opened.len() <= usize::from(config.running) => {}
             Phase::Opening => return self.all_opened(turn, log),
-            Phase::Checking => return self.begin_incarnation(turn, image?),
+            Phase::Checked => {
+                if !self.notify_shards_ahead(turn, log.map_or(-1, Log::end)) {
+                    self.begin_incarnation(turn);
+                }
+            }
             Phase::BeforeReshard => {
                 self.phase = Phase::Resharding(BTreeSet::new());
                 (0..config.running)
@@ -139,23 +159,11 @@ impl Startup {
                 self.phase = Phase::Over;
                 turn.broadcast(&ShardMessage::Reboot);
             }
-            Phase::Voting if !config.is_alone() => {
+            Phase::Joining => {
                 self.phase = Phase::Over;
                 return Some(Step::Join(state));
             }
-            Phase::Voting if log.is_none() => return Some(Step::Load(state.vote_epoch)),
-            Phase::Voting if image.is_some() => {
-                self.phase = Phase::Over;
-                let start = Record::RegisterBroker(RegisterBrokerRecord {
-                    node: config.node,
-                    directory: config.directory_id,
-                    incarnation: state.incarnation,
-                });
-                return Some(Step::Register(
-                    [vec![start], store_settings(config, image?)].concat(),
-                ));
-            }
-            Phase::Resharding(_) | Phase::Voting | Phase::Over => {}
+            Phase::Checking | Phase::Resharding(_) | Phase::Over => {}
         }
         None
     }
@@ -163,7 +171,11 @@ impl Startup {
     fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
         let lost = self.find_loss(turn, log);
         let lost = lost.filter(|_| !planted!(turn, LostJournalIsNew));
-        if let Some(reason) = lost.or_else(|| check_config(turn.config, self.store.state()?)) {
+        let refusal = || {
+            let state = self.store.state()?;
+            check_voters(turn.config, &state).or_else(|| self.check_shards(turn.config, &state))
+        };
+        if let Some(reason) = lost.or_else(refusal) {
             return Some(Step::Halt(reason));
         }
         // A new journal gets an empty first block before the local store counts it. From then on, a journal without a
@@ -175,13 +187,17 @@ impl Startup {
             self.opened.retain(|_, journal| !journal.fresh);
             return None;
         }
-        self.phase = Phase::Checking;
-        match log.filter(|_| turn.config.is_alone()) {
-            Some(_) => Some(Step::Load(
-                self.store.state().unwrap_or_default().vote_epoch + 1,
-            )),
-            None => self.begin_incarnation(turn, &Image::NONE),
+        // With other voters the quorum restores what this copy of the metadata lacks.
+        let voters = self.store.state().map(|it| it.voter_set.nodes);
+        let voters = voters.filter(|it| !it.is_empty());
+        let is_sole_voter =
+            voters.as_deref().unwrap_or(turn.config.initial_voters()) == [turn.config.node];
+        if is_sole_voter && log.is_some() {
+            self.phase = Phase::Checking;
+            return Some(Step::Check);
         }
+        self.begin_incarnation(turn);
+        None
     }
 
     /// Looks for lost files. A journal that is blank although it may hold partitions is lost data, and so is a missing
@@ -216,13 +232,26 @@ impl Startup {
         })
     }
 
-    /// Stores a new incarnation, or begins resharding if that must come first.
-    fn begin_incarnation(&mut self, turn: &mut Turn, image: &Image) -> Option<Step> {
-        if let Some(fault) = image.fault() {
-            return Some(Step::Halt(HaltCause::Metadata(format!(
-                "journal/metadata: {fault}"
-            ))));
+    /// Why the partitions cannot move to the configured number of shards.
+    fn check_shards(&self, config: &Config, state: &NodeState) -> Option<HaltCause> {
+        if state.home == config.shards {
+            return None;
         }
+        // Resharding needs empty tails, and only committed batches can leave a tail.
+        if self.hosted.values().any(|it| it.uncommitted > 0) {
+            return Some(HaltCause::ShardCountFixed(state.home));
+        }
+        let partitions = self.hosted.values().map(|it| it.all).sum();
+        let (shards, capacity) = (config.shards, journals_capacity(config));
+        (partitions > capacity).then_some(HaltCause::TooManyPartitions {
+            partitions,
+            shards,
+            capacity,
+        })
+    }
+
+    /// Stores a new incarnation, or begins resharding if that must come first.
+    fn begin_incarnation(&mut self, turn: &mut Turn) {
         let (shards, running) = (turn.config.shards, turn.config.running);
         let new = NodeState {
             journals: shards,
@@ -231,37 +260,21 @@ impl Startup {
             ..NodeState::default()
         };
         let mut state = self.store.state().unwrap_or(new);
-        let (all, most) = (image.partitions(), partitions_max(turn.config));
-        let is_sharded = [running, state.journals, state.home] == [shards; 3];
-        if !is_sharded && all > most {
-            return Some(Step::Halt(HaltCause::TooManyPartitions {
-                partitions: all,
-                shards,
-                capacity: most,
-            }));
-        }
-        // In a cluster, shards get no metadata before this start's registration.
-        if turn.config.is_alone() && self.notify_shards_ahead(turn, image.offset()) {
-            return None;
-        }
-        if is_sharded {
-            self.phase = Phase::Voting;
+        if [running, state.journals, state.home] == [shards; 3] {
+            self.phase = Phase::Joining;
             state.incarnation += 1;
-            // A standalone broker has been its own quorum.
-            state.is_voter |= state.voters == 0 && !turn.config.is_alone();
+            // The broker of a standalone directory has been its own quorum.
+            state.is_voter |= state.voters == 0;
             state.voters = voters_checksum(turn.config);
-            if turn.config.is_alone() {
-                (state.vote_epoch, state.voted_for) = (state.vote_epoch + 1, turn.config.node);
-            }
         } else {
             self.phase = Phase::BeforeReshard;
             turn.out.notes.push(ShardEvent::Resharding);
-            if !planted!(turn, LocalStoreOmitsReshard) && turn.config.is_alone() {
+            // Otherwise nothing moves, and only empty journals are removed.
+            if state.home != shards && !planted!(turn, LocalStoreOmitsReshard) {
                 (state.journals, state.home) = (running, 0);
             }
         }
         self.store.write(turn, state);
-        None
     }
 
     /// Tells the shards that have seen metadata beyond `offset` that it was rolled back, and waits for them again.
@@ -281,23 +294,24 @@ impl Startup {
 
 fn voters_checksum(config: &Config) -> u32 {
     crc32c::crc32c(&Vec::from_iter(
-        config.voters.iter().flat_map(|it| it.0.to_be_bytes()),
+        config
+            .initial_voters()
+            .iter()
+            .flat_map(|it| it.0.to_be_bytes()),
     ))
 }
 
-/// Why a data directory with this state cannot start with this config.
-fn check_config(config: &Config, state: NodeState) -> Option<HaltCause> {
-    match state.voters {
-        0 if config.is_alone() => None,
+/// Why a data directory with this state cannot start with the configured voters.
+fn check_voters(config: &Config, state: &NodeState) -> Option<HaltCause> {
+    if state.voters == 0 {
         // A majority of other voters need not know what this broker has committed.
-        0 if config.voters != [config.node] => Some(HaltCause::StandaloneDirectory),
-        1.. if config.is_alone() => Some(HaltCause::ClusterDirectory),
-        // Once a leader has published the voter set, the config only says whom to contact.
-        voters @ 1.. if voters != voters_checksum(config) && state.voter_set.epoch == 0 => {
-            Some(HaltCause::OtherVoters)
-        }
-        // Resharding needs empty tails, and only committed batches can leave a tail.
-        _ if state.home != config.shards => Some(HaltCause::ShardCountFixed(state.home)),
-        _ => None,
+        return (config.initial_voters() != [config.node])
+            .then_some(HaltCause::StandaloneDirectory);
+    }
+    // Once a leader has published the voter set, the config only says whom to contact.
+    match state.voter_set.epoch {
+        0 => (state.voters != voters_checksum(config)).then_some(HaltCause::OtherVoters),
+        _ => (config.voters.is_empty() && state.voter_set.nodes != [config.node])
+            .then_some(HaltCause::ClusterDirectory),
     }
 }

@@ -11,7 +11,7 @@ pub struct Config {
     /// This broker.
     pub node: NodeId,
     /// The nodes that found its cluster, if all of them are new; else whom it asks first for the voters of the metadata
-    /// quorum. In rising order; empty for a broker that is alone.
+    /// quorum. In rising order. An empty list names only this node.
     pub voters: Vec<NodeId>,
     /// Where other nodes reach this one. Only drivers read it.
     pub peer_address: String,
@@ -30,7 +30,7 @@ pub struct Config {
     /// Shards that run for partitions: see [`crate::shard::shards_to_run`]. A driver boots `0..=running`: the last one
     /// is the metadata quorum's, and gets no client.
     pub running: u16,
-    /// The address to tell clients, if not the one they connected to. A broker of a cluster needs one.
+    /// The address to tell clients, if not the one they connected to. A broker with peers needs one.
     pub advertised: Option<(String, u16)>,
     /// Topics spring into being when named (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
@@ -76,9 +76,17 @@ impl Config {
         self.journal_max_bytes / JOURNAL_PER_BATCH
     }
 
-    /// It has no peers.
+    /// Whether no voters are configured. The broker then is the sole voter of its own cluster.
     pub fn is_alone(&self) -> bool {
         self.voters.is_empty()
+    }
+
+    /// [`Config::voters`], or this node if that list is empty.
+    pub(crate) fn initial_voters(&self) -> &[NodeId] {
+        match &self.voters[..] {
+            [] => std::slice::from_ref(&self.node),
+            voters => voters,
+        }
     }
 
     /// The shard of the metadata quorum.
@@ -113,7 +121,7 @@ impl Config {
         &self.knobs
     }
 
-    /// One shard alone, for unit tests.
+    /// A broker of one shard, for unit tests.
     #[cfg(test)]
     pub(crate) fn of_tests() -> Config {
         Config {

@@ -93,7 +93,7 @@ settings! {
     offsets_partitions = "offsets.topic.num.partitions", 50, 1..=10_000;
     /// The segment.bytes of __consumer_offsets when it is created. A start reads about so much of each partition.
     offsets_segment_bytes = "offsets.topic.segment.bytes", 100 << 20, 1_024..=INT;
-    /// Bytes of segments that a broker of a cluster reads in a second at most, to find damage. Kafka has no scrubber.
+    /// Bytes of segments that a broker reads in a second at most, to find damage. Kafka has no scrubber.
     scrub_bytes = "log.scrubber.bytes.per.second", 8 << 20, 1..=LONG;
     /// How long it pauses once it has read them all, ms.
     scrub_interval_ms = "log.scrubber.backoff.ms", 86_400_000, 1..=INT;

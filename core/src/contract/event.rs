@@ -80,7 +80,7 @@ pub enum ShardEvent {
         /// Their bytes.
         bytes: u64,
     },
-    /// The number of this shard's logs that have a damaged range, in a cluster.
+    /// The number of this shard's logs that have a damaged range.
     FaultyLogs(u64),
     /// A damaged segment was rebuilt from other replicas.
     Repaired {

@@ -116,19 +116,22 @@ pub enum HaltCause {
         /// The last epoch of the metadata log.
         log_epoch: i32,
     },
-    /// The data directory of a standalone broker was started with other voters than itself.
+    /// A standalone directory, which older builds wrote without a quorum, was started with other voters than itself.
     #[error(
         "{LOCAL_STORE}: this data directory belongs to a standalone broker: it can only start a new cluster, with no other node in --voters"
     )]
     StandaloneDirectory,
-    /// The data directory of a cluster's broker was started as a standalone broker.
+    /// The data directory has other voters than this node, and the config names none.
     #[error("{LOCAL_STORE}: this data directory belongs to a cluster")]
     ClusterDirectory,
     /// The configured voters differ from those that the data directory was bootstrapped with.
     #[error("{LOCAL_STORE}: this data directory {OTHER_VOTERS}")]
     OtherVoters,
-    /// A cluster's broker was started with another shard count than this stored one.
-    #[error("{LOCAL_STORE}: this data directory belongs to a cluster, and cannot change its number of shards: start with --shards {0}")]
+    /// The broker was started with another shard count than this stored one, and has an uncommitted tail.
+    #[error(
+        "{LOCAL_STORE}: the number of shards cannot change while a partition has records that are not known to be \
+         committed: start with --shards {0}, stop the broker cleanly while nothing is produced, and try again"
+    )]
     ShardCountFixed(u16),
     /// The requested shard count is too small for the existing partitions.
     #[error(

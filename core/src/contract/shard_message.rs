@@ -63,6 +63,13 @@ pub enum ShardMessage {
         /// The highest metadata offset at which one of their topics was seen, or -1.
         seen: i64,
     },
+    /// To the metadata shard, before [`ShardMessage::Opened`]: what resharding would have to move.
+    Hosts {
+        /// The partitions in the sender's journal.
+        partitions: u64,
+        /// Those of them whose last batch is not known to be committed.
+        uncommitted: u64,
+    },
     /// From the metadata shard: the metadata has gone back to this offset, so the absence of a topic that was seen
     /// later does not prove its deletion. The receiver makes that durable, and replies with [`ShardMessage::Opened`].
     MetadataEnds {

@@ -165,7 +165,7 @@ impl Image {
         &self.brokers
     }
 
-    /// The registered processes of a cluster; none where a broker is alone.
+    /// The registered processes. The metadata of a standalone directory has none.
     pub fn members(&self) -> &BTreeMap<NodeId, MemberRecord> {
         &self.members
     }
@@ -175,16 +175,24 @@ impl Image {
         self.members.get(&node).filter(|it| it.fenced_at < 0)
     }
 
-    /// Who may hold replicas, fenced or not, in rising order.
+    /// Whether a broker may lead. Metadata without members knows no fencing.
+    pub(crate) fn is_up(&self, node: NodeId) -> bool {
+        self.members.is_empty() || self.unfenced(node).is_some()
+    }
+
+    /// Whether this node is the whole cluster: no other is registered, or is named in its config.
+    pub(crate) fn is_only_node(&self, config: &Config) -> bool {
+        let mut nodes = self.members.keys().chain(&config.voters);
+        nodes.all(|it| *it == config.node)
+    }
+
+    /// Who may hold replicas, fenced or not, in rising order. In metadata without members that is this node.
     pub fn broker_ids(&self, config: &Config) -> Vec<NodeId> {
-        let brokers = self
-            .members
-            .values()
-            .filter(|it| it.is_broker)
-            .map(|it| it.node);
-        brokers
-            .chain(config.is_alone().then_some(config.node))
-            .collect()
+        if self.members.is_empty() {
+            return vec![config.node];
+        }
+        let brokers = self.members.values().filter(|it| it.is_broker);
+        brokers.map(|it| it.node).collect()
     }
 
     /// Replicas of `__consumer_offsets`, and of other topics unless `default.replication.factor` is set. Where three

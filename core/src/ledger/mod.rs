@@ -14,11 +14,13 @@ mod clock;
 mod following;
 mod leading;
 mod loading;
+mod preview;
 mod rules;
 mod runtime;
 
 pub(crate) use clock::POLL_MS;
 pub(crate) use following::Following;
 pub use leading::Proposal;
+pub(crate) use preview::Preview;
 pub use rules::{Context, Decision, Ledger, Reads, Ticket};
 pub use runtime::{Event, Ledgers};

@@ -173,10 +173,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                     replica.is_some_and(|it| !it.log().is_in_doubt_from(0))
                         && !planted!(turn, LedgerNotLoadedAfterRepair)
                 };
-                if matches!(coordinator.state, State::Failed(_))
-                    && !turn.config.is_alone()
-                    && is_whole()
-                {
+                if matches!(coordinator.state, State::Failed(_)) && is_whole() {
                     coordinator.state = State::Loading(Loading::anew(), None);
                 }
                 if let State::Leading(coordinator) = &mut coordinator.state {

@@ -106,6 +106,11 @@ impl Log {
         self.producers.lead_shared();
     }
 
+    /// Whether [`Log::lead_shared`] was called since the start.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.producers.is_shared()
+    }
+
     pub(super) fn check_sequence(&self, validated: &ValidatedBatch) -> SequenceCheck {
         let kept = OffsetRange {
             from: self.log_start.max(self.pending_start),

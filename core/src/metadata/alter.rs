@@ -63,19 +63,15 @@ pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<
 }
 
 /// Check the configs that depend on the cluster: throttles, and those that older builds refuse.
-pub(super) fn check_level(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     let ignored = set.iter().find(|(name, value)| sets_ignored(name, value));
-    if let Some((name, _)) = ignored.filter(|_| !config.is_alone() && image.level() < IGNORED_SINCE)
-    {
+    if let Some((name, _)) = ignored.filter(|_| image.level() < IGNORED_SINCE) {
         return Err(invalid(format!(
             "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
         )));
     }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
-        _ if config.is_alone() => Err(invalid(format!(
-            "{name} can only be '' on a standalone broker"
-        ))),
         ..2 => Err((
             ErrorCode::UnsupportedVersion,
             format!("{name} needs a higher feature level: run `seedlog cluster upgrade` first"),
@@ -89,16 +85,16 @@ pub(super) fn check_level(image: &Image, config: &Config, set: &Set) -> Result<(
 
 /// Check all that is to be set for all brokers.
 fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
-    let of_topics = set
-        .iter()
-        .filter(|it| config.is_alone() || !is_rate(it.0))
-        .map(|(name, value)| match Key::of_broker(name) {
-            Some(key) => Ok((key.name, *value)),
-            None => Err((
-                ErrorCode::InvalidRequest,
-                format!("{} cannot be changed while the broker runs", Quote(name)),
-            )),
-        });
+    let of_topics =
+        set.iter()
+            .filter(|it| !is_rate(it.0))
+            .map(|(name, value)| match Key::of_broker(name) {
+                Some(key) => Ok((key.name, *value)),
+                None => Err((
+                    ErrorCode::InvalidRequest,
+                    format!("{} cannot be changed while the broker runs", Quote(name)),
+                )),
+            });
     check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
 }
 
@@ -216,7 +212,7 @@ fn alter_one(
         RESOURCE_BROKER => check_cluster(config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
     }
-    check_level(image, config, &set)?;
+    check_level(image, &set)?;
     let configs = match asked.resource_type {
         RESOURCE_BROKER if name.is_empty() => with_fallbacks(config, image, entries(&set)),
         _ => entries(&set),

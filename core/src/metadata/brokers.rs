@@ -53,7 +53,7 @@ pub fn begin_epoch<'a>(
             ))
         }));
     }
-    records.extend(super::store_settings(config, image));
+    records.extend(super::defaults::store_settings(config, image));
     records
 }
 
@@ -96,27 +96,24 @@ fn member_of(
     is_replaced: bool,
 ) -> MemberRecord {
     let known = image.members().get(&node);
-    at_level(
-        image.level(),
-        MemberRecord {
-            node,
-            incarnation,
-            shards: wanted.shards,
-            host: wanted.host.clone(),
-            port: wanted.port,
-            fenced_at: -1,
-            replaced_at: if is_replaced {
-                image.offset()
-            } else {
-                known.map_or(0, |it| it.replaced_at)
-            },
-            rack: wanted.rack.clone(),
-            listeners: wanted.listeners.clone(),
-            peer_address: wanted.peer_address.clone(),
-            // It may hold replicas until it is unregistered.
-            is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
+    MemberRecord {
+        node,
+        incarnation,
+        shards: wanted.shards,
+        host: wanted.host.clone(),
+        port: wanted.port,
+        fenced_at: -1,
+        replaced_at: if is_replaced {
+            image.offset()
+        } else {
+            known.map_or(0, |it| it.replaced_at)
         },
-    )
+        rack: wanted.rack.clone(),
+        listeners: wanted.listeners.clone(),
+        peer_address: wanted.peer_address.clone(),
+        // It may hold replicas until it is unregistered.
+        is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
+    }
 }
 
 /// This process of a broker follows the controller, and has applied the metadata up to that offset.
@@ -139,6 +136,7 @@ pub fn register(
         && before
             .is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts);
     let member = member_of(image, node, incarnation, wanted, is_replaced);
+    let member = at_level(image.level(), member);
     if wanted.wants_fence || wanted.level < image.level() {
         return fence(image, node);
     }
@@ -165,8 +163,23 @@ pub fn register(
             return records;
         }
     }
+    start(wanted, member)
+}
+
+/// Registers a new process of a cluster's only node, at the level of its build. No other node could take over, so it
+/// is not fenced first: its registration raises the epochs of all that it leads.
+pub fn register_only_node(
+    image: &Image,
+    node: NodeId,
+    incarnation: u64,
+    wanted: &Registration,
+) -> Vec<Record> {
+    start(wanted, member_of(image, node, incarnation, wanted, false))
+}
+
+fn start(wanted: &Registration, member: MemberRecord) -> Vec<Record> {
     let start = RegisterBrokerRecord {
-        node,
+        node: member.node,
         directory: wanted.directory,
         incarnation: wanted.starts,
     };

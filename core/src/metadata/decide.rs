@@ -86,15 +86,7 @@ pub fn decide(
             }
         }
         _ => {
-            let of_one = || {
-                Some((
-                    Vec::new(),
-                    super::standalone::answer(image, config, request)
-                        .filter(|_| config.is_alone())?,
-                ))
-            };
-            let (records, response) =
-                super::reassign::decide(image, space, config, request).or_else(of_one)?;
+            let (records, response) = super::reassign::decide(image, space, config, request)?;
             Decision { records, response }
         }
     })
@@ -320,7 +312,7 @@ fn check_configs(
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
     check_topic(config, &topic.name, &mut set)?;
-    check_level(image, config, &set)?;
+    check_level(image, &set)?;
     Ok(entries(&set))
 }
 
@@ -382,7 +374,7 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
     if !topic
         .assignments
         .iter()
-        .all(|it| has_leader(image, config, &it.brokers))
+        .all(|it| has_leader(image, &it.brokers))
     {
         return bad(ALL_FENCED);
     }
@@ -595,7 +587,7 @@ fn check_growth(
     if !assignment
         .into_iter()
         .flatten()
-        .all(|it| has_leader(image, config, &it.brokers))
+        .all(|it| has_leader(image, &it.brokers))
     {
         return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }

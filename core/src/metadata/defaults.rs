@@ -18,11 +18,6 @@ pub(super) const MIN_ISR: &str = "min.insync.replicas";
 /// builds of every feature level keep it without acting on it.
 const FROM_SETTINGS: &str = "static";
 
-fn is_only_node(config: &Config, image: &Image) -> bool {
-    let mut nodes = image.members().keys().chain(&config.voters);
-    nodes.all(|it| *it == config.node)
-}
-
 /// The settings that a single broker follows at each start.
 fn followed(config: &Config) -> Vec<ConfigEntry> {
     let all = config.settings.topic_defaults.cluster_configs().into_iter();
@@ -44,13 +39,10 @@ fn configs_record(name: &str, configs: Vec<ConfigEntry>) -> Record {
 
 /// The records that this node appends for its settings when it becomes the controller.
 pub(crate) fn store_settings(config: &Config, image: &Image) -> Vec<Record> {
-    let is_founding = match config.is_alone() {
-        true => image.brokers().is_empty(),
-        false => image.controller().is_none(),
-    };
+    let is_founding = image.controller().is_none();
     let (before, stored) = (image.cluster_configs(), image.broker_configs(FROM_SETTINGS));
     let (mut configs, mut records) = (before.to_vec(), Vec::new());
-    let is_only = is_only_node(config, image);
+    let is_only = image.is_only_node(config);
     // A cluster that has grown owns its values: a node that is left alone later must not drop them.
     let wanted = if is_only {
         followed(config)
@@ -100,7 +92,7 @@ pub(super) fn with_fallbacks(
         .filter(|it| it.key == MIN_ISR);
     let settings = followed(config)
         .into_iter()
-        .filter(|_| is_only_node(config, image));
+        .filter(|_| image.is_only_node(config));
     add_missing(&mut configs, min_isr.cloned().chain(settings));
     configs.sort_by(|one, other| one.key.cmp(&other.key));
     configs

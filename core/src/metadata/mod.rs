@@ -16,18 +16,17 @@ mod publisher;
 mod reassign;
 mod resend;
 mod space;
-mod standalone;
 
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
 pub use decide::{decide, Decision, ADDED_MAX};
-pub(crate) use defaults::{overridden_settings, store_settings};
+pub(crate) use defaults::overridden_settings;
 pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub(crate) use publisher::Publisher;
 pub(crate) use resend::{Changes, Fate, Subjects};
-pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
+pub(crate) use space::{journals_capacity, NAME_MAX};
 
 #[doc(hidden)]
 pub use crate::legacy::metadata::*;

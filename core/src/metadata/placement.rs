@@ -19,20 +19,16 @@ pub(super) fn is_assignment(
     factor > 0 && brokers.len() == factor && known.count() == factor
 }
 
-fn is_up(image: &Image, config: &Config, node: NodeId) -> bool {
-    config.is_alone() || image.unfenced(node).is_some()
-}
-
 /// A new partition on these brokers would have a leader.
-pub(super) fn has_leader(image: &Image, config: &Config, brokers: &[NodeId]) -> bool {
-    brokers.iter().any(|it| is_up(image, config, *it))
+pub(super) fn has_leader(image: &Image, brokers: &[NodeId]) -> bool {
+    brokers.iter().any(|it| image.is_up(*it))
 }
 
 /// The partitions that a topic lacks of `total`, with `factor` replicas each, or on the brokers that are `assigned` to
 /// its n-th new one.
 ///
 /// Their epoch is no lower than that of any deleted topic: a client that knew an earlier topic of this name takes a lower
-/// epoch for stale metadata, and librdkafka then stalls. On a broker that is alone no epoch is above its incarnation.
+/// epoch for stale metadata, and librdkafka then stalls.
 pub(super) fn place(
     image: &Image,
     config: &Config,
@@ -47,7 +43,7 @@ pub(super) fn place(
         .get(&config.node)
         .map_or(1, |it| it.incarnation)
         .max(image.deleted_epoch());
-    let is_up = |node: &NodeId| is_up(image, config, *node);
+    let is_up = |node: &NodeId| image.is_up(*node);
     let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) =
         image.broker_ids(config).iter().partition(|it| is_up(it));
     brokers.extend(

@@ -25,31 +25,16 @@ pub(crate) struct Publisher {
 }
 
 impl Publisher {
-    /// These records, up to `offset`, are committed. The first are this broker's registration, before which nothing is
-    /// asked: shards get all of `appended` then.
-    pub fn publish(
-        &mut self,
-        turn: &mut Turn,
-        offset: i64,
-        records: Vec<Record>,
-        appended: &Image,
-    ) {
-        let first = std::mem::replace(&mut self.published, offset) == 0;
-        let records = if first { appended.records() } else { records };
+    /// These records, from an offset on, have made this image of what is committed. Shards that were told nothing yet,
+    /// or up to another offset, get all of it.
+    pub fn follow(&mut self, turn: &mut Turn, from: i64, records: Vec<Record>, image: &Image) {
+        let first = self.published == 0 || self.published != from;
+        self.published = image.offset();
         turn.broadcast(&ShardMessage::Published {
             first,
-            offset,
-            records,
+            offset: image.offset(),
+            records: if first { image.records() } else { records },
         });
-    }
-
-    /// In a cluster: these records, from an offset on, have made this image of what is committed. Shards that were told
-    /// up to another offset get all of it.
-    pub fn follow(&mut self, turn: &mut Turn, from: i64, records: Vec<Record>, image: &Image) {
-        if from != self.published {
-            self.published = 0;
-        }
-        self.publish(turn, image.offset(), records, image);
     }
 
     /// The offset up to which the shards were told.
@@ -80,9 +65,11 @@ impl Publisher {
             .sum()
     }
 
-    /// All that this answer rests on is published.
-    pub fn answer(&mut self, turn: &mut Turn, caller: Caller, response: Response) {
-        self.answers.push_back((self.published, caller, response));
+    /// Sends an answer once all shards have applied the metadata up to `offset`, and all that is published.
+    pub fn answer(&mut self, turn: &mut Turn, caller: Caller, offset: i64, response: Response) {
+        let at = offset.max(self.published);
+        let place = self.answers.partition_point(|it| it.0 <= at);
+        self.answers.insert(place, (at, caller, response));
         self.release(turn);
     }
 

@@ -32,14 +32,29 @@ pub struct Space {
     pub journal_bytes: u64,
 }
 
-/// Most partitions of a broker with this config.
-pub fn partitions_max(config: &Config) -> u64 {
+/// Most partitions that the journals of a broker with this config can hold.
+pub(crate) fn journals_capacity(config: &Config) -> u64 {
     let journals = config.journal_max_bytes * u64::from(config.shards);
-    let most = MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES);
-    match config.is_alone() {
-        true => most,
-        // Each has a record of its own in a snapshot.
-        false => most.min(config.topic_bytes_max() / partitions_bytes(config)),
+    MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
+}
+
+/// Most partitions of a cluster that has only the nodes of this config.
+pub fn partitions_max(config: &Config) -> u64 {
+    partitions_max_in(&Image::NONE, config)
+}
+
+fn partitions_max_in(image: &Image, config: &Config) -> u64 {
+    let in_snapshot = config
+        .topic_bytes_max()
+        .checked_div(own_record_bytes(image, config));
+    journals_capacity(config).min(in_snapshot.unwrap_or(u64::MAX))
+}
+
+/// Bytes that each partition adds to the metadata. On a single node all partitions of a topic share one record.
+fn own_record_bytes(image: &Image, config: &Config) -> u64 {
+    match image.is_only_node(config) {
+        true => 0,
+        false => partitions_bytes(config),
     }
 }
 
@@ -78,7 +93,7 @@ impl<'a> Budget<'a> {
     /// as one snapshot, so their names and configs may fill a sixteenth of it.
     pub fn take(&mut self, partitions: u32, bytes: u64) -> Result<(), Refusal> {
         let all = self.image.partitions() + self.partitions + u64::from(partitions);
-        let most = partitions_max(self.config);
+        let most = partitions_max_in(self.image, self.config);
         if all > most {
             let text = format!("the broker has room for {most} partitions in all");
             return Err((ErrorCode::PolicyViolation, text));
@@ -90,8 +105,9 @@ impl<'a> Budget<'a> {
             let text = format!("{removing} partitions of deleted topics are still being removed");
             return Err((ErrorCode::ThrottlingQuotaExceeded, text));
         }
-        let records = (self.partitions + u64::from(partitions)) * partitions_bytes(self.config);
-        if !self.config.is_alone() && self.bytes + bytes + records > self.space.journal_bytes {
+        let records =
+            (self.partitions + u64::from(partitions)) * own_record_bytes(self.image, self.config);
+        if records > 0 && self.bytes + bytes + records > self.space.journal_bytes {
             let text = "the journal has no room for so many partitions now";
             return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
         }

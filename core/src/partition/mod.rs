@@ -68,6 +68,11 @@ impl Replica {
         self.role.leads().is_some_and(|(_, only)| !only)
     }
 
+    /// Whether it leads and the partition has no other replica.
+    pub(crate) fn is_only(&self) -> bool {
+        self.role.leads().is_some_and(|(_, only)| only)
+    }
+
     /// See [`Leadership::is_under_min_isr`].
     pub fn is_under_min_isr(&self) -> bool {
         self.role.is_under_min_isr()

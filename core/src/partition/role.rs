@@ -41,7 +41,7 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// The leadership of a standalone broker's metadata log.
+    /// The leadership of a log that has one voter and no observer.
     pub fn of_one_voter(epoch: i32) -> Leadership {
         Leadership {
             epoch,

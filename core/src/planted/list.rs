@@ -3,7 +3,7 @@
 //! A number is never reused. 1040 and 1046 are written `M40b` and `M46b`.
 
 bugs! {
-    // Journal, checkpoints and recovery of a standalone broker.
+    // Journal, checkpoints and recovery of a single broker.
     AckBeforeSync = 1, [Seeds, SeedClients], "The broker acknowledges a batch before the journal has synced it.";
     DurableEndGoesBack = 10, [Seeds], "The changes of a journal block are applied in reverse, and the durable end and the high watermark are set instead of raised.";
     TrustRetriedSync = 39, [Seeds, SeedClients], "A journal block whose write or sync failed with EIO counts as durable.";

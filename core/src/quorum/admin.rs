@@ -112,6 +112,9 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
             "there is no such broker".into(),
         ));
     }
+    if view.is_only_node() {
+        return refuse("the only broker cannot be removed");
+    }
     if view.voters().contains(&node) || next_voters.contains(&node) {
         return refuse("the node is a voter: remove it from the voters first");
     }
@@ -211,7 +214,7 @@ fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
     if !members.keys().eq(&voters.nodes) || members.values().any(|it| !it.is_broker) {
         return Some("observers, and no nodes that are only controllers");
     }
-    if [next_voters, &view.turn.config.voters] != [view.voters(); 2]
+    if [next_voters, view.turn.config.initial_voters()] != [view.voters(); 2]
         || !voters.nodes.iter().all(has_them)
     {
         return Some("voters but those of --voters");

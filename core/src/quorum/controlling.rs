@@ -43,6 +43,14 @@ pub struct Controlling {
     change: Option<(Change, u64, Response)>,
 }
 
+/// How the controller goes on with a request.
+pub enum Plan {
+    /// The ledger decides it.
+    Command(Command),
+    /// The voters are to become these.
+    Voters(Vec<NodeId>),
+}
+
 /// It reassigns a partition that has a leader, and takes no replica away.
 fn moves_in_vain(image: &Image, request: &Request) -> bool {
     let Request::AlterPartitionReassignments(request) = request else {
@@ -168,34 +176,12 @@ impl Controlling {
             let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
                 && view.voters() != [view.turn.config.node]
                 && !planted!(view.turn, DeposedControllerAnswers);
-            let refusal =
-                |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
-            let command = match voters::wanted(view, &request) {
-                // As Kafka's `AddVoterHandler`.
-                Some(_) if self.change.is_some() => refusal(
-                    ErrorCode::RequestTimedOut,
-                    "another change of the voters is under way",
-                ),
-                Some(Err((code, why))) => refusal(code, why),
-                Some(Ok(nodes)) => {
-                    self.change = Some((
-                        Change::new(view.turn, nodes),
-                        number,
-                        request.outcome(ErrorCode::None, ""),
-                    ));
+            let command = match self.plan(view, space, &request) {
+                Plan::Command(command) => command,
+                Plan::Voters(nodes) => {
+                    let done = request.outcome(ErrorCode::None, "");
+                    self.change = Some((Change::new(view.turn, nodes), number, done));
                     continue;
-                }
-                // What the journal still takes is needed for fences, and for what makes room.
-                None if view.is_unhealthy && moves_in_vain(view.image, &request) => refusal(
-                    ErrorCode::KafkaStorageError,
-                    "the controller's disk is full or damaged",
-                ),
-                None => {
-                    match admin::decide(view, &request, self.change.as_ref().map(|it| it.0.nodes()))
-                    {
-                        Some((records, response)) => Command::Answer(records, response.into()),
-                        None => Command::Admin(Box::new(request), space),
-                    }
                 }
             };
             if must_be_newest {
@@ -217,6 +203,31 @@ impl Controlling {
                 command,
             ));
         }
+    }
+
+    /// Answers the requests that need the heartbeats, and leaves the others to the ledger.
+    pub fn plan(&self, view: &View, space: Space, request: &Request) -> Plan {
+        let refusal =
+            |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
+        let next_voters = self.change.as_ref().map(|it| it.0.nodes());
+        Plan::Command(match voters::wanted(view, request) {
+            // As Kafka's `AddVoterHandler`.
+            Some(_) if self.change.is_some() => refusal(
+                ErrorCode::RequestTimedOut,
+                "another change of the voters is under way",
+            ),
+            Some(Err((code, why))) => refusal(code, why),
+            Some(Ok(nodes)) => return Plan::Voters(nodes),
+            // What the journal still takes is needed for fences, and for what makes room.
+            None if view.is_unhealthy && moves_in_vain(view.image, request) => refusal(
+                ErrorCode::KafkaStorageError,
+                "the controller's disk is full or damaged",
+            ),
+            None => match admin::decide(view, request, next_voters) {
+                Some((records, response)) => Command::Answer(records, response.into()),
+                None => Command::Admin(Box::new(request.clone()), space),
+            },
+        })
     }
 
     /// What no client has asked for, of so many partitions at `most`.

@@ -280,6 +280,8 @@ impl Election {
                 .unhealthy_since
                 .map_or(0, |_| self.vote.voters.nodes.len() as u64);
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
+        let has_rivals = self.vote.voters.nodes != [self.me.node];
+        let wait = if has_rivals { wait } else { 0 };
         Role::Prospective {
             from: turn.now.mono.plus_millis(wait),
         }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::controlling::Controlling;
+use super::controlling::{Controlling, Plan};
 use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
@@ -30,14 +30,15 @@ const QUIET_ROUNDS: u64 = 5;
 
 fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
     let config = turn.config;
+    let is_sole = config.initial_voters() == [config.node];
     let founders = || VoterSet {
-        founder: if config.voters == [config.node] {
+        founder: if is_sole {
             config.directory_id
         } else {
             Uuid::ZERO
         },
-        is_founded: config.voters == [config.node],
-        nodes: config.voters.clone(),
+        is_founded: is_sole,
+        nodes: config.initial_voters().to_vec(),
         ..VoterSet::default()
     };
     Vote {
@@ -97,6 +98,8 @@ pub struct Member {
     /// What each node was last told of the election, and when all are told again.
     sent: BTreeMap<NodeId, SentStatus>,
     send_at: Instant,
+    /// No other node was known at the end of the last turn, so no status or lease is due.
+    was_only_node: bool,
     rounds: u64,
     sequence: u64,
     lease: Lease,
@@ -156,6 +159,7 @@ impl Member {
             lacks: None,
             sent: BTreeMap::new(),
             send_at: turn.now.mono,
+            was_only_node: false,
             rounds: 0,
             sequence: 0,
             lease: Lease::default(),
@@ -171,6 +175,15 @@ impl Member {
 
     fn is_registered(&self) -> bool {
         self.registration.replaces == self.state.me.incarnation
+    }
+
+    /// Whether no other node can become the controller.
+    pub fn is_sole_voter(&self) -> bool {
+        self.election.vote().voters.nodes == [self.state.me.node]
+    }
+
+    fn is_only_node(&self, turn: &Turn) -> bool {
+        turn.is_only_node() && self.audience(turn).is_empty()
     }
 
     fn leads(&self) -> bool {
@@ -323,8 +336,12 @@ impl Member {
         self.election.lose(self.election.address_of(node), 0);
     }
 
-    /// The broker stops: the others need not wait for its silence.
+    /// The broker stops: the others need not wait for its silence. A cluster's only node stays the controller, and
+    /// decides the requests that it has accepted.
     pub fn leave(&mut self, turn: &mut Turn) {
+        if self.is_registered() && self.is_only_node(turn) {
+            return;
+        }
         self.stage = Stage::Left;
         for SentStatus { to, .. } in std::mem::take(&mut self.sent).into_values() {
             turn.send(
@@ -597,7 +614,12 @@ impl Member {
                 .outgoing
                 .finished(Instant(u64::MAX), self.state.epoch, offset);
         }
-        self.lease.send_to_shards(turn, offset);
+        self.was_only_node = self.is_only_node(turn);
+        match self.was_only_node {
+            // Its shards need no lease, and fencing it for a stall would help nobody.
+            true => self.lease = Lease::default(),
+            false => self.lease.send_to_shards(turn, offset),
+        }
         self.finish_handing_over(turn);
         self.outgoing
             .finished(turn.now.mono, self.state.epoch, offset)
@@ -610,13 +632,49 @@ impl Member {
     }
 
     /// What the controller here is to decide next, and who waits for that. `image` has all that was appended.
+    ///
+    /// Without `space` only the start of a cluster's only node goes on, because nobody else could delete a topic.
     pub fn next_command(
         &mut self,
         turn: &Turn,
         image: &Image,
-        space: Space,
+        space: Option<Space>,
     ) -> Option<(Option<Caller>, Command)> {
-        let view = View {
+        if !self.leads() {
+            return None;
+        }
+        let mut controlling = std::mem::take(&mut self.controlling);
+        let view = self.view(turn, image);
+        let next = match space {
+            Some(space) => controlling.next_command(&view, space),
+            None => Some(view.begin_epoch())
+                .filter(|it| !it.is_empty() && view.is_only_node())
+                .map(|it| (None, Command::Append(it))),
+        };
+        self.controlling = controlling;
+        next
+    }
+
+    /// The command for a request of a sole voter's own client. `None` if the request must be forwarded, because it
+    /// changes the voters or they have changed since it arrived.
+    pub fn own_command(
+        &self,
+        turn: &Turn,
+        image: &Image,
+        space: Space,
+        request: &Request,
+    ) -> Option<Command> {
+        match self
+            .controlling
+            .plan(&self.view(turn, image), space, request)
+        {
+            Plan::Command(command) if self.leads() && self.is_sole_voter() => Some(command),
+            Plan::Command(_) | Plan::Voters(_) => None,
+        }
+    }
+
+    fn view<'a>(&'a self, turn: &'a Turn, image: &'a Image) -> View<'a> {
+        View {
             turn,
             image,
             election: &self.election,
@@ -627,18 +685,18 @@ impl Member {
             },
             committed: self.committed,
             is_unhealthy: self.is_unhealthy,
-        };
-        self.leads()
-            .then(|| self.controlling.next_command(&view, space))?
+        }
     }
 
     /// When a turn is needed even without input.
     pub fn next_deadline(&self) -> Option<Instant> {
+        let is_idle =
+            self.was_only_node && self.stage == Stage::Serving && self.outgoing.unfinished() == 0;
         let all = self
             .election
             .next_deadline()
             .into_iter()
-            .chain([self.send_at]);
+            .chain((!is_idle).then_some(self.send_at));
         all.min().filter(|_| self.stage != Stage::Left)
     }
 

@@ -3,7 +3,7 @@
 //! next.
 //!
 //! The metadata log itself is an ordinary partition with the majority commit rule (`partition/`, `replication/`). A
-//! standalone broker has no quorum component. Start at `member.rs`.
+//! single broker is a cluster with one voter. Start at `member.rs`.
 
 mod admin;
 mod controlling;

@@ -101,24 +101,51 @@ impl View<'_> {
             && (has_other_folder() || image.members().keys().all(is_known))
     }
 
-    /// A cluster of one node takes the level of its build when an epoch begins: no other node can lack it. A downgrade
-    /// therefore lasts until the next start.
-    fn raise_own_level(&self) -> Option<Record> {
-        let (image, epoch) = (self.image, self.election.vote().epoch);
-        let is_due = image.level() < LEVEL && image.controller()?.epoch != epoch;
-        let is_only_node = || self.nodes().into_iter().eq([self.turn.config.node]);
-        (is_due && is_only_node()).then_some(Record::Level(LevelRecord { level: LEVEL }))
+    /// Whether the controller is the whole cluster, and no other node asks to join.
+    pub fn is_only_node(&self) -> bool {
+        self.nodes().into_iter().eq([self.turn.config.node])
+    }
+
+    /// The records with which this controller begins its epoch, unless they are appended.
+    ///
+    /// A cluster's only node starts with this one batch, which also converts the metadata of a standalone directory.
+    /// It takes the level of its build, as no other node can lack it. A downgrade therefore lasts until the next start.
+    pub fn begin_epoch(&self) -> Vec<Record> {
+        let (image, config, own) = (self.image, self.turn.config, self.own);
+        let epoch = self.election.vote().epoch;
+        // One that was not heard since this start is taken to be as this one is.
+        let founder = |node: &NodeId| {
+            let status = self.election.status_of(*node);
+            (
+                *node,
+                status.map_or(own.registration, |it| &it.registration),
+            )
+        };
+        let founders = self.voters().iter().map(founder);
+        let mut records = brokers::begin_epoch(config, image, epoch, founders);
+        let last = image.controller();
+        if last.is_some_and(|it| it.epoch == epoch) || !self.is_only_node() {
+            return records;
+        }
+        if last.is_some() && image.level() < LEVEL {
+            records.push(Record::Level(LevelRecord { level: LEVEL }));
+        }
+        let member = image.members().get(&config.node);
+        if image.level() <= LEVEL && member.is_none_or(|it| it.incarnation != own.incarnation) {
+            records.extend(brokers::register_only_node(
+                image,
+                config.node,
+                own.incarnation,
+                own.registration,
+            ));
+        }
+        records
     }
 
     /// The next change of who is the controller, fenced or registered, of so many partitions at `most`. All fences come before any
     /// ISR shrinks.
     pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
-        let View {
-            turn,
-            image,
-            election,
-            ..
-        } = *self;
+        let View { turn, image, .. } = *self;
         let gone = image.members().keys().filter(|node| self.is_gone(**node));
         let fences = gone.map(|node| brokers::fence(image, *node));
         let registrations = self.nodes().into_iter().filter_map(|node| {
@@ -135,23 +162,10 @@ impl View<'_> {
                 most,
             ))
         });
-        // One that was not heard since this start is taken to be as this one is.
-        let founder = |node: &NodeId| {
-            (
-                *node,
-                election
-                    .status_of(*node)
-                    .map_or(self.own.registration, |it| &it.registration),
-            )
-        };
-        let mut first = brokers::begin_epoch(
-            turn.config,
-            image,
-            election.vote().epoch,
-            self.voters().iter().map(founder),
-        );
-        first.extend(self.raise_own_level());
-        let mut each = [first].into_iter().chain(fences).chain(registrations);
+        let mut each = [self.begin_epoch()]
+            .into_iter()
+            .chain(fences)
+            .chain(registrations);
         each.find(|it| !it.is_empty()).unwrap_or_default()
     }
 }

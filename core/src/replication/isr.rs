@@ -115,15 +115,15 @@ impl InSync {
         id: PartitionId,
         ask: PartId,
         start: Option<i64>,
+        is_only: bool,
     ) -> Option<PartitionResult> {
         match start {
-            Some(start) if !turn.config.is_alone() && !planted!(turn, DeleteRecordsSkipsIsr) => {
-                self.watched
-                    .entry(id)
-                    .or_default()
-                    .deletes
-                    .push((ask, start))
-            }
+            Some(start) if !is_only && !planted!(turn, DeleteRecordsSkipsIsr) => self
+                .watched
+                .entry(id)
+                .or_default()
+                .deletes
+                .push((ask, start)),
             _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
         }
         None

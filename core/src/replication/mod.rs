@@ -148,15 +148,16 @@ impl Replication {
     }
 
     /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the
-    /// answer, unless it waits for the ISR.
+    /// answer, unless it waits for the ISR. The only replica has none to wait for.
     pub fn started(
         &mut self,
         turn: &Turn,
         id: PartitionId,
         ask: PartId,
         start: Option<i64>,
+        is_only: bool,
     ) -> Option<PartitionResult> {
-        self.in_sync.started(turn, id, ask, start)
+        self.in_sync.started(turn, id, ask, start, is_only)
     }
 
     /// The end of a turn begins with the roles of what has `changed`: nothing is taken from, or told to, the leader of an

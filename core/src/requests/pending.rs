@@ -40,7 +40,7 @@ pub enum Blocked {
         id: PartitionId,
         offset: i64,
     },
-    /// A request for the controller.
+    /// A request that a sole voter decides for its own client.
     Admin(Caller, Request),
 }
 

@@ -6,6 +6,7 @@ use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, PartId, ShardId};
 use crate::image::{Record, OFFSETS_TOPIC};
 use crate::metadata::{overridden_settings, METADATA};
+use crate::partition::Replica;
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
 use crate::storage::Released;
@@ -143,6 +144,8 @@ impl Shard {
         } else if let Some(id) = self.replication.reads(op) {
             self.replication
                 .read_done(turn, self.storage.replica_mut(id), op, result);
+        } else if self.preview.as_ref().is_some_and(|it| it.reads(op)) {
+            self.check_metadata(now, Some(result), out);
         } else if self.committed.reads(op) {
             self.apply_metadata(now, Some(result), out);
         } else if self.startup.running() != Some(op) {
@@ -208,6 +211,10 @@ impl Shard {
             ShardMessage::Opened { fresh, holds, seen } => {
                 self.startup.shard_opened(from, fresh, holds, seen)
             }
+            ShardMessage::Hosts {
+                partitions,
+                uncommitted,
+            } => self.startup.shard_hosts(from, partitions, uncommitted),
             ShardMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
             ShardMessage::Rehomed => self.startup.shard_resharded(from),
             ShardMessage::Applied { offset, removing } => {
@@ -239,7 +246,8 @@ impl Shard {
                 start,
             } => {
                 let ask = PartId { request, slot };
-                if let Some(part) = self.replication.started(turn, id, ask, start) {
+                let is_only = self.storage.replica(id).is_some_and(Replica::is_only);
+                if let Some(part) = self.replication.started(turn, id, ask, start, is_only) {
                     self.requests.done(turn, ask, part);
                 }
             }

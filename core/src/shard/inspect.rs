@@ -45,7 +45,7 @@ impl Shard {
         self.storage.replica(METADATA)
     }
 
-    /// The durable voter set. Only the metadata shard of a cluster has one.
+    /// The durable voter set. Only the metadata shard has one.
     pub fn voters(&self) -> Option<&crate::contract::peer::VoterSet> {
         self.member.as_ref().map(|it| it.voters())
     }

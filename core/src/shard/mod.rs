@@ -29,7 +29,7 @@ use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
 use crate::ids::{Caller, Uuid};
 use crate::image::Image;
-use crate::ledger::{Following, Ledgers};
+use crate::ledger::{Following, Ledgers, Preview};
 use crate::metadata::{Controller, Publisher};
 use crate::quorum::Member;
 use crate::replication::Replication;
@@ -58,9 +58,11 @@ pub struct Shard {
     lease: Instant,
     /// The remaining components work only on the metadata shard.
     startup: Startup,
+    /// Set while the startup checks the metadata log.
+    preview: Option<Preview<Controller>>,
     controller: Ledgers<Controller, Caller>,
     publisher: Publisher,
-    /// Set in a cluster, once the startup has joined the quorum.
+    /// Set once the startup has joined the quorum.
     member: Option<Member>,
     committed: Following<Controller>,
     seed: Seed,
@@ -113,6 +115,7 @@ impl Shard {
             offsets_topic: None,
             publisher: Publisher::default(),
             startup: Startup::default(),
+            preview: None,
             stopping: Stopping::default(),
             replication: Replication::default(),
             lease: Instant(0),

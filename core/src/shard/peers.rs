@@ -13,17 +13,13 @@ impl Shard {
         self.replicate(now, out);
         self.apply_metadata(now, None, out);
         self.run_pending(now, 0, out);
-        if self.member.is_none() {
+        if self.member.is_none() || self.storage.is_halted() {
             // The journal may not be open yet.
             return;
         }
-        while let (Some(member), Some(image), Some(room)) = (
-            &mut self.member,
-            self.controller.hard(METADATA),
-            self.storage.admin_space(false),
-        ) {
-            let turn = turn!(self, now, out);
-            match member.next_command(turn, image, self.publisher.space(room)) {
+        while let (Some(member), Some(image)) = (&mut self.member, self.controller.hard(METADATA)) {
+            let (turn, room) = (turn!(self, now, out), self.storage.admin_space(false));
+            match member.next_command(turn, image, room.map(|it| self.publisher.space(it))) {
                 Some((caller, command)) => self.command(now, caller, command, out),
                 None => break,
             }
@@ -31,7 +27,7 @@ impl Shard {
         let (turn, published) = (turn!(self, now, out), self.publisher.published());
         let answers = self.member.as_mut().map(|it| it.published(turn, published));
         for (caller, response) in answers.into_iter().flatten() {
-            self.publisher.answer(turn, caller, response);
+            self.publisher.answer(turn, caller, published, response);
         }
     }
 

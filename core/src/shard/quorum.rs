@@ -1,17 +1,20 @@
 //! Drives the metadata shard: runs the broker's startup, passes commands to the controller, and appends its records.
 
 use super::{turn, Shard};
-use crate::api::Response;
+use crate::api::{Request, Response};
 use crate::broker::Step;
 use crate::contract::{Effects, HaltCause};
+use crate::disk::DiskResult;
+use crate::format::frame::METADATA_DIR;
 use crate::ids::Caller;
 use crate::image::Image;
-use crate::ledger::{Event, Proposal};
+use crate::ledger::{Event, Preview, Proposal};
 use crate::metadata::{Command, Controller, METADATA};
-use crate::partition::{Leadership, Replica};
+use crate::partition::Replica;
 use crate::quorum::Member;
 use crate::seed::Key;
 use crate::time::Now;
+use crate::turn::NO_IMAGE;
 
 impl Shard {
     /// Loads the next piece of the metadata log, and takes the next step of the startup.
@@ -21,14 +24,13 @@ impl Shard {
         if let Some(replica) = self.controller.to_load().and(replica) {
             self.controller.load(turn, replica);
         }
-        match self.startup.advance(
-            turn,
-            replica.map(Replica::log),
-            self.controller.hard(METADATA),
-        ) {
-            Some(Step::Load(epoch)) => {
-                self.storage.host_metadata(turn);
-                self.storage.lead(METADATA, Leadership::of_one_voter(epoch));
+        match self.startup.advance(turn, replica.map(Replica::log)) {
+            Some(Step::Check) => {
+                self.preview = Some(Preview::new());
+                self.check_metadata(now, None, out);
+                if !self.storage.is_halted() {
+                    self.advance_startup(now, out);
+                }
             }
             Some(Step::Join(facts)) => {
                 self.storage.host_metadata(turn);
@@ -39,13 +41,63 @@ impl Shard {
                 );
                 self.member = Some(Member::new(turn, facts, listeners, draws));
             }
-            Some(Step::Register(records)) => {
-                self.storage.unlink_leftovers(turn);
-                self.storage.begin_epoch(METADATA);
-                self.command(now, None, Command::Append(records), out);
-            }
             Some(Step::Halt(reason)) => self.storage.fail(turn, reason),
             None => {}
+        }
+    }
+
+    /// Reads on in a sole voter's metadata log, and halts if the broker must not append to it.
+    pub(super) fn check_metadata(&mut self, now: Now, read: Option<DiskResult>, out: &mut Effects) {
+        let (Some(preview), Some(replica)) =
+            (&mut self.preview, self.storage.replica_mut(METADATA))
+        else {
+            return;
+        };
+        let turn = turn!(self, now, out);
+        let fault = match preview.step(turn, replica, read) {
+            Ok(None) => return,
+            Ok(Some(image)) => fault_of(image).map(|it| format!("{METADATA_DIR}: {it}")),
+            Err(reason) => Some(reason).filter(|_| !self.awaits_repair()),
+        };
+        self.preview = None;
+        match fault {
+            Some(reason) => self
+                .storage
+                .fail(turn!(self, now, out), HaltCause::Metadata(reason)),
+            None => self.startup.metadata_checked(),
+        }
+    }
+
+    /// Whether the metadata log is damaged, and another node may have a copy: one that the config names, or one that
+    /// connects to this node's peer address.
+    fn awaits_repair(&self) -> bool {
+        let is_only_node = self
+            .image
+            .as_ref()
+            .unwrap_or(&NO_IMAGE)
+            .is_only_node(&self.config);
+        self.storage.may_be_repaired(METADATA)
+            && !(is_only_node && self.config.peer_address.is_empty())
+    }
+
+    /// Decides a request of a sole voter's own client. There is no other controller to forward it to.
+    pub(super) fn decide_own(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        request: &Request,
+        out: &mut Effects,
+    ) {
+        let (turn, Some(member)) = (turn!(self, now, out), &mut self.member) else {
+            return;
+        };
+        let space = self
+            .publisher
+            .space(self.storage.admin_space(false).unwrap_or(0));
+        let image = self.controller.hard(METADATA);
+        match image.and_then(|it| member.own_command(turn, it, space, request)) {
+            Some(command) => self.command(now, Some(caller), command, out),
+            None => member.forward(turn, caller, request),
         }
     }
 
@@ -64,7 +116,7 @@ impl Shard {
             caller,
         ) {
             (Ok(proposal), _) => self.append(now, proposal, out),
-            (Err(_), Some(caller)) => self.publisher.answer(turn, caller, Response::Nothing),
+            (Err(_), Some(caller)) => self.reply(now, caller, Response::Nothing, out),
             (Err(_), None) => {}
         }
         let turn = turn!(self, now, out);
@@ -95,29 +147,39 @@ impl Shard {
         event: Event<Controller, Caller>,
         out: &mut Effects,
     ) {
-        let turn = turn!(self, now, out);
         match event {
-            // The startup sees the loaded ledger at the end of this turn.
-            Event::Loaded | Event::Parked(_) => {}
-            Event::Failed(_) if self.storage.may_be_repaired(METADATA) => {}
-            Event::Failed(reason) => self.storage.fail(turn, HaltCause::Metadata(reason)),
-            Event::Committed(offset, records) => {
-                if let (Some(image), None) = (self.controller.hard(METADATA), &self.member) {
-                    self.publisher.publish(turn, offset, records, image);
-                }
-            }
+            Event::Failed(_) if self.awaits_repair() => {}
+            Event::Failed(reason) => self
+                .storage
+                .fail(turn!(self, now, out), HaltCause::Metadata(reason)),
+            // Shards get the metadata from `apply_metadata`, on the controller as on any node.
+            Event::Loaded | Event::Committed(..) | Event::Parked(_) => {}
             Event::Snapshot(start) => self.storage.stage_log_start(METADATA, start, None),
-            Event::Reply(caller, response) => {
-                match (&mut self.member, self.storage.replica(METADATA)) {
-                    (Some(member), Some(it)) => {
-                        member.reply(turn, caller, it.high_watermark(), response)
-                    }
-                    _ => self.publisher.answer(turn, caller, response),
-                }
-            }
+            Event::Reply(caller, response) => self.reply(now, caller, response, out),
             Event::Refused(caller, _) | Event::Maybe(caller) => {
-                self.controller_event(now, Event::Reply(caller, Response::Nothing), out)
+                self.reply(now, caller, Response::Nothing, out)
             }
         }
     }
+
+    /// Returns the controller's response. A forwarded request has this shard as its caller.
+    fn reply(&mut self, now: Now, caller: Caller, response: Response, out: &mut Effects) {
+        let turn = turn!(self, now, out);
+        let offset = self
+            .storage
+            .replica(METADATA)
+            .map_or(0, Replica::high_watermark);
+        match &mut self.member {
+            Some(member) if caller.shard == turn.config.shard => {
+                member.reply(turn, caller, offset, response)
+            }
+            _ => self.publisher.answer(turn, caller, offset, response),
+        }
+    }
+}
+
+/// Why a sole voter must not append to this metadata. A new cluster may have had a controller and no registration yet.
+fn fault_of(image: &Image) -> Option<String> {
+    let is_new = image.controller().is_some() && image.brokers().is_empty();
+    image.fault().filter(|_| !is_new)
 }

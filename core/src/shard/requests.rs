@@ -5,7 +5,6 @@ use crate::api::Response;
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
-use crate::metadata::Command;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requests};
 use crate::storage::Storage;
@@ -35,8 +34,8 @@ impl Shard {
         }
         match ask {
             ShardRequest::Admin(request) => match &mut self.member {
-                Some(member) => member.forward(turn, caller, &request),
-                None => self.run_or_block(now, Blocked::Admin(caller, *request), out),
+                Some(member) if !member.is_sole_voter() => member.forward(turn, caller, &request),
+                _ => self.run_or_block(now, Blocked::Admin(caller, *request), out),
             },
             ShardRequest::Groups(id, it) if !turn.has_lease() => {
                 lease::refuse(turn, caller, id, &it)
@@ -252,11 +251,7 @@ impl Shard {
     fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
         let turn = turn!(self, now, out);
         match what {
-            Blocked::Admin(caller, request) => {
-                let room = self.storage.admin_space(false).unwrap_or(0);
-                let command = Command::Admin(Box::new(request), self.publisher.space(room));
-                self.command(now, Some(caller), command, out);
-            }
+            Blocked::Admin(caller, request) => self.decide_own(now, caller, &request, out),
             Blocked::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;
                 let admitted = batch.admitted.clone();

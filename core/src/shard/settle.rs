@@ -33,9 +33,7 @@ impl Shard {
         if self.storage.is_rebooting() {
             return self.storage.advance_reboot(turn!(self, now, out));
         }
-        if !self.config.is_alone() {
-            self.step_cluster(now, out);
-        }
+        self.step_cluster(now, out);
         self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
         let waited_for = self.waits_for_journal_space();

@@ -134,7 +134,9 @@ impl Storage {
         match appended.frames {
             Some(frames) => {
                 let change = Change::Batches(replica.log().position());
-                self.backlog.appended(id, records.len());
+                if replica.leads_others() {
+                    self.backlog.appended(id, records.len());
+                }
                 self.stage(id, frames, change);
             }
             None => turn.out.notes.push(ShardEvent::DuplicateSequence),
@@ -201,9 +203,10 @@ impl Storage {
     }
 
     /// Records that a batch of this producer was refused before this broker led the partition. Its later batches may be
-    /// in flight, so even a sole replica does not accept an unknown sequence from it at once.
+    /// in flight, so even a sole replica does not accept an unknown sequence from it at once. On a cluster's only node
+    /// no other leader can have taken the refused batch.
     pub fn record_misdirected(&mut self, turn: &Turn, producer_id: Option<i64>) {
-        if let Some(producer_id) = producer_id.filter(|_| !turn.config.is_alone()) {
+        if let Some(producer_id) = producer_id.filter(|_| !turn.is_only_node()) {
             self.backlog.record_misdirected(producer_id);
         }
     }

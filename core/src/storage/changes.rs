@@ -20,9 +20,21 @@ impl Storage {
         id: PartitionId,
         change: impl FnOnce(&mut Replica) -> bool,
     ) {
-        if self.replicas.change(id, change) {
+        let mut is_shared = false;
+        let is_hosted = self.replicas.change(id, |replica| {
+            let was_only = replica.is_only();
+            let has_advanced = change(replica);
+            is_shared = !(was_only && replica.is_only());
+            has_advanced
+        });
+        if is_hosted && is_shared {
             self.backlog.touch(id);
         }
+    }
+
+    /// Whether this broker leads the partition, and no other has a replica of it.
+    pub(super) fn is_only_replica(&self, id: PartitionId) -> bool {
+        self.replica(id).is_some_and(Replica::is_only)
     }
 
     /// Stages frames of a partition, after its `Create` frame.
@@ -32,7 +44,10 @@ impl Storage {
         frames: impl IntoIterator<Item = Bytes>,
         change: Change,
     ) {
-        self.backlog.staged(id);
+        self.backlog.staged();
+        if !self.is_only_replica(id) {
+            self.backlog.touch(id);
+        }
         self.stage_create(id);
         self.journal.stage(id, frames, change);
         self.consider_through(id);
@@ -54,10 +69,14 @@ impl Storage {
     /// Makes this broker the leader. This writes nothing: a log records an epoch with its first batch, or through
     /// [`Storage::begin_epoch`].
     pub fn lead(&mut self, id: PartitionId, leadership: Leadership) {
-        let has_peers = self.backlog.has_peers();
+        let is_shared = !leadership.only;
+        self.lead_after(id, leadership, is_shared);
+    }
+
+    /// [`Storage::lead`], where `is_shared` says that another broker may have led before.
+    pub(super) fn lead_after(&mut self, id: PartitionId, leadership: Leadership, is_shared: bool) {
         self.change_replica(id, |replica| {
-            // Even a sole replica may have been a follower, before a reassignment and a restart.
-            if has_peers && leadership.epoch != replica.leader_epoch() {
+            if is_shared && leadership.epoch != replica.leader_epoch() {
                 replica.log_mut().lead_shared();
             }
             replica.lead(leadership)
@@ -180,17 +199,13 @@ impl Storage {
         });
     }
 
-    /// Reports that a client's read found these offsets faulty or intact. In a cluster this only raises a suspicion for
-    /// the scrubber, because a mark moves leadership and the page cache may hold what the disk has lost.
+    /// Reports that a client's read found these offsets faulty or intact. With other replicas this only raises a
+    /// suspicion for the scrubber, because a mark moves leadership and the page cache may hold what the disk has lost.
     pub fn report_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
-        match self.backlog.has_peers() {
-            false => self.mark_range(id, range, faulty),
-            true if faulty => self
-                .replicas
-                .log_mut(&id)
-                .into_iter()
-                .for_each(|it| it.suspect(range)),
-            true => {}
+        if self.is_only_replica(id) {
+            self.mark_range(id, range, faulty);
+        } else if let Some(log) = self.replicas.log_mut(&id).filter(|_| faulty) {
+            log.suspect(range);
         }
     }
 

@@ -105,7 +105,7 @@ impl Storage {
             cleanup: Cleanup::new(now.mono),
             cleaner: Cleaner::default(),
             scrubber: Scrubber::new(config, now.mono),
-            backlog: Backlog::new(config),
+            backlog: Backlog::default(),
             reshard: Reshard::default(),
         }
     }
@@ -129,6 +129,7 @@ impl Storage {
     pub fn stop(&mut self) {
         self.lifecycle.request_stop();
         self.resign_shared();
+        self.store_commit_points();
     }
 
     /// Completes a clean stop and returns true, unless recovery still has a disk operation in flight.

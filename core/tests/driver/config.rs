@@ -20,7 +20,7 @@ pub fn assert_finds(bug: Bug, test: fn()) {
     assert!(outcome.is_err(), "the test passes with {bug:?} planted");
 }
 
-/// The config of one shard of a standalone broker with `shards` shards.
+/// The config of one shard of a sole voter with `shards` shards.
 pub fn config(shard: u16, shards: u16) -> Config {
     Config {
         node: NodeId(0),

@@ -191,15 +191,9 @@ impl Driver {
         for (to, message) in out.neighbours {
             self.deliver(ShardId(at as u16), to, message);
         }
-        // A broker that leads its cluster forwards admin requests to itself. No other broker exists.
-        for datagram in out.peers {
-            let config = self.shards[at].config();
-            let receiver = datagram.receiver(config.quorum());
-            if let Some(to) = receiver.filter(|_| datagram.to.node == config.node) {
-                self.inputs
-                    .push_back((to.0.into(), Input::Peer(Box::new(datagram))));
-            }
-        }
+        // A driver of a single broker need not deliver datagrams.
+        let node = self.shards[at].config().node;
+        assert!(out.peers.iter().all(|it| it.to.node != node));
         for (conn, id, response) in out.replies {
             if !self.nobody_reads && !self.not_reading.contains(&conn.0) {
                 let bytes = response.held_bytes();

@@ -1,5 +1,6 @@
 //! Tests requests whose outcome depends on the order in which a shard receives its messages.
 
+use seedlog_core::config::Settings;
 use seedlog_core::ids::NodeId;
 
 use super::*;
@@ -38,7 +39,7 @@ fn a_request_for_a_new_topic_waits_until_its_shard_has_the_metadata() {
 #[test]
 fn a_shard_learns_of_a_misdirected_batch_before_it_appends_the_rest_of_the_request() {
     assert_finds(Bug::OwnMessagesReversed, || {
-        let mut world = cluster_of_one_broker();
+        let mut world = broker_with_a_peer();
         world.topic("a", 1);
         let spec = BatchSpec {
             producer_id: 7,
@@ -64,21 +65,20 @@ fn a_shard_learns_of_a_misdirected_batch_before_it_appends_the_rest_of_the_reque
     });
 }
 
-/// A broker of one shard that is the only voter of its cluster.
-fn cluster_of_one_broker() -> World {
+/// A sole voter of one shard. Its config names a second node, so another broker may have led.
+fn broker_with_a_peer() -> World {
     let mut world = Driver::new();
-    world.boot((0..=1).map(|shard| {
-        let config = Config {
-            voters: vec![NodeId(0)],
-            ..driver::config(shard, 1)
-        };
-        (config, [shard as u8; 32])
-    }));
-    for _ in 0..1_000 {
-        if world.is_ready() {
-            return world;
-        }
-        world.pass(10);
+    for nodes in [1, 2] {
+        world.boot((0..=1).map(|shard| {
+            let settings = Settings::DEFAULT.with("default.replication.factor", "1");
+            let config = Config {
+                settings: settings.expect("a setting"),
+                voters: (0..nodes).map(NodeId).collect(),
+                ..driver::config(shard, 1)
+            };
+            (config, [nodes as u8 * 16 + shard as u8; 32])
+        }));
+        assert!(world.is_ready());
     }
-    panic!("the broker does not become ready");
+    world
 }

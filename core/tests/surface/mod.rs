@@ -3,6 +3,7 @@
 mod broker;
 mod compacted;
 mod configs;
+mod conversion;
 mod crowds;
 mod describing;
 mod downgrades;
@@ -13,3 +14,4 @@ mod members;
 mod operating;
 mod retention;
 mod sessions;
+mod sole_voter;

@@ -1,4 +1,4 @@
-//! Tests how a standalone broker answers the admin APIs of a cluster.
+//! Tests how a single broker answers the admin APIs of a cluster.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -26,11 +26,11 @@ fn it_is_a_quorum_of_one_that_does_not_change() {
     for (told, wanted) in [
         (
             ask!(broker, AddRaftVoter, Default::default()).error,
-            ErrorCode::UnsupportedVersion,
+            ErrorCode::DuplicateVoter,
         ),
         (
             ask!(broker, RemoveRaftVoter, Default::default()).error,
-            ErrorCode::UnsupportedVersion,
+            ErrorCode::InvalidRequest,
         ),
         (
             ask!(broker, UpdateFeatures, Default::default()).error,

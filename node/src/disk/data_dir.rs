@@ -26,8 +26,8 @@ pub const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
 const LOCK: &str = "lock";
 /// A new file system already contains this directory.
 const LOST_FOUND: &str = "lost+found";
-/// The node id of a standalone broker.
-const STANDALONE: NodeId = NodeId(0);
+/// The node id of `seedlog dev`, which takes the directory of this node of any cluster.
+const DEV_NODE: NodeId = NodeId(0);
 /// The maximum number of shards. Each takes at least five threads.
 pub const SHARDS_MAX: u16 = 256;
 
@@ -153,16 +153,16 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// The cluster id and node id, or `None` for a standalone broker.
+    /// The cluster id and node id, or `None` for node 0.
     pub fn owner(&self) -> Option<Owner> {
-        (self.node != STANDALONE).then_some((self.cluster, self.node))
+        (self.node != DEV_NODE).then_some((self.cluster, self.node))
     }
 }
 
 fn describe_owner(owner: Option<Owner>) -> String {
     match owner {
         Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
-        None => "a standalone broker".into(),
+        None => "node 0".into(),
     }
 }
 
@@ -310,7 +310,7 @@ impl DataDir {
     }
 
     /// Locks the directory and reads its stamp. Unless `must_exist` is set, a missing directory is created and an empty
-    /// one is formatted. `owner` is the expected cluster id and node id, or `None` for a standalone broker.
+    /// one is formatted. `owner` is the expected cluster id and node id, or `None` for node 0 of any cluster.
     pub fn open(
         path: &Path,
         must_exist: bool,
@@ -323,7 +323,6 @@ impl DataDir {
         let lock = lock(path)?;
         let (stamp, format) = match read_stamp(path)? {
             Some(Stamped { stamp, format, bad }) => {
-                // A standalone broker may continue as node 0 of a cluster.
                 if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
                     let (found, wanted) = (stamp.owner(), owner);
                     return Err(error_at(path, Problem::OtherOwner { found, wanted }));
@@ -504,7 +503,7 @@ fn format(path: &Path, owner: Option<Owner>) -> Result<Stamp, DataDirError> {
     let draw_id = || random::uuid().map_err(|e| error_at(path, e));
     let (cluster, node) = match owner {
         Some(owner) => owner,
-        None => (draw_id()?, STANDALONE),
+        None => (draw_id()?, DEV_NODE),
     };
     let stamp = Stamp {
         cluster,

@@ -42,7 +42,7 @@ const EVICT_AFTER: Duration = Duration::from_millis(100);
 const HEADER_BYTES_MAX: usize = 16 << 10;
 /// The pause after a failed accept.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// How long a cluster node's scrape waits for the group metrics. Prometheus gives up after 10 s.
+/// How long a scrape waits for the group metrics. Prometheus gives up after 10 s.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -53,8 +53,10 @@ pub struct Health {
     pub serves: AtomicBool,
     /// The broker is shutting down.
     pub stops: AtomicBool,
-    /// Present only on a cluster node that serves metrics.
-    pub cluster: Option<cluster_metrics::ClusterMetrics>,
+    /// The broker has a metrics port. Only then do its shards update `cluster`.
+    pub is_scraped: bool,
+    /// The metrics of the cluster, as this node sees it.
+    pub cluster: cluster_metrics::ClusterMetrics,
     /// The shard that handles a scrape's queries.
     pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
 }
@@ -206,14 +208,9 @@ impl HttpServer {
 
     /// A rollout may stop the next broker once this passes.
     fn in_sync(&self) -> Check {
-        let passes = self
-            .health
-            .cluster
-            .as_ref()
-            .is_none_or(|it| it.is_in_sync());
         (
             "in-sync",
-            passes,
+            self.health.cluster.is_in_sync(),
             "a replica of this broker is not in its ISR, or the broker has no contact with a controller",
         )
     }
@@ -239,23 +236,16 @@ impl HttpServer {
         if ready.status() != StatusCode::OK {
             return ready;
         }
-        let scraped = match &self.health.cluster {
-            None => self.groups().await.map(|it| it.text),
-            // Serve the cluster metrics even without the groups: they matter most when no leader responds.
-            Some(cluster) => match tokio::time::timeout(GROUPS_TIMEOUT, self.groups()).await {
-                Ok(Ok(groups)) => Ok(cluster.text(groups.is_complete) + &groups.text),
-                _ => Ok(cluster.text(false) + "# EOF\n"),
-            },
+        // Serve the cluster metrics even without the groups: they matter most when no leader responds.
+        let cluster = &self.health.cluster;
+        let body = match tokio::time::timeout(GROUPS_TIMEOUT, self.groups()).await {
+            Ok(Ok(groups)) => cluster.text(groups.is_complete) + &groups.text,
+            _ => cluster.text(false) + "# EOF\n",
         };
-        match scraped {
-            Ok(body) => {
-                let mut response = text(StatusCode::OK, body);
-                let kind = HeaderValue::from_static(OPEN_METRICS);
-                response.headers_mut().insert(CONTENT_TYPE, kind);
-                response
-            }
-            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
-        }
+        let mut response = text(StatusCode::OK, body);
+        let kind = HeaderValue::from_static(OPEN_METRICS);
+        response.headers_mut().insert(CONTENT_TYPE, kind);
+        response
     }
 }
 

@@ -106,6 +106,9 @@ pub fn halt_message(
              (--journal-initial-bytes)"
         );
     }
+    if cause == Some(&HaltCause::ClusterDirectory) {
+        return format!("{reason} with other voters; start with --peer-listen and --voters");
+    }
     match has_peers && cause.is_some_and(HaltCause::is_unrepairable) {
         false => reason,
         true => format!(
@@ -139,8 +142,8 @@ fn torn_tail(shard: &str, blocks: u64) -> String {
 
 fn cannot_repair(dir: &str, why: &str) -> String {
     format!(
-        "{dir}: cannot repair this damaged replica yet: {why}. Retrying. Start the other brokers of the partition, \
-         and do not wipe any of them: see \"Damage\" in docs/cluster.md"
+        "{dir}: cannot repair this damaged replica yet: {why}. Retrying. If the partition has other brokers, start \
+         them, and do not wipe any of them: see \"Damage\" in docs/cluster.md"
     )
 }
 

@@ -117,7 +117,7 @@ async fn serve(
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let cores = default_shards(cores, memory::limit());
     let wanted = match options.shards {
-        0 if options.cluster.is_some() => Some(data_dir.shards_to_run(0)?)
+        0 if options.with_peers().is_some() => Some(data_dir.shards_to_run(0)?)
             .filter(|it| *it > 0)
             .unwrap_or(cores),
         0 => cores,
@@ -126,11 +126,7 @@ async fn serve(
     let mut acceptor = Acceptor::bind(&options.listeners)?;
     survive_file_size_limit().map_err(ServerError::cannot("install signal handlers"))?;
     let health = Arc::new(Health {
-        cluster: options
-            .cluster
-            .as_ref()
-            .and(options.metrics)
-            .map(|_| Default::default()),
+        is_scraped: options.metrics.is_some(),
         ..Health::default()
     });
     if let Some(address) = options.metrics {

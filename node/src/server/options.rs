@@ -28,7 +28,8 @@ pub struct Options {
     pub data: PathBuf,
     /// Whether the data directory must already hold a broker's data.
     pub must_exist: bool,
-    /// The number of shards; 0 for one per core. If it differs from the last start, partitions are resharded first.
+    /// The number of shards; 0 for one per core, or on a node with a peer port for as many as before. If it differs
+    /// from the last start, partitions are resharded first.
     pub shards: u16,
     /// The size limits of each shard's journal.
     pub journal_bytes: JournalSize,
@@ -38,7 +39,7 @@ pub struct Options {
     pub stop_max: Duration,
     /// For tests: the write rate of the disk, for all shards together.
     pub disk_bytes_per_second: Option<u64>,
-    /// `None` for a standalone broker.
+    /// `None` for `seedlog dev`: node 0, which is the only voter and advertises no address.
     pub cluster: Option<Membership>,
 }
 
@@ -81,10 +82,15 @@ impl Options {
         shares.map(|it| it.me.node)
     }
 
+    /// The membership, if other nodes can reach this one.
+    pub fn with_peers(&self) -> Option<&Membership> {
+        self.cluster.as_ref().filter(|it| it.listener.is_some())
+    }
+
     /// Applies these options and the bound listeners to a shard's config.
     pub fn applied_to(&self, mut config: Config, listeners: &[ClientListener]) -> Config {
+        config.voters = self.with_peers().map_or(Vec::new(), |it| it.me.ids());
         if let Some(cluster) = &self.cluster {
-            config.voters = cluster.me.ids();
             config.peer_address = cluster.me.address.clone();
             (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
             config.advertised = listeners.first().map(|it| it.advertised.clone());
@@ -96,9 +102,8 @@ impl Options {
     pub fn descriptors(&self, running: u16) -> Result<Descriptors, ServerError> {
         let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
         let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
-        let with_peers = cluster.filter(|it| it.listener.is_some());
         let apart = self.metrics.map_or(0, |_| http::DESCRIPTORS)
-            + with_peers.map_or(0, |it| peers::descriptors(&it.me));
+            + self.with_peers().map_or(0, |it| peers::descriptors(&it.me));
         let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
         match files.sockets {
             0 => Err(ServerError::TooFewFiles {

@@ -531,11 +531,27 @@ impl ShardLoop {
             }
         }
         self.send_responses(out);
-        if let (Some(metrics), true) = (&self.context.health.cluster, self.config.is_quorum()) {
+        self.report_events(out);
+        out.halt.take().map(|halt| match halt {
+            Halt::Fatal(reason) => Halt::Fatal(events::halt_message(
+                &self.config,
+                reason,
+                self.shard.halt_cause(),
+                self.context.peers.is_some(),
+            )),
+            other => other,
+        })
+    }
+
+    /// Passes the events of a turn to the metrics, the peer links, the main thread and the log.
+    fn report_events(&mut self, out: &mut Effects) {
+        let health = &self.context.health;
+        let metrics = health.is_scraped.then_some(&health.cluster);
+        if let Some(metrics) = metrics.filter(|_| self.config.is_quorum()) {
             metrics.update(self.config.node, self.shard.image(), &out.notes);
         }
         for note in out.notes.drain(..) {
-            if let Some(metrics) = &self.context.health.cluster {
+            if let Some(metrics) = metrics {
                 metrics.count_event(self.config.shard, &note);
             }
             if let (ShardEvent::PeerAddress { node, address }, Some(peers)) =
@@ -547,7 +563,10 @@ impl ShardLoop {
                 // This fails only if the main thread has already stopped.
                 let _ = self.context.stages.send(note.clone());
             }
-            if let Some(text) = events::text(&self.config, &note) {
+            // A broker without a peer port always elects itself.
+            let is_news =
+                self.context.peers.is_some() || !matches!(note, ShardEvent::Controller { .. });
+            if let Some(text) = events::text(&self.config, &note).filter(|_| is_news) {
                 let (level, text) = (
                     events::level(&note),
                     format!("{}{text}", self.context.label),
@@ -560,15 +579,6 @@ impl ShardLoop {
                 }
             }
         }
-        out.halt.take().map(|halt| match halt {
-            Halt::Fatal(reason) => Halt::Fatal(events::halt_message(
-                &self.config,
-                reason,
-                self.shard.halt_cause(),
-                self.context.peers.is_some(),
-            )),
-            other => other,
-        })
     }
 
     /// Writes responses to their sockets, and closes the connections that the core has given up.

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use crate::operate::wait_for_output;
 use crate::process::*;
 
 /// Peers' ports must be known before they start, so this process takes a loopback address of its own.
@@ -105,6 +106,47 @@ fn records_and_a_group_outlive_a_killed_leader() {
     for broker in &mut brokers {
         assert_eq!(stop(broker, "-TERM"), Some(0));
     }
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn nodes_take_another_number_of_shards_only_if_all_their_records_are_committed() {
+    let data = scratch_dir("reshard");
+    let command = |id: usize, more: &str| {
+        let more = format!("--cluster-id test --format-if-empty{more}");
+        member(&data.join(id.to_string()), 7180, id, &more)
+    };
+    let start = |more| {
+        [1, 2, 3]
+            .map(|id| spawned(&mut command(id, more)))
+            .map(ready)
+    };
+    let journals = || (0..4).filter(|n| data.join(format!("1/journal/shard-{n}.ring")).exists());
+    let mut brokers = start(" --shards 1");
+    client(&brokers[0], &words("topic create t --partitions 4"));
+    produce(&brokers[0], 0..40);
+    // A crash leaves no record that the last batch of a partition was committed.
+    assert_eq!(stop(&mut brokers[0], "-KILL"), None);
+    let refusal = failed(&output_of(&mut command(1, " --shards 3")));
+    assert!(refusal.contains("start with --shards 1,"), "{refusal}");
+    // The node learns from the leaders what is committed, and a clean stop stores that.
+    let mut resharding = None;
+    let attempt = || {
+        let mut first = started(&mut command(1, " --shards 1"));
+        wait_for_output(&first, "cluster status", "4 of 4");
+        assert_eq!(stop(&mut first, "-TERM"), Some(0));
+        let first = resharding.insert(spawned(&mut command(1, " --shards 3")));
+        logged(&mut first.process, "the number of shards ")
+    };
+    until(attempt, |line| line.starts_with("has changed"));
+    let mut first = ready(resharding.expect("started"));
+    produce(&first, 40..80);
+    assert_eq!(stop(&mut first, "-TERM"), Some(0));
+    let first = started(&mut command(1, ""));
+    assert_eq!(journals().count(), 3);
+    client(&first, &words("cluster reassign t --replicas 1 --wait"));
+    assert_eq!(consumed(&first, ""), Vec::from_iter(0..80));
+    drop((first, brokers));
     fs::remove_dir_all(&data).expect("removed");
 }
 

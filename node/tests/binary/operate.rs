@@ -1,4 +1,4 @@
-//! Tests of `seedlog cluster` on real processes: a standalone broker grows into a cluster, replicas move under a
+//! Tests of `seedlog cluster` on real processes: a single broker grows into a cluster, replicas move under a
 //! throttle, and an unclean election loses records.
 
 use std::fs;
@@ -50,16 +50,16 @@ fn racked(data: &Path, ports: usize, id: usize) -> Broker {
 }
 
 #[test]
-fn a_standalone_broker_grows_to_three_and_then_leaves() {
+fn a_single_broker_grows_to_three_and_then_leaves() {
     let data = scratch_dir("grows");
-    let mut standalone = started(dev_for_groups(&data.join("0")).args(["--shards", "1"]));
-    run(&standalone, "topic create t --partitions 3");
-    produce(&standalone, 0..100);
-    assert_eq!(consumed(&standalone, " -g g"), Vec::from_iter(0..100));
-    let status = wait_for_output(&standalone, "cluster status", "5 of 5");
+    let mut single = started(dev_for_groups(&data.join("0")).args(["--shards", "1"]));
+    run(&single, "topic create t --partitions 3");
+    produce(&single, 0..100);
+    assert_eq!(consumed(&single, " -g g"), Vec::from_iter(0..100));
+    let status = wait_for_output(&single, "cluster status", "5 of 5");
     let cluster = status.split_whitespace().nth(1).expect("an id");
-    assert!(client_refused(&standalone, &words("cluster add-voter 0")).contains("standalone"));
-    assert_eq!(stop(&mut standalone, "-TERM"), Some(0));
+    assert!(client_refused(&single, &words("cluster add-voter 0")).contains("already a voter"));
+    assert_eq!(stop(&mut single, "-TERM"), Some(0));
     let [mut first, second, third] = [0, 1, 2].map(|id| {
         let (own, voter) = (address(7600 + id), address(7600));
         let line = format!(
@@ -84,6 +84,10 @@ fn a_standalone_broker_grows_to_three_and_then_leaves() {
         "{members}"
     );
     assert_eq!(stop(&mut first, "-KILL"), None);
+    let refusal = refused(&output_of(&mut dev(&data.join("0"))));
+    assert!(refusal.contains("a cluster with other voters"), "{refusal}");
+    let checked = output_of(Command::new(SEEDLOG).arg("check").arg(data.join("0")));
+    assert!(checked.status.success(), "{checked:?}");
     produce(&second, 100..200);
     wait_for_output(&third, "cluster status", "0 of 5");
     assert!(client_refused(&third, &words("cluster unregister 0")).contains("is a voter"));

@@ -1,4 +1,4 @@
-//! Tests that commands refuse changes which would harm a degraded cluster. `mistakes.rs` covers a standalone broker.
+//! Tests that commands refuse changes which would harm a degraded cluster. `mistakes.rs` covers a single broker.
 
 use std::fs;
 use std::process::{Command, Stdio};

@@ -228,7 +228,7 @@ impl World {
             Kind::Restore => self.restore(index, until_us),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
-                node.mistaken_shards = node.has_served.then_some(other);
+                (node.wanted_shards, node.was_resharded) = (other, true);
                 self.kill(index, until_us);
             }
             Kind::Wipe => {
@@ -268,7 +268,6 @@ impl World {
         (node.disk, node.has_served) = (SimDisk::default(), false);
         node.wipes += 1;
         (node.backup, node.is_restored, node.damaged_journal) = (None, false, None);
-        node.mistaken_shards = None;
         self.damage.wounds.retain(|it| it.node != index);
         self.monitor.wiped(index, node.directory());
     }
@@ -313,7 +312,7 @@ impl World {
                 .tell("fault", format_args!("n{index} is restored"));
             self.kill(index, until_us);
             let node = &mut self.nodes[index];
-            (node.is_restored, node.has_served, node.mistaken_shards) = (true, false, None);
+            (node.is_restored, node.has_served) = (true, false);
             return self.monitor.wiped(index, node.directory());
         }
         // The copy of an only voter elects itself before it hears anybody.

@@ -1,7 +1,7 @@
 //! A broker's processes begin and end.
 
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, Input};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input};
 use seedlog_core::ids::ShardId;
 use seedlog_core::shard::Shard;
 
@@ -36,7 +36,6 @@ impl World {
             "life",
             format_args!("n{index} starts with {} shards", first.shards),
         );
-        node.mistaken_shards = None;
         let mut seeds = self.draws.of("incarnation", index as u64);
         let mut effects = Vec::new();
         for shard in (0..=first.running).map(ShardId) {
@@ -153,19 +152,21 @@ impl World {
             }
         }
         let node = &mut self.nodes[place.node];
+        let refusal = match node.shards[place.shard].halt_cause() {
+            Some(HaltCause::ShardCountFixed(stored)) => Some(*stored),
+            _ => None,
+        };
+        // The operator does what the refusal says.
+        node.wanted_shards = refusal.unwrap_or(node.wanted_shards);
+        let mut replicas = node.shards.iter().flat_map(Shard::replicas);
+        let has_uncommitted = replicas.any(|it| it.high_watermark() < it.log().end());
+        drop(replicas);
         let thread = &mut node.threads[place.shard];
         thread.has_halted = true;
         let (has_cause, counter, down_us) = match halt {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
-            // A start that was refused has left a journal too many.
-            Halt::Again => (
-                node.shards[0].config().running != node.wanted_shards,
-                "resharded",
-                100,
-            ),
-            Halt::Fatal(_) if node.shards[0].config().shards != node.wanted_shards => {
-                (true, "shards-refused", 10_000)
-            }
+            Halt::Again => (node.was_resharded, "resharded", 100),
+            Halt::Fatal(_) if refusal.is_some() => (has_uncommitted, "shards-refused", 10_000),
             Halt::Fatal(reason) if reason.ends_with("was unregistered") => (
                 self.history.unregistered.contains(&node.id),
                 "halted-unregistered",

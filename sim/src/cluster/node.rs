@@ -64,8 +64,8 @@ pub struct Node {
     /// The content and the name of that file, until a process serves or refuses it.
     pub damaged_journal: Option<(Option<Bytes>, String)>,
     pub wanted_shards: u16,
-    /// Its next process is asked for so many instead.
-    pub mistaken_shards: Option<u16>,
+    /// A fault has changed that number.
+    pub was_resharded: bool,
     /// One up with each death of a process.
     pub life: u64,
     pub shards: Vec<Shard>,
@@ -153,7 +153,7 @@ impl Node {
 
     /// The config of the first shard of its next process.
     pub fn config(&self, plan: &Plan, bug: u16) -> Config {
-        let shards = self.mistaken_shards.unwrap_or(self.wanted_shards);
+        let shards = self.wanted_shards;
         let journals = self.disk.list("journal");
         Config {
             node: self.id,
@@ -165,7 +165,7 @@ impl Node {
             }..plan.brokers as i32)
                 .map(NodeId)
                 .collect(),
-            peer_address: String::new(),
+            peer_address: format!("n{}:9093", self.id.0),
             rack: (self.id.0 as u64)
                 .checked_rem(plan.racks)
                 .map(|it| it.to_string()),

@@ -7,7 +7,7 @@ use seedlog_core::contract::{Effects, NeighbourMessage};
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::ledger::Ledgers;
 use seedlog_core::limits::Limits;
-use seedlog_core::metadata::Image;
+use seedlog_core::metadata::{Image, LevelRecord, Record, LEVEL};
 use seedlog_core::seed::{Key, Seed};
 use seedlog_core::storage::Storage;
 use seedlog_core::time::Now;
@@ -90,11 +90,14 @@ impl Process {
             knobs,
         };
         let mut storage = Storage::new(&config, now, seed.stream(Key::Storage));
+        // Write-through needs a feature level above the first.
+        let mut image = Image::default();
+        image.apply(&[Record::Level(LevelRecord { level: LEVEL })], 0);
         let mut lanes = Lanes {
             now,
             out: Effects::default(),
             config,
-            image: Image::default(),
+            image,
             mailbox: VecDeque::new(),
             next_op: 0,
         };

@@ -210,9 +210,9 @@ impl Cluster<'_> {
                 name: topic.name().into(),
                 ..TopicRef::default()
             };
-            let here = topic.states().filter(|(_, it)| {
-                self.config.is_alone() || it.replicas.contains(&self.config.node)
-            });
+            let here = topic
+                .states()
+                .filter(|(_, it)| it.replicas.contains(&self.config.node));
             SizeQuery::new(name, here.map(|(index, _)| index as i32).collect())
         });
         each.collect()

@@ -136,8 +136,7 @@ impl<'a> Cluster<'a> {
 
     /// The fenced brokers among `nodes`.
     pub fn offline(&self, nodes: &[NodeId]) -> Vec<NodeId> {
-        let is_fenced =
-            |node: &NodeId| !self.config.is_alone() && self.image.unfenced(*node).is_none();
+        let is_fenced = |node: &NodeId| !self.image.is_up(*node);
         nodes.iter().copied().filter(is_fenced).collect()
     }
 
@@ -242,11 +241,10 @@ impl<'a> Cluster<'a> {
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
         // A fenced broker is not in the response, and is about to lose its leaderships.
-        let reachable =
-            |leader| match image.members().is_empty() || image.unfenced(leader).is_some() {
-                true => leader,
-                false => NodeId::NONE,
-            };
+        let reachable = |leader| match image.is_up(leader) {
+            true => leader,
+            false => NodeId::NONE,
+        };
         partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
             error: match reachable(state.leader) {
                 NodeId::NONE => ErrorCode::LeaderNotAvailable,

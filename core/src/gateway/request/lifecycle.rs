@@ -145,7 +145,7 @@ impl Gateway {
             }
             _ => (false, None),
         };
-        let produced = producer_and_batches(&request).filter(|_| !turn.config.is_alone());
+        let produced = producer_and_batches(&request);
         let (partial, parts) = split(turn.image, request);
         if let Some((producer_id, _)) = produced.filter(|(_, batches)| parts.len() < *batches) {
             turn.broadcast(&ShardMessage::Misdirected(producer_id));

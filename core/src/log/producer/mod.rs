@@ -44,6 +44,10 @@ impl ProducerState {
         (self.is_shared, self.refused) = (true, Refused::default());
     }
 
+    pub fn is_shared(&self) -> bool {
+        self.is_shared
+    }
+
     /// Checks the sequence of a batch for a log that holds the offsets `kept`.
     pub fn check_sequence(
         &self,

@@ -119,7 +119,7 @@ impl SegmentVerifier {
 }
 
 impl Log {
-    /// Records that a read of these offsets has failed. In a cluster, the scrubber verifies them next.
+    /// Records that a read of these offsets has failed. The scrubber verifies them next.
     pub(crate) fn suspect(&mut self, range: OffsetRange) {
         self.damage.suspect(range);
     }

@@ -248,9 +248,8 @@ impl Removals {
             if !self.is_at(id, Step::Waiting) {
                 continue;
             }
-            // Only in a cluster can the same partition be hosted again.
-            let may_return = !turn.config.is_alone();
-            if ops.may_write_to(id) || (may_return && (ops.is_maintaining(id) || is_cleaning(id))) {
+            // The same partition may be hosted again, in the same directory.
+            if ops.may_write_to(id) || ops.is_maintaining(id) || is_cleaning(id) {
                 self.postpone(turn, id);
             } else {
                 self.active += 1;

@@ -40,8 +40,8 @@ impl Storage {
         let decides = (leads && turn.has_lease())
             || (is_only && self.write_behind.is_disk_full())
             || planted!(turn, RetentionWithoutLeadership);
-        // The journal's last pages are for truncations.
-        turn.config.is_alone() || (decides && self.admin_space(true).is_some())
+        // The journal's last pages are for truncations, which a cluster's only node never has.
+        decides && (self.admin_space(true).is_some() || turn.is_only_node())
     }
 
     fn begin_retention_scan(&mut self, turn: &Turn) {

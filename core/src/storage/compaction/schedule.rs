@@ -19,9 +19,8 @@ impl Storage {
         }
         while let Some(id) = self.cleaner.next_due() {
             let replica = self.replicas.get(&id).filter(|it| !it.is_quarantined());
-            // A repair may bring back values, so their tombstones must stay meanwhile.
-            let replica =
-                replica.filter(|it| turn.config.is_alone() || it.log().faulty().is_empty());
+            // A repair from another replica may bring back values, so their tombstones must stay meanwhile.
+            let replica = replica.filter(|it| it.is_only() || it.log().faulty().is_empty());
             let Some(log) = replica.map(Replica::log) else {
                 self.cleaner.pop();
                 continue;

@@ -96,7 +96,9 @@ impl Storage {
         }
         self.journal
             .stage(id, frames, Change::Carried(log.position()));
-        self.backlog.carried(id, turn.now.mono);
+        if !self.is_only_replica(id) {
+            self.backlog.carried(id, turn.now.mono);
+        }
         if let Some(log) = self.replicas.log_mut(&id) {
             log.set_carrying(true);
         }

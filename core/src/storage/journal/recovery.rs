@@ -20,6 +20,7 @@ use crate::format::ring_scan::{is_foreign, scan_journal, Recovered};
 use crate::ids::PartitionId;
 use crate::image::TopicConfig;
 use crate::log::Log;
+use crate::metadata::METADATA;
 use crate::storage::checkpoint::checkpoint_path;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
@@ -343,6 +344,12 @@ impl Storage {
     /// Tells the quorum's shard that this journal is open, and what it holds.
     pub(in crate::storage) fn report_opened(&mut self, turn: &mut Turn, fresh: bool) {
         let holds = !self.replicas.is_empty();
+        let logs = || self.replicas.logs().filter(|it| it.id() != METADATA);
+        let hosts = ShardMessage::Hosts {
+            partitions: logs().count() as u64,
+            uncommitted: logs().filter(|it| it.committed() < it.end()).count() as u64,
+        };
+        turn.send_to_shard(turn.config.quorum(), hosts);
         let known = self.replicas.logs().map(Log::topic_seen_at);
         let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
         turn.send_to_shard(

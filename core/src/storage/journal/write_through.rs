@@ -23,9 +23,7 @@ impl Storage {
     /// Whether both the config and the feature level allow extents.
     fn may_have_extents(&self, turn: &Turn) -> bool {
         self.journal.through.min_bytes < u64::MAX
-            && (turn.config.is_alone()
-                || turn.image.level() >= EXTENTS_SINCE
-                || planted!(turn, ExtentsBelowFeatureLevel))
+            && (turn.image.level() >= EXTENTS_SINCE || planted!(turn, ExtentsBelowFeatureLevel))
     }
 
     /// Whether the ring holds extents although they are not allowed. It is then freed, so that an older build can read

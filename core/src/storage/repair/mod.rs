@@ -1,4 +1,4 @@
-//! The scrubber, which finds damaged segments and repairs them from peers. It runs only in a cluster.
+//! The scrubber, which finds damaged segments and repairs them from peers.
 //!
 //! This file chooses what to read next. Ranges in which a client's read has failed come first. Sweeps then read the
 //! ranges that are marked faulty: one that still fails is repaired, and a mark is removed only after a successful read.

@@ -7,6 +7,8 @@ use crate::contract::ShardEvent;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{OffsetRange, Verified};
+use crate::metadata::METADATA;
+use crate::partition::Replica;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::Storage;
 use crate::turn::Turn;
@@ -36,11 +38,9 @@ impl Storage {
 
     /// Whether the scrubber is handling a failed read of this log, so that the reader should retry.
     pub fn may_be_repaired(&self, id: PartitionId) -> bool {
-        self.backlog.has_peers()
-            && self
-                .replicas
-                .log(&id)
-                .is_some_and(|it| it.is_in_doubt_from(0))
+        self.replicas
+            .log(&id)
+            .is_some_and(|it| it.is_in_doubt_from(0))
     }
 
     fn watch_space(&mut self, turn: &Turn) {
@@ -84,7 +84,9 @@ impl Storage {
 
     /// Advances the scrubber until it waits for the disk, a peer or a deadline.
     pub(in crate::storage) fn scrub(&mut self, turn: &mut Turn) {
-        if turn.config.is_alone() || !(turn.has_metadata() || turn.config.is_quorum()) {
+        // Until the broker has joined the quorum its start may be refused, and must not write a mark.
+        let has_role = |it: &Replica| it.is_follower() || it.leader_epoch() >= 0;
+        if !(turn.has_metadata() || self.replica(METADATA).is_some_and(has_role)) {
             return;
         }
         self.watch_space(turn);

@@ -131,7 +131,7 @@ impl Storage {
         };
         let me = turn.config.node;
         let stale_up_to = stale_up_to(turn, image, topic, state);
-        if !turn.config.is_alone() && !self.drop_if_obsolete(turn, id, state, stale_up_to) {
+        if !self.drop_if_obsolete(turn, id, state, stale_up_to) {
             return;
         }
         let still_stale = stale_up_to.filter(|at| {
@@ -168,7 +168,7 @@ impl Storage {
             .copied()
             .filter(|node| *node != me)
             .collect();
-        self.lead(
+        self.lead_after(
             id,
             Leadership {
                 epoch,
@@ -178,6 +178,8 @@ impl Storage {
                 partition_epoch: state.partition_epoch,
                 is_under_min_isr: state.isr.len() < topic.min_isr(state) || !state.elr.is_empty(),
             },
+            // Even a sole replica may have been a follower, before a reassignment and a restart.
+            !image.is_only_node(turn.config),
         );
     }
 
@@ -235,14 +237,12 @@ impl Storage {
 
     /// Hosts the metadata log. It has no retention, because snapshots keep it small.
     pub fn host_metadata(&mut self, turn: &Turn) {
-        let mut config = TopicConfig {
+        let config = TopicConfig {
             retention_ms: -1,
+            // Only a leader begins a segment with each snapshot.
+            segment_bytes: turn.config.topic_bytes_max() as i64,
             ..TopicConfig::default()
         };
-        // Only a leader begins a segment with each snapshot.
-        if !turn.config.is_alone() {
-            config.segment_bytes = turn.config.topic_bytes_max() as i64;
-        }
         self.host(turn, METADATA, METADATA_DIR.into(), config);
     }
 

@@ -18,10 +18,9 @@ use crate::time::Instant;
 /// While nothing else enters the journal, a tail is carried forward at most this often. Heartbeats cause the next turn.
 const CARRIED_EVERY_MS: u64 = 100;
 
-/// What the other brokers have not heard or fetched yet. It stays empty on a standalone broker.
+/// What the other brokers have not heard or fetched yet. Records of a sole replica do not enter it.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog {
-    has_peers: bool,
     changed: BTreeSet<PartitionId>,
     /// The uncommitted bytes of each partition that this broker leads and that can commit. `all_bytes` is their sum.
     bytes: BTreeMap<PartitionId, u64>,
@@ -33,38 +32,20 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    pub fn new(config: &Config) -> Backlog {
-        Backlog {
-            has_peers: !config.is_alone(),
-            ..Backlog::default()
-        }
-    }
-
-    pub fn has_peers(&self) -> bool {
-        self.has_peers
-    }
-
     /// Marks a replica as changed.
     pub fn touch(&mut self, id: PartitionId) {
-        if self.has_peers {
-            self.changed.insert(id);
-        }
+        self.changed.insert(id);
     }
 
     /// Counts bytes that this broker has appended as the leader.
     pub fn appended(&mut self, id: PartitionId, bytes: usize) {
-        if self.has_peers {
-            *self.bytes.entry(id).or_default() += bytes as u64;
-            self.all_bytes += bytes as u64;
-        }
+        *self.bytes.entry(id).or_default() += bytes as u64;
+        self.all_bytes += bytes as u64;
     }
 
-    /// Records that a new frame of this replica was staged.
-    pub fn staged(&mut self, id: PartitionId) {
-        if self.has_peers {
-            self.changed.insert(id);
-            self.carried.clear();
-        }
+    /// Records that a new frame was staged.
+    pub fn staged(&mut self) {
+        self.carried.clear();
     }
 
     /// Uncommitted tails can keep the ring short of space, and without this pause they would be carried round it
@@ -76,7 +57,7 @@ impl Backlog {
     }
 
     pub fn carried(&mut self, id: PartitionId, now: Instant) {
-        self.carried.extend(self.has_peers.then_some((id, now)));
+        self.carried.insert(id, now);
     }
 
     pub fn record_misdirected(&mut self, producer_id: i64) {

@@ -7,7 +7,7 @@ use crate::error_code::ErrorCode;
 use crate::format::frame::JournalRecord;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::METADATA;
-use crate::partition::Watermark;
+use crate::partition::{Replica, Watermark};
 use crate::storage::journal::Change;
 use crate::storage::Storage;
 use crate::turn::Turn;
@@ -34,13 +34,13 @@ impl Storage {
         self.backlog.has_changed()
     }
 
-    /// Takes the partitions that have changed. It is always empty on a standalone broker.
+    /// Takes the partitions that have changed.
     pub fn take_changed(&mut self) -> Vec<PartitionId> {
         let replicas = &self.replicas;
         self.backlog.take_changed(|id| {
             let committing = replicas
                 .get(&id)
-                .filter(|it| it.leader_epoch() >= 0 && !it.is_under_min_isr());
+                .filter(|it| it.leads_others() && !it.is_under_min_isr());
             committing.map_or(0, |it| it.committed().hidden_bytes())
         })
     }
@@ -138,9 +138,14 @@ impl Storage {
         Ok(())
     }
 
-    /// Resigns the leadership of every replicated partition, so that a stopping broker does not wait for followers.
+    /// Resigns the leadership of every replicated partition, so that a stopping broker does not wait for followers. A
+    /// sole voter commits its metadata without them.
     pub(in crate::storage) fn resign_shared(&mut self) {
-        let shared = self.replicas.values().filter(|it| it.leads_others());
+        let is_sole_voter = |it: &Replica| it.log().id() == METADATA && it.counted().is_empty();
+        let shared = self
+            .replicas
+            .values()
+            .filter(|it| it.leads_others() && !is_sole_voter(it));
         for (id, epoch) in Vec::from_iter(shared.map(|it| (it.log().id(), it.leader_epoch()))) {
             self.resign(id, epoch);
         }

@@ -5,6 +5,8 @@
 //! durable on the new shard, and only then does a frame drop it from the old journal. Nothing is appended meanwhile, so
 //! after a crash either copy will do, whatever shard count the next start wants. Before the first move the local store
 //! records that all journals may hold partitions, and after the last it records the new shard count.
+//!
+//! Only committed batches can be written behind, so the start refuses to reshard while any tail is uncommitted.
 
 mod moves;
 

@@ -6,13 +6,27 @@ use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::format::checkpoint::Manifest;
 use crate::ids::{PartitionId, ShardId};
 use crate::log::Log;
-use crate::metadata::shard_of;
+use crate::metadata::{shard_of, METADATA};
+use crate::partition::Replica;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
 impl Storage {
+    /// Owes a manifest for each replicated tail, so that a start after a clean stop can reshard. Only later batches
+    /// would otherwise record that the last ones are committed.
+    pub(in crate::storage) fn store_commit_points(&mut self) {
+        let shared = self
+            .replicas
+            .values()
+            .filter(|it| it.is_follower() || it.log().is_shared());
+        let logs = shared.map(Replica::log);
+        for log in logs.filter(|it| it.id() != METADATA && !it.tail().is_empty()) {
+            self.checkpoints.owe_manifest(log.id());
+        }
+    }
+
     /// Begins to move every partition that belongs to another shard now.
     pub fn begin_reshard(&mut self, turn: &mut Turn) {
         let (shards, me) = (turn.config.shards, turn.config.shard.0);

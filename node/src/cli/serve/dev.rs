@@ -1,4 +1,4 @@
-//! `seedlog dev`: runs a standalone broker on loopback, or with `--brokers` a whole cluster in one process.
+//! `seedlog dev`: runs a single broker on loopback, or with `--brokers` a whole cluster in one process.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};

@@ -37,8 +37,8 @@ pub struct BrokerFlags {
     /// Data directory. The default is ./seedlog-data.
     #[arg(long)]
     pub data: Option<PathBuf>,
-    /// Number of shards. 0 means one per core, limited to one per 64 MiB of memory. If the number changes, a standalone
-    /// broker moves its partitions before it serves; a cluster node keeps its original number.
+    /// Number of shards. 0 means one per core, limited to one per 64 MiB of memory. With a peer port, 0 keeps the
+    /// number of the last start. If the number changes, the broker moves its partitions before it serves.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(data_dir::SHARDS_MAX)))]
     shards: u16,
     /// Initial size of each shard's journal, such as 32MiB.
@@ -63,7 +63,7 @@ pub struct BrokerFlags {
 }
 
 impl BrokerFlags {
-    /// Builds the options of a standalone broker that has only the named listeners.
+    /// Builds the options of a single broker that has only the named listeners.
     pub fn options(self, arguments: &Arguments, must_exist: bool) -> Options {
         let fits = |it: BrokerSettings| it.check_journal(self.journal_max_bytes).map(|()| it);
         let settings = BrokerSettings::parse(&self.configs)

@@ -2,8 +2,8 @@
 //!
 //! The broker's own core recovers the directory (`offline_broker.rs`) on a disk that keeps all changes in memory
 //! (`overlay.rs`), so the check truncates and refuses exactly what a start would. It then reads every partition, which
-//! verifies batch checksums, identity checksums and the batch index. `partitions.rs` reads a standalone broker's logs,
-//! `replicas.rs` a cluster node's, and `old_format.rs` those of format 2.
+//! verifies batch checksums, identity checksums and the batch index. `partitions.rs` fetches the logs of a single node 0,
+//! `replicas.rs` walks any other node's, and `old_format.rs` those of format 2.
 
 mod error;
 mod offline_broker;
@@ -90,14 +90,13 @@ pub fn check(data: &Path) -> Result<(), CheckError> {
 
 /// Reads every partition. Returns further remarks for the operator.
 fn read_current(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
-    let owner = data_dir.stamp.owner().map(|(_, node)| node);
     let shards = data_dir.shards_to_run(1)?;
     let config = |shard: seedlog_core::ids::ShardId, running| Config {
-        voters: Vec::from_iter(owner),
+        voters: vec![data_dir.stamp.node],
         ..shard_config(data_dir, shard.0, shards, running, JOURNAL_BYTES)
     };
     let mut broker = OfflineBroker::start(Overlay::new(&data_dir.path), shards, config)?;
-    if owner.is_some() {
+    if data_dir.stamp.owner().is_some() || !broker.serve_without_peers()? {
         let shards = broker.shards.iter();
         for replica in shards.flat_map(|it| it.replicas().chain(it.metadata_replica())) {
             let found = replicas::read(replica.log(), &mut broker.disk);

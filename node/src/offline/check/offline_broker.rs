@@ -7,6 +7,7 @@ use std::mem;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
+use seedlog_core::contract::peer::VoterSet;
 use seedlog_core::contract::{Effects, Halt, HaltCause, Input, ShardEvent};
 use seedlog_core::ids::{ConnId, RequestId, ShardId};
 use seedlog_core::shard::{shards_to_run, Shard};
@@ -34,14 +35,15 @@ pub struct OfflineBroker {
     pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
     now: Now,
-    ready: usize,
+    /// The broker has sent a datagram to another node.
+    has_peers: bool,
     calls: u64,
     response: Option<Response>,
     halts: Vec<(ShardId, Halt)>,
 }
 
 impl OfflineBroker {
-    /// Starts the broker and waits until it serves or, for a cluster node, until it has recovered. `config` builds a
+    /// Starts the broker and waits until it has recovered. `config` builds a
     /// shard's config from its id and the number of running shards.
     pub fn start(
         disk: Overlay,
@@ -55,7 +57,7 @@ impl OfflineBroker {
             inputs: VecDeque::new(),
             // The clock starts long before any record, so that retention removes nothing before it is checked.
             now: Now::default(),
-            ready: 0,
+            has_peers: false,
             calls: 0,
             response: None,
             halts: Vec::new(),
@@ -65,27 +67,41 @@ impl OfflineBroker {
             let names = journals.iter().map(|(name, _)| name.as_str());
             let running = shards_to_run(wanted, names);
             this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
-            if !config(ShardId(0), running).is_alone() {
-                // The voters are not known here. Recovery compares them last, after it has found that nothing is lost.
-                return match this.run_until(|it| it.inputs.is_empty() && it.halts.is_empty()) {
-                    Ok(()) | Err(Refusal::Halted(HaltCause::OtherVoters)) => Ok(this),
-                    Err(refusal) => Err(refusal),
-                };
+            let has_ended = |it: &OfflineBroker| {
+                let ended = it.halts.iter().filter(|it| it.1 == Halt::Again);
+                ended.count() == it.shards.len()
+            };
+            match this.run_until(|it| it.voters().is_some() || has_ended(it)) {
+                // The broker had stopped while resharding. That has now finished, so boot again.
+                Ok(()) if has_ended(&this) => {}
+                // The voters and the shard count are not known here. The start compares them last, after it has found
+                // that nothing is lost.
+                Ok(())
+                | Err(Refusal::Halted(HaltCause::OtherVoters | HaltCause::ShardCountFixed(_))) => {
+                    return Ok(this)
+                }
+                Err(refusal) => return Err(refusal),
             }
-            let up = |it: &OfflineBroker| it.ready >= usize::from(wanted);
-            this.run_until(|it| up(it) || it.halts.len() == it.shards.len())?;
-            if up(&this) {
-                return Ok(this);
-            }
-            // The broker had stopped while resharding. That has now finished, so boot again.
         }
+    }
+
+    fn voters(&self) -> Option<&VoterSet> {
+        self.shards.last()?.voters()
+    }
+
+    /// Runs the recovered broker until it serves. Returns false if its cluster has another node.
+    pub fn serve_without_peers(&mut self) -> Result<bool, Refusal> {
+        if self.voters().is_none_or(|it| it.nodes.len() > 1) {
+            return Ok(false);
+        }
+        self.run_until(|it| it.has_peers || it.shards.iter().all(Shard::is_ready))?;
+        Ok(!self.has_peers)
     }
 
     fn boot(&mut self, configs: impl Iterator<Item = Config>) {
         self.shards.clear();
         self.inputs.clear();
         self.halts.clear();
-        self.ready = 0;
         for config in configs {
             let (me, mut out) = (config.shard, Effects::default());
             // A fixed seed is safe, because no client can observe this broker.
@@ -221,8 +237,11 @@ impl OfflineBroker {
         for (_, _, response) in out.replies {
             self.response = Some(response);
         }
+        self.has_peers |= !out.peers.is_empty();
         for note in out.notes {
-            self.ready += usize::from(note == ShardEvent::Ready);
+            if matches!(note, ShardEvent::Controller { .. }) {
+                continue;
+            }
             self.log_lines
                 .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
         }

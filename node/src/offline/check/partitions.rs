@@ -1,4 +1,4 @@
-//! Verifies a standalone broker's partition by fetching it from start to end, and locates the unreadable offset ranges.
+//! Verifies a single broker's partition by fetching it from start to end, and locates the unreadable offset ranges.
 
 use bytes::Bytes;
 use seedlog_core::api::{

@@ -17,7 +17,7 @@ const RECORDS_PER_BATCH: usize = 256;
 /// Format 2 took 64 bits for these configs, and Kafka takes 32.
 const INT_CONFIGS: [&str; 2] = ["segment.bytes", "max.message.bytes"];
 
-/// The records that a standalone broker with these topics would have written.
+/// The records that a standalone directory with these topics would hold.
 pub struct MetadataLog {
     batches: Vec<(BatchHeader, Bytes)>,
     end: i64,

@@ -1,4 +1,4 @@
-//! The connections between the nodes of a cluster. A standalone broker has none.
+//! The connections between the nodes of a cluster. A broker without a peer port has none.
 //!
 //! A node dials each peer twice, for control and for bulk traffic, and only sends on those connections (`dialer.rs`).
 //! It receives on the two that the peer dials (`listener.rs`). Control and bulk each have a thread, so no heartbeat

@@ -7,7 +7,7 @@ use seedlog_core::contract::peer::Copied;
 use seedlog_core::disk::{DiskError, DiskRequest};
 use seedlog_core::log::frame::Fact;
 use seedlog_core::log::{Found, Log, Looked, OffsetRange, Place, Walk};
-use seedlog_core::metadata::{Image, LevelRecord, Record, RemoveTopicRecord, LEVEL};
+use seedlog_core::metadata::{Image, Record, RemoveTopicRecord};
 
 /// The partition that is written through.
 const IT: usize = 1;
@@ -33,15 +33,8 @@ impl Run {
             run.work();
             run.commit(2);
         }
-        run.hear_metadata();
+        run.work();
         run
-    }
-
-    /// Without any, storage leaves the files as they are while the ring has room.
-    fn hear_metadata(&mut self) {
-        let level = Record::Level(LevelRecord { level: LEVEL });
-        self.process.lanes.image.apply(&[level], 0);
-        self.work();
     }
 
     /// Offset 1 is written through behind that, and not committed.
@@ -260,6 +253,10 @@ fn a_time_is_looked_up_on_the_disk_in_extents_that_a_start_has_found() {
 fn a_mark_goes_with_the_extent_that_is_cut_off_and_no_start_brings_it_back() {
     let mut run = Run::with_an_extent();
     let range = OffsetRange { from: 1, to: 2 };
+    // After a start the batch is only on the disk, where the scrubber confirms the damage.
+    run.lose_power();
+    let file = run.log().segment_path(run.log().segments()[0].name());
+    run.disk.patch(&file, super::batch().len() + 500, b"rot");
     run.process.storage.note_range(id(IT), range, true);
     run.work();
     assert_eq!(run.log().faulty(), [range]);
@@ -312,7 +309,7 @@ fn a_start_that_may_not_write_through_gives_up_the_extents_that_it_finds() {
     run.process.lanes.config.limits.through_bytes = 0;
     run.lose_power();
     assert!(run.has_an_extent());
-    run.hear_metadata();
+    run.work();
     // Blocks are freed in order, so no older tail may be left uncommitted.
     run.commit(2);
     run.commit(IT);
@@ -336,9 +333,7 @@ fn a_segment_that_waits_for_its_repair_takes_no_more_extents() {
     let mut run = Run::with_an_extent();
     let file = run.log().segment_path(run.log().segments()[0].name());
     run.disk.patch(&file, 100, b"rot");
-    let Process { lanes, storage, .. } = &mut run.process;
-    // Only a broker with peers repairs.
-    lanes.config.voters = vec![NodeId(0), NodeId(1)];
+    let storage = &mut run.process.storage;
     storage.note_range(id(IT), OffsetRange { from: 0, to: 1 }, true);
     run.work();
     let Process { lanes, storage, .. } = &mut run.process;
