@@ -86,6 +86,15 @@ impl BatchHeader {
     pub fn has_producer(&self) -> bool {
         self.producer_id >= 0
     }
+
+    /// The largest timestamp of its records, or -1 if it has none. A batch that compaction has emptied keeps its old
+    /// `max_timestamp`, which no lookup may aim at.
+    pub(crate) fn max_record_timestamp(&self) -> i64 {
+        match self.record_count {
+            0 => -1,
+            _ => self.max_timestamp,
+        }
+    }
 }
 
 /// `sequence` moved on by `delta`, wrapping from 2^31 - 1 to 0.

@@ -207,7 +207,10 @@ impl Log {
             next: header.next_offset(),
             position: 0,
             size: header.size as u32,
-            max_timestamp: header.max_timestamp,
+            max_timestamp: match planted!(self.knobs, EmptyBatchKeepsTimestamp) {
+                true => header.max_timestamp,
+                false => header.max_record_timestamp(),
+            },
             seal: identity,
             generation,
         };

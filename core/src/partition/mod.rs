@@ -197,6 +197,9 @@ impl Replica {
         let diverging = self
             .log
             .diverging(self.meant_epoch(last), offset, self.leader_epoch())?;
+        // A replica that began anew at its log start does not know the epoch before it. A consumer there has nothing to undo.
+        let is_at_start = offset == self.log.start() && !planted!(self.log, DivergeAtLogStart);
+        let diverging = diverging.filter(|_| !is_at_start);
         Ok(diverging.map(|(epoch, end)| (epoch.min(last), end)))
     }
 

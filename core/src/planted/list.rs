@@ -355,4 +355,6 @@ bugs! {
     ExtentsBelowFeatureLevel = 744, [Test("below_level_3_journals_give_up_their_extents_and_take_no_more")], "A broker journals extents below the feature level that allows them.";
     DamagedTailKeepsLeading = 745, [Test("a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off")], "A leader under min ISR with a damaged uncommitted tail does not resign.";
     ResendUndoneRequest = 746, [Test("a_creation_that_was_undone_is_not_sent_again")], "A broker sends an admin request again after another client has undone its effect.";
+    EmptyBatchKeepsTimestamp = 747, [ClusterSeeds], "A follower indexes a batch that compaction has emptied under its old timestamp.";
+    DivergeAtLogStart = 748, [Test("a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged")], "A leader that began anew at its log start tells a consumer there to truncate.";
 }

@@ -20,6 +20,7 @@ use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::world::{Event, Options, World};
 use crate::choices::Choices;
+use crate::load::ops::fetch_request;
 use crate::plan::Clock;
 
 const TOPIC: &str = "t";
@@ -76,6 +77,12 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
             names_itself: true,
             ..Default::default()
         }),
+        "fetch-after-one" => {
+            let mut request = fetch_request((0, 0), 1, 0);
+            request.topics[0].topic.name = TOPIC.into();
+            request.topics[0].partitions[0].last_fetched_epoch = 1;
+            Request::Fetch(request)
+        }
         "list-groups" => Request::ListGroups(Default::default()),
         _ => of_operator(verb, nodes),
     }
@@ -173,6 +180,10 @@ fn answer(response: &Response) -> String {
             told if told.base_offset >= 0 => {
                 return format!("acknowledged at {}", told.base_offset)
             }
+            told => told.error,
+        },
+        Response::Fetch(it) => match &it.topics[0].partitions[0] {
+            told if told.diverging.is_some() => return "diverged".into(),
             told => told.error,
         },
         Response::CreateTopics(it) => it.topics[0].error,

@@ -126,11 +126,7 @@ impl Log {
             next: header.next_offset(),
             position: segment.size,
             size: header.size as u32,
-            max_timestamp: if header.record_count > 0 {
-                header.max_timestamp
-            } else {
-                -1
-            },
+            max_timestamp: header.max_record_timestamp(),
             seal: identity_checksum(self.cluster, self.id, self.end_generation, header),
             generation: self.end_generation,
         };
