@@ -14,10 +14,10 @@ use super::floors::too_few;
 use super::history::{History, Phase, Promise};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
-use super::shrink::shrink;
 use super::workload::{PLAIN, TRIMMED};
 use super::world::{Options, World};
 use super::wounds::{Harm, Wound};
+use crate::shrink::smallest;
 
 fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
     verdict.err().map_or("none", |(rule, _)| rule)
@@ -225,9 +225,12 @@ fn shrinking_keeps_just_the_faults_that_are_needed() {
         .find(|it| it.faults.len() > 12)
         .expect("some are long");
     let needed = [plan.faults[2], plan.faults[11]];
-    let small = shrink(plan, |it| {
-        needed.iter().all(|fault| it.faults.contains(fault))
-    });
+    let mut fails = |it: &Plan| needed.iter().all(|fault| it.faults.contains(fault));
+    let small = smallest(&plan, &mut fails, &|| true);
+    assert_eq!(
+        (small.mixed_clients, small.pipeliners, small.shards),
+        (0, 0, 1)
+    );
     assert_eq!(small.faults, needed);
 }
 

@@ -1,7 +1,5 @@
 //! A plan as lines, and what can be made less of them.
 
-use crate::plan::Plan;
-
 /// The lines of a plan's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lines(Vec<String>);
@@ -9,14 +7,14 @@ pub struct Lines(Vec<String>);
 /// These say what the text is and where its draws come from: they are left alone.
 const FIXED: [&str; 2] = ["sim", "seed"];
 /// What is made smaller first.
-const FIRST: [&str; 3] = ["clients", "operations", "topic"];
+const FIRST: [&str; 4] = ["duration", "clients", "operations", "topic"];
 /// A fault's line begins with it; its time is its first number.
 const FAULT: &str = "at";
 
 impl Lines {
     /// The lines of a plan, in the one way it is written.
-    pub fn of(plan: &Plan) -> Lines {
-        Lines(plan.to_text().lines().map(str::to_string).collect())
+    pub fn of(text: &str) -> Lines {
+        Lines(text.lines().map(str::to_string).collect())
     }
 
     /// The same with its faults by time.
@@ -60,7 +58,7 @@ impl Lines {
         }
     }
 
-    /// When the fault of this line strikes, in microseconds.
+    /// When the fault of this line strikes.
     pub fn time(&self, at: usize) -> u64 {
         self.numbers(at).first().copied().unwrap_or(0)
     }

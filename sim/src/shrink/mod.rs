@@ -21,6 +21,30 @@ pub const FAULTS_MAX: usize = 10;
 /// Variants that are tried in a round while more stay.
 const VARIANTS: u64 = 1_500;
 
+/// A plan that can be written as lines of words and numbers, and read back.
+pub(crate) trait Shrinkable: Clone {
+    /// The unit of a fault's time, in microseconds.
+    const TICK_US: u64;
+    /// A fault's other numbers only key random draws, so that none but 0 is simpler than another.
+    const HAS_OPAQUE_NUMBERS: bool;
+
+    fn write(&self) -> String;
+    fn read(text: &str) -> Option<Self>;
+}
+
+impl Shrinkable for Plan {
+    const TICK_US: u64 = 1;
+    const HAS_OPAQUE_NUMBERS: bool = false;
+
+    fn write(&self) -> String {
+        self.to_text()
+    }
+
+    fn read(text: &str) -> Option<Plan> {
+        Plan::from_text(text).ok()
+    }
+}
+
 /// How a run failed: what a smaller run must fail with as well.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
@@ -83,7 +107,7 @@ pub struct Shrunk {
 impl Shrunk {
     /// Lines of the small plan that are faults.
     pub fn faults(&self) -> usize {
-        Lines::of(&self.plan).faults().len()
+        Lines::of(&self.plan.write()).faults().len()
     }
 
     /// It holds without the planted bug.
@@ -115,27 +139,45 @@ pub fn shrink(run: &Run, budget: Duration) -> Option<Shrunk> {
 /// Tells how a plan fails, if it does.
 type Fails = Box<dyn FnMut(&Plan) -> Option<Signature>>;
 
-struct Shrinker {
-    fails: Fails,
-    wanted: Signature,
+struct Shrinker<'a, P> {
+    /// Whether a plan fails as the first one does.
+    fails: &'a mut dyn FnMut(&P) -> bool,
+    has_time: &'a dyn Fn() -> bool,
     best: Lines,
-    plan: Plan,
+    plan: P,
     tried: BTreeSet<String>,
-    runs: u64,
-    until: Instant,
 }
 
 fn shrink_by(plan: &Plan, mut fails: Fails, budget: Duration) -> Option<Shrunk> {
     let started = Instant::now();
-    let wanted = fails(plan)?;
+    let (signature, mut runs) = (fails(plan)?, 1);
+    let mut fails_alike = |plan: &Plan| {
+        runs += 1;
+        fails(plan).as_ref() == Some(&signature)
+    };
+    let plan = smallest(plan, &mut fails_alike, &|| started.elapsed() < budget);
+    let time = started.elapsed();
+    Some(Shrunk {
+        plan,
+        signature,
+        runs,
+        time,
+        cut_short: time >= budget,
+    })
+}
+
+/// The smallest plan that still `fails`, as far as it can be found while `has_time`.
+pub(crate) fn smallest<P: Shrinkable>(
+    plan: &P,
+    fails: &mut dyn FnMut(&P) -> bool,
+    has_time: &dyn Fn() -> bool,
+) -> P {
     let mut shrinker = Shrinker {
         fails,
-        wanted,
-        best: Lines::of(plan),
+        has_time,
+        best: Lines::of(&plan.write()),
         plan: plan.clone(),
         tried: BTreeSet::new(),
-        runs: 1,
-        until: started + budget,
     };
     // Fewer operations let more faults go, and the other way round: until no line goes any more.
     let mut rounds = 0;
@@ -148,37 +190,29 @@ fn shrink_by(plan: &Plan, mut fails: Fails, budget: Duration) -> Option<Shrunk> 
         shrinker.rounder_faults();
         rounds += 1;
         if (shrinker.best.len() == before && rounds > 1) || shrinker.is_late() {
-            break;
+            return shrinker.plan;
         }
     }
-    Some(Shrunk {
-        cut_short: shrinker.is_late(),
-        plan: shrinker.plan,
-        signature: shrinker.wanted,
-        runs: shrinker.runs,
-        time: started.elapsed(),
-    })
 }
 
-impl Shrinker {
+impl<P: Shrinkable> Shrinker<'_, P> {
     fn is_late(&self) -> bool {
-        Instant::now() >= self.until
+        !(self.has_time)()
     }
 
     /// Take these lines if a smaller plan can be read from them that fails in the same way.
     fn accept(&mut self, lines: &Lines) -> bool {
-        let Ok(plan) = Plan::from_text(&lines.by_time().text()) else {
+        let Some(plan) = P::read(&lines.by_time().text()) else {
             return false;
         };
-        let lines = Lines::of(&plan);
+        let lines = Lines::of(&plan.write());
         if !lines.is_smaller_than(&self.best) || self.is_late() {
             return false;
         }
         if !self.tried.insert(lines.text()) {
             return false;
         }
-        self.runs += 1;
-        let same = (self.fails)(&plan).as_ref() == Some(&self.wanted);
+        let same = (self.fails)(&plan);
         if same {
             (self.best, self.plan) = (lines, plan);
         }
@@ -215,7 +249,7 @@ impl Shrinker {
             if self.best.faults().len() <= FAULTS_MAX || self.is_late() {
                 return;
             }
-            if self.accept(&variants::variant(&self.best, nth, FAULTS_MAX)) {
+            if self.accept(&variants::variant(&self.best, nth, FAULTS_MAX, P::TICK_US)) {
                 self.fewer_faults();
             }
         }
@@ -253,7 +287,12 @@ impl Shrinker {
         for at in self.best.faults() {
             for number in 0..self.best.numbers(at).len() {
                 if number == 0 {
-                    self.rounder_number(at);
+                    self.rounder_number(at, 0);
+                } else if P::HAS_OPAQUE_NUMBERS {
+                    let lines = self.best.with_number(at, number, 0);
+                    if !self.accept(&lines) {
+                        self.rounder_number(at, number);
+                    }
                 } else {
                     self.smaller_number(at, number);
                 }
@@ -284,14 +323,14 @@ impl Shrinker {
         }
     }
 
-    fn rounder_number(&mut self, at: usize) {
-        for unit in [1_000_000, 100_000, 10_000, 1_000] {
-            let Some(value) = self.best.numbers(at).first().copied() else {
+    fn rounder_number(&mut self, at: usize, number: usize) {
+        for unit in [1_000_000, 100_000, 10_000, 1_000].map(|us| us / P::TICK_US) {
+            let Some(value) = self.best.numbers(at).get(number).copied() else {
                 return;
             };
             let down = value / unit * unit;
             for candidate in [down, down + unit] {
-                if value % unit != 0 && self.accept(&self.best.with_number(at, 0, candidate)) {
+                if value % unit != 0 && self.accept(&self.best.with_number(at, number, candidate)) {
                     return;
                 }
             }

@@ -14,8 +14,10 @@ const LEAD_US: u64 = 600_000;
 /// Faults at the end of a plan that a variant repeats, at most.
 const REPEATED: u64 = 5;
 
-/// The `nth` variant of a plan with more than `most` faults: it has no more than that, and another seed.
-pub fn variant(plan: &Lines, nth: u64, most: usize) -> Lines {
+/// The `nth` variant of a plan with more than `most` faults: it has no more than that, and another seed. The plan
+/// counts time in units of `tick_us`.
+pub fn variant(plan: &Lines, nth: u64, most: usize, tick_us: u64) -> Lines {
+    let lead = LEAD_US / tick_us;
     let mut stream = ChaCha8Rng::seed_from_u64(nth);
     let mut below = |end: u64| stream.next_u64() % end.max(1);
     let mut faults = plan.faults();
@@ -33,16 +35,16 @@ pub fn variant(plan: &Lines, nth: u64, most: usize) -> Lines {
     let first = timed.first().map_or(0, |(_, time)| *time);
     let last = timed.last().map_or(0, |(_, time)| *time);
     if repeats {
-        let period = last - first + below(LEAD_US);
+        let period = last - first + below(lead);
         for at in 0..most / faults.len() * faults.len() - faults.len() {
             timed.push((timed[at].0, timed[at].1 + period));
         }
     }
     if repeats || below(2) == 0 {
-        let earlier = first.saturating_sub(below(LEAD_US));
+        let earlier = first.saturating_sub(below(lead));
         timed.iter_mut().for_each(|(_, time)| *time -= earlier);
     }
-    let end = timed.last().map_or(0, |(_, time)| *time) + LEAD_US;
+    let end = timed.last().map_or(0, |(_, time)| *time) + lead;
     let mut lines = plan.with_faults(&timed).with_value("seed", |_| nth);
     if end < last && below(4) > 0 {
         // Shorter runs, and so more of them.
