@@ -13,11 +13,11 @@ fn scratch(name: &str) -> PathBuf {
 }
 
 /// The exit code, the seeds that ran, and the summary.
-fn campaign(folder: &Path, flags: &str) -> (i32, Vec<u64>, Value) {
+fn campaign(folder: &Path, name: &str, flags: &str) -> (i32, Vec<u64>, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog-sim"));
     command
         .current_dir(folder)
-        .args(["cluster", "--json"])
+        .args([name, "--json"])
         .args(flags.split(' '));
     let out = command.output().expect("the simulator runs");
     let lines = String::from_utf8(out.stdout).expect("text");
@@ -38,16 +38,16 @@ fn campaign(folder: &Path, flags: &str) -> (i32, Vec<u64>, Value) {
 #[test]
 fn a_campaign_runs_its_part_and_resumes_after_half_a_line() {
     let folder = scratch("resumes");
-    let (code, seeds, _) = campaign(&folder, "--seeds 0..4 --part 1/2 --hashes h");
+    let (code, seeds, _) = campaign(&folder, "cluster", "--seeds 0..4 --part 1/2 --hashes h");
     assert_eq!((code, seeds), (0, vec![1, 3]));
     let text = std::fs::read_to_string(folder.join("h")).expect("text");
     std::fs::write(folder.join("h"), &text[..text.len() - 9]).expect("written");
-    let (code, seeds, summary) = campaign(&folder, "--seeds 0..4 --hashes h");
+    let (code, seeds, summary) = campaign(&folder, "cluster", "--seeds 0..4 --hashes h");
     assert_eq!(
         (code, seeds, &summary["held_before"]),
         (0, vec![0, 2, 3], &1.into())
     );
-    let (_, seeds, summary) = campaign(&folder, "--for 1s --hashes h --failures 1");
+    let (_, seeds, summary) = campaign(&folder, "cluster", "--for 1s --hashes h --failures 1");
     assert!(
         seeds.iter().copied().eq((4..).take(seeds.len())),
         "{seeds:?}"
@@ -61,6 +61,7 @@ fn a_campaign_groups_failures_by_rule_and_shrinks_the_first() {
     let folder = scratch("fails");
     let (code, seeds, summary) = campaign(
         &folder,
+        "cluster",
         "--seeds 0..40 --bug ProgressBeforeSync --failures 2 --out kept",
     );
     let failures = summary["failures"].as_object().expect("by rule");
@@ -76,4 +77,15 @@ fn a_campaign_groups_failures_by_rule_and_shrinks_the_first() {
         );
     }
     std::fs::remove_dir_all(folder).expect("removed");
+}
+
+#[test]
+fn run_resumes_a_campaign_of_a_single_broker() {
+    let folder = scratch("single");
+    let flags = "--for 10m --failures 1 --seeds 7..9 -j 1 --hashes hashes";
+    let (code, seeds, summary) = campaign(&folder, "run", flags);
+    assert_eq!((code, seeds), (0, vec![7, 8]));
+    assert!(summary["counters"]["power-cut-oracle"].as_u64() > Some(10));
+    assert_eq!(campaign(&folder, "run", flags).2["held_before"], 2);
+    std::fs::remove_dir_all(folder).expect("it was made");
 }

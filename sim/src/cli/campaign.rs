@@ -1,7 +1,7 @@
 //! `run`: many seeds, judged, compared or recorded.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -13,28 +13,26 @@ use seedlog_sim::report::Report;
 use seedlog_sim::run::Mode;
 use seedlog_sim::trace::CHECKPOINT_EVERY;
 
+use super::cluster::{Campaign, Flags};
 use super::record;
 use super::say::say;
-use super::which::mode;
+use super::which::{mode, Shape};
 
 /// What `run` is asked.
 #[derive(Debug, Args)]
+#[command(group(clap::ArgGroup::new("many").multiple(true).required(true)))]
 pub struct Asked {
-    /// The seeds.
-    #[arg(long, value_parser = range)]
-    seeds: (u64, u64),
+    #[command(flatten)]
+    campaign: Flags,
+    /// The world whose plans the seeds draw.
+    #[arg(long, value_enum, default_value_t)]
+    shape: Shape,
     /// Seeds at a time.
     #[arg(short, default_value_t = 2)]
     jobs: u64,
     /// Step the world plainly instead of inside madsim.
     #[arg(long)]
     no_madsim: bool,
-    /// Write a line of each seed's hash, verdict and checkpoints to this file.
-    #[arg(long)]
-    hashes: Option<PathBuf>,
-    /// Compare with such a file instead of judging: exit 3 if a hash, a verdict or a checkpoint differs.
-    #[arg(long)]
-    expect: Option<PathBuf>,
     /// Append the seeds, the commit and the result to campaigns.md in the repository's root, which git ignores.
     #[arg(long)]
     record: bool,
@@ -46,14 +44,6 @@ pub struct Asked {
     sample: u64,
 }
 
-pub fn range(text: &str) -> Result<(u64, u64), String> {
-    let both = text
-        .split_once("..")
-        .and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
-    let some = both.filter(|(from, to): &(u64, u64)| from < to);
-    some.ok_or_else(|| "A..B is wanted, with A below B".to_string())
-}
-
 struct Reports {
     all: Vec<Report>,
     started: Instant,
@@ -61,12 +51,33 @@ struct Reports {
 }
 
 pub fn run(asked: &Asked) -> Result<ExitCode, String> {
+    let flags = &asked.campaign;
+    let is_plain = asked.shape == Shape::Alone && flags.is_plain();
+    match flags.seeds.filter(|_| is_plain) {
+        Some(seeds) => summarise(asked, seeds),
+        None if asked.record || asked.percent < 100 => Err(
+            "--record and --percent go only with --seeds of a single broker, --hashes and --expect"
+                .into(),
+        ),
+        None => Campaign {
+            flags,
+            story: None,
+            shape: asked.shape,
+            options: Default::default(),
+            no_madsim: asked.no_madsim,
+            jobs: asked.jobs,
+        }
+        .run(),
+    }
+}
+
+/// Runs these seeds of a single broker, and judges whether together they have exercised enough.
+fn summarise(asked: &Asked, (from, to): (u64, u64)) -> Result<ExitCode, String> {
     let mut draw = Choices::new(asked.sample, "sample", 0);
-    let (from, to) = asked.seeds;
     let kept = |_: &u64| draw.chance(asked.percent, 100);
     let seeds: Vec<u64> = (from..to).filter(kept).collect();
     let reports = with_progress(&seeds, asked.jobs, mode(asked.no_madsim));
-    if let Some(file) = &asked.expect {
+    if let Some(file) = &asked.campaign.expect {
         return compare(&reports, file, asked.no_madsim);
     }
     let summary = Summary::of(&reports.all, reports.started, reports.cpu);
@@ -80,14 +91,14 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
         );
     }
     say(&summary.to_string());
-    if let Some(file) = &asked.hashes {
+    if let Some(file) = &asked.campaign.hashes {
         let lines: String = reports.all.iter().map(line).collect();
         std::fs::write(file, lines).map_err(|error| format!("{}: {error}", file.display()))?;
     }
     if asked.record {
         let percent = Some(asked.percent).filter(|percent| *percent < 100);
         say(&record::append(
-            asked.seeds,
+            (from, to),
             percent,
             &summary,
             &reports.all,
@@ -208,6 +219,7 @@ pub fn card(report: &Report, plan: &Plan, what: &str, bug: Option<&str>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::which::range;
 
     #[test]
     fn a_line_differs_by_hash_verdict_or_checkpoint() {

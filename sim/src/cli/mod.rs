@@ -35,14 +35,14 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run seeds A..B (B excluded) with all checkers.
+    /// Run seeds A..B (B excluded), or fresh ones for some time, with all checkers.
     Run(campaign::Asked),
     /// Run one seed, or a plan from a file, and print its hash.
     Replay {
         #[command(flatten)]
         which: Which,
         /// Run a cluster's scenario under each of the seeds A..B (B excluded).
-        #[arg(long, value_parser = campaign::range, conflicts_with = "seed")]
+        #[arg(long, value_parser = which::range, conflicts_with = "seed")]
         seeds: Option<(u64, u64)>,
         /// Seeds at a time.
         #[arg(short, default_value_t = 2, requires = "seeds")]

@@ -12,7 +12,7 @@ use seedlog_sim::scenario;
 /// The world whose plan a bare seed draws.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Shape {
-    /// A standalone broker.
+    /// A single broker, whose disk holds the only copy of each record.
     #[default]
     Alone,
     /// A cluster of one, three, five or seven nodes.
@@ -110,6 +110,14 @@ impl Which {
         words.extend(self.clients_only.then(|| "--clients-only".into()));
         words.join(" ")
     }
+}
+
+pub fn range(text: &str) -> Result<(u64, u64), String> {
+    let both = text
+        .split_once("..")
+        .and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
+    let some = both.filter(|(from, to): &(u64, u64)| from < to);
+    some.ok_or_else(|| "A..B is wanted, with A below B".to_string())
 }
 
 pub fn mode(plain: bool) -> Mode {

@@ -1,4 +1,4 @@
-//! Runs many seeds of clusters, or one scenario under many seeds, and groups the failures by rule.
+//! Runs many seeds, or one scenario under many seeds, and groups the failures by rule.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,14 +10,15 @@ use std::time::{Duration, Instant, SystemTime};
 use indicatif::{ProgressBar, ProgressStyle};
 use seedlog_sim::campaign::{cpu_seconds, JUDGED_FROM};
 use seedlog_sim::cluster::{self, Findings, Options, Plan};
+use seedlog_sim::run::Run;
 use seedlog_sim::scenario::read_text;
+use seedlog_sim::shrink::shrink;
 use serde_json::json;
 
 use super::hashes::{self, Hashes};
 use super::one::{self, outcome, write_file};
-use crate::cli::campaign::range;
 use crate::cli::say::say;
-use crate::cli::which::Which;
+use crate::cli::which::{mode, range, Shape, Which};
 
 /// The time spent on shrinking the first failure of each rule.
 const SHRINK_BUDGET: Duration = Duration::from_secs(120);
@@ -43,15 +44,23 @@ pub struct Flags {
     /// Shrink the first failure of each rule to RULE.sim in this directory. With --for, the default is `failures`.
     #[arg(long, value_name = "DIR", requires = "many")]
     pub out: Option<PathBuf>,
-    /// Append each seed's hash and verdict to this file. Seeds that this build has held there are not run again.
+    /// Write each seed's hash and verdict to this file. A campaign does not run seeds again that this build has held there.
     #[arg(long, requires = "many")]
     pub hashes: Option<PathBuf>,
     /// Compare with such a file: exit 3 if a hash or a verdict differs.
-    #[arg(long, requires = "seeds", conflicts_with = "hashes")]
+    #[arg(long, requires = "seeds")]
     pub expect: Option<PathBuf>,
     /// Stop after so many seeds have failed. The default is 20, and no limit with --for.
     #[arg(long)]
     pub failures: Option<u64>,
+}
+
+impl Flags {
+    /// They only name seeds, and a file of hashes.
+    pub fn is_plain(&self) -> bool {
+        let has_bounds = self.time.is_some() || self.part.is_some() || self.failures.is_some();
+        !(has_bounds || self.json || self.out.is_some())
+    }
 }
 
 fn part(text: &str) -> Result<(u64, u64), String> {
@@ -65,6 +74,8 @@ pub struct Campaign<'a> {
     pub flags: &'a Flags,
     /// The scenario to run under each seed. Without one, each seed draws its own plan.
     pub story: Option<&'a Plan>,
+    /// The world of those plans.
+    pub shape: Shape,
     pub options: Options,
     pub no_madsim: bool,
     pub jobs: u64,
@@ -125,8 +136,14 @@ impl Campaign<'_> {
 
     fn open(&self) -> Result<Progress, String> {
         let flags = self.flags;
+        if flags.hashes.is_some() && flags.expect.is_some() {
+            return Err(
+                "--expect does not go with --hashes, which skips the seeds that have held".into(),
+            );
+        }
         let open = |path: &Path| {
-            Hashes::open(path, self.options).map_err(|error| format!("{}: {error}", path.display()))
+            Hashes::open(path, self.shape, self.options)
+                .map_err(|error| format!("{}: {error}", path.display()))
         };
         let hashes = flags.hashes.as_deref().map(open).transpose()?;
         let expected = flags.expect.as_deref().map(read_text).transpose()?;
@@ -158,6 +175,51 @@ impl Campaign<'_> {
             .map_or_else(|| Plan::of_seed(seed), |it| it.with_seed(seed))
     }
 
+    fn single_broker(&self, seed: u64) -> Run {
+        Run {
+            mode: mode(self.no_madsim),
+            ..Run::of(seedlog_sim::plan::Plan::of(seed))
+        }
+    }
+
+    /// What a seed's run comes to, and the expectations that it misses.
+    fn run_seed(&self, seed: u64) -> (Findings, Vec<String>) {
+        if self.shape == Shape::Cluster {
+            let plan = self.plan(seed);
+            let found = one::run(&plan, self.options, self.no_madsim);
+            let unmet = plan.unmet(&found);
+            return (found, unmet);
+        }
+        let report = self.single_broker(seed).report();
+        let undecided = report
+            .undecided
+            .then(|| ("undecided", "the run did not end".into()));
+        let found = Findings {
+            violation: report.violations.into_iter().next().or(undecided),
+            hash: report.hash,
+            now_us: report.simulated_us,
+            counters: report.marks,
+            ..Findings::default()
+        };
+        let unmet = Vec::from_iter(found.rule().map(String::from));
+        (found, unmet)
+    }
+
+    /// A small scenario that fails as this seed does, and the card of that failure.
+    fn small_scenario(&self, seed: u64) -> Option<(String, String)> {
+        if self.shape == Shape::Alone {
+            let small = shrink(&self.single_broker(seed), SHRINK_BUDGET)?;
+            return Some((small.plan.to_text(), format!("FAIL {}\n", small.signature)));
+        }
+        let (small, text) = one::small_scenario(&self.plan(seed), self.options, SHRINK_BUDGET)?;
+        Some((
+            text,
+            cluster::explain(&small, self.options)
+                .card()
+                .unwrap_or_default(),
+        ))
+    }
+
     fn next_seed(&self, progress: &Progress) -> Option<u64> {
         let (flags, mut tally) = (self.flags, progress.tally.lock().ok()?);
         let most = flags
@@ -181,14 +243,13 @@ impl Campaign<'_> {
 
     fn work(&self, progress: &Progress) {
         while let Some(seed) = self.next_seed(progress) {
-            let plan = self.plan(seed);
-            let found = one::run(&plan, self.options, self.no_madsim);
+            let (found, unmet) = self.run_seed(seed);
             let Ok(mut tally) = progress.tally.lock() else {
                 return;
             };
             progress
                 .bar
-                .suspend(|| self.count(&plan, &found, progress, &mut tally));
+                .suspend(|| self.count(seed, &found, &unmet, progress, &mut tally));
             progress
                 .bar
                 .set_message(format!("{} seeds, {} failed", tally.ran, tally.failures()));
@@ -207,8 +268,14 @@ impl Campaign<'_> {
         }
     }
 
-    fn count(&self, plan: &Plan, found: &Findings, progress: &Progress, tally: &mut Tally) {
-        let (seed, unmet) = (plan.seed, plan.unmet(found));
+    fn count(
+        &self,
+        seed: u64,
+        found: &Findings,
+        unmet: &[String],
+        progress: &Progress,
+        tally: &mut Tally,
+    ) {
         let failure = (!unmet.is_empty()).then(|| found.rule().unwrap_or(UNMET));
         tally.ran += 1;
         for (name, count) in &found.counters {
@@ -263,18 +330,13 @@ impl Campaign<'_> {
         };
         // Hundreds of runs may panic, and each would say so.
         std::panic::set_hook(Box::new(|_| {}));
-        let Some((small, text)) =
-            one::small_scenario(&self.plan(seed), self.options, SHRINK_BUDGET)
-        else {
+        let Some((text, card)) = self.small_scenario(seed) else {
             return Ok(None);
         };
         std::fs::create_dir_all(folder)
             .map_err(|error| format!("{}: {error}", folder.display()))?;
         let file = folder.join(format!("{rule}.sim"));
         write_file(&file, &text)?;
-        let card = cluster::explain(&small, self.options)
-            .card()
-            .unwrap_or_default();
         let words = Which::of_cluster(&file.display().to_string(), self.options).words();
         self.tell(&format!("{card}  show     seedlog-sim show {words}"));
         Ok(Some(text))
@@ -294,8 +356,10 @@ impl Campaign<'_> {
             );
         }
         // A part sees only some remainders of the seed, and some shapes depend on those.
-        let is_judged =
-            self.story.is_none() && self.flags.part.is_none() && tally.ran >= JUDGED_FROM;
+        let is_judged = self.story.is_none()
+            && self.shape == Shape::Cluster
+            && self.flags.part.is_none()
+            && tally.ran >= JUDGED_FROM;
         let short = Vec::from_iter(
             is_judged
                 .then(|| cluster::too_few(&tally.counters, tally.ran))

@@ -7,6 +7,8 @@ use std::path::Path;
 
 use seedlog_sim::cluster::{Findings, Options};
 
+use crate::cli::which::Shape;
+
 /// The line of a seed.
 pub fn line(seed: u64, found: &Findings) -> String {
     let verdict = found.rule().unwrap_or("holds");
@@ -28,9 +30,10 @@ pub struct Hashes {
 
 impl Hashes {
     /// Opens or creates the file. Its first line names the build and the options, which must be the same now.
-    pub fn open(path: &Path, options: Options) -> io::Result<Hashes> {
+    pub fn open(path: &Path, shape: Shape, options: Options) -> io::Result<Hashes> {
         let build = crc32c::crc32c(&fs::read(std::env::current_exe()?)?);
-        let head = format!("# build {build:08x} {options:?}\n");
+        let world = if shape == Shape::Alone { " alone" } else { "" };
+        let head = format!("# build {build:08x} {options:?}{world}\n");
         let mut file = File::options().append(true).create(true).open(path)?;
         let text = fs::read_to_string(path)?;
         if text.is_empty() {

@@ -12,8 +12,8 @@ use seedlog_sim::cluster::{self, planted, Options, Plan, TRACE_KINDS};
 use seedlog_sim::scenario::read_text;
 
 use super::say::say;
-use super::which::Which;
-use campaign::{Campaign, Flags};
+use super::which::{Shape, Which};
+pub use campaign::{Campaign, Flags};
 use one::outcome;
 
 #[derive(Debug, clap::Args)]
@@ -100,6 +100,7 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
         let campaign = Campaign {
             flags: &asked.campaign,
             story: None,
+            shape: Shape::Cluster,
             options,
             no_madsim: asked.no_madsim,
             jobs: asked.jobs,
@@ -155,6 +156,7 @@ pub fn replay_seeds(
     let campaign = Campaign {
         flags: &flags,
         story: Some(plan),
+        shape: Shape::Cluster,
         options: which.options()?,
         no_madsim: which.no_madsim,
         jobs,
