@@ -6,12 +6,13 @@ use std::time::Duration;
 use seedlog_core::config::Knobs;
 
 pub use crate::check::watch::Watch;
+use crate::kernel::panic_text;
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::tasks::as_tasks;
 use crate::trace::stray::Stray;
 use crate::trace::Rolling;
-use crate::world::{panic_text, Step, World};
+use crate::world::{Step, World};
 
 /// How a plan is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

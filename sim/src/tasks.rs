@@ -4,6 +4,7 @@
 //! picks its task, in an order that nobody wrote. A crash is `Handle::kill`; the runtime then calls
 //! [`Lives::reset_node`], and the next life gets a fresh node, so nothing of a dead one ever runs.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,11 +17,9 @@ use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 
+use crate::kernel::Step;
 use crate::report::Report;
-use crate::world::{Step, World};
-
-/// The world's node whose shards are tasks: a plan has one.
-const NODE: usize = 0;
+use crate::world::World;
 
 /// Our simulator: counts the nodes that were reset.
 #[derive(Debug, Default)]
@@ -38,24 +37,66 @@ impl Simulator for Lives {
     }
 }
 
-struct Shared {
-    world: World,
-    /// Per shard: who waits to take a turn.
-    waiting: Vec<Option<Waker>>,
+/// A world whose shards take their turns as tasks.
+pub(crate) trait Tasked: Send + 'static {
+    fn step(&mut self) -> Step;
+    fn nodes(&self) -> usize;
+    /// The life of a node's process and how many shards it has, if one runs.
+    fn life(&self, node: usize) -> Option<(u64, usize)>;
+    /// The shards of a node that have a turn due.
+    fn owed(&self, node: usize) -> Vec<usize>;
+    /// A shard takes its turn, if one is due in this life.
+    fn task_turn(&mut self, node: usize, life: u64, shard: usize);
+    fn violate(&mut self, rule: &'static str, text: String);
 }
 
-type Cell = Arc<Mutex<Shared>>;
+/// A plan has one node.
+impl Tasked for World {
+    fn step(&mut self) -> Step {
+        World::step(self)
+    }
 
-fn with<R>(cell: &Cell, act: impl FnOnce(&mut Shared) -> R) -> R {
+    fn nodes(&self) -> usize {
+        1
+    }
+
+    fn life(&self, node: usize) -> Option<(u64, usize)> {
+        World::life(self, node)
+    }
+
+    fn owed(&self, node: usize) -> Vec<usize> {
+        World::owed(self, node).collect()
+    }
+
+    fn task_turn(&mut self, node: usize, life: u64, shard: usize) {
+        World::task_turn(self, node, life, shard);
+    }
+
+    fn violate(&mut self, rule: &'static str, text: String) {
+        World::violate(self, 0, rule, text);
+    }
+}
+
+struct Shared<W> {
+    world: W,
+    /// The tasks that wait for a turn, by node and shard.
+    waiting: BTreeMap<(usize, usize), Waker>,
+}
+
+type Cell<W> = Arc<Mutex<Shared<W>>>;
+
+fn with<W, R>(cell: &Cell<W>, act: impl FnOnce(&mut Shared<W>) -> R) -> R {
     act(&mut cell.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// A shard's life as a task: wait until a turn is owed, take it.
-async fn shard_task(cell: Cell, life: u64, shard: usize) {
+/// A shard's task: it takes a turn whenever one is due and the scheduler polls it.
+async fn shard_task(cell: Cell<impl Tasked>, node: usize, life: u64, shard: usize) {
     poll_fn(|context| {
         with(&cell, |shared| {
-            shared.world.task_turn(NODE, life, shard);
-            shared.waiting[shard] = Some(context.waker().clone());
+            shared.world.task_turn(node, life, shard);
+            shared
+                .waiting
+                .insert((node, shard), context.waker().clone());
             Poll::<()>::Pending
         })
     })
@@ -75,47 +116,58 @@ async fn give_way() {
     .await;
 }
 
-fn begin(cell: &Cell, (life, shards): (u64, usize)) -> NodeHandle {
-    let node = Handle::current()
-        .create_node()
-        .name(format!("broker-life-{life}"))
-        .build();
-    with(cell, |shared| shared.waiting = vec![None; shards]);
-    for shard in 0..shards {
-        node.spawn(shard_task(cell.clone(), life, shard));
-    }
-    node
+/// The madsim node of each running process, and how many have been killed.
+#[derive(Default)]
+struct Processes {
+    running: BTreeMap<usize, ((u64, usize), NodeHandle)>,
+    killed: u64,
 }
 
-/// Run a world with its shards as tasks.
-pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
+impl Processes {
+    /// Kills the madsim node of a process that has died, creates that of a new one, and wakes the shards that are due.
+    fn follow(&mut self, cell: &Cell<impl Tasked>, node: usize) {
+        let process = with(cell, |shared| shared.world.life(node));
+        let known = self.running.get(&node).map(|it| it.0);
+        if known != process {
+            if let Some((_, gone)) = self.running.remove(&node) {
+                Handle::current().kill(gone.id());
+                self.killed += 1;
+            }
+            with(cell, |shared| shared.waiting.retain(|it, _| it.0 != node));
+        }
+        if let Some((life, shards)) = process.filter(|_| known != process) {
+            let handle = Handle::current()
+                .create_node()
+                .name(format!("n{node}-{life}"))
+                .build();
+            for shard in 0..shards {
+                handle.spawn(shard_task(cell.clone(), node, life, shard));
+            }
+            self.running.insert(node, ((life, shards), handle));
+        }
+        with(cell, |Shared { world, waiting }| {
+            let due = world.owed(node).into_iter();
+            due.filter_map(|shard| waiting.remove(&(node, shard)))
+                .for_each(Waker::wake);
+        });
+    }
+}
+
+/// Runs a world to its end. `finish` also gets the number of nodes that madsim has killed.
+pub(crate) fn run<W: Tasked, R>(
+    seed: u64,
+    world: impl FnOnce() -> W,
+    finish: impl FnOnce(&mut W, u64) -> R,
+) -> R {
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     runtime.add_simulator::<Lives>();
     runtime.block_on(async move {
-        let mut world = world();
-        world.leave_turns_to_tasks(NODE);
-        let cell = Arc::new(Mutex::new(Shared {
-            world,
-            waiting: Vec::new(),
-        }));
-        let mut node: Option<(_, NodeHandle)> = None;
-        let mut killed = 0;
+        let (world, waiting) = (world(), BTreeMap::new());
+        let (nodes, mut processes) = (world.nodes(), Processes::default());
+        let cell = Arc::new(Mutex::new(Shared { world, waiting }));
         loop {
             let step = with(&cell, |shared| shared.world.step());
-            let life = with(&cell, |shared| shared.world.life(NODE));
-            if node.as_ref().is_some_and(|(known, _)| Some(*known) != life) {
-                if let Some((_, gone)) = node.take() {
-                    Handle::current().kill(gone.id());
-                    killed += 1;
-                }
-            }
-            if let (None, Some(life)) = (&node, life) {
-                node = Some((life, begin(&cell, life)));
-            }
-            with(&cell, |Shared { world, waiting }| {
-                let owed = world.owed(NODE).filter_map(|shard| waiting[shard].take());
-                owed.for_each(Waker::wake);
-            });
+            (0..nodes).for_each(|node| processes.follow(&cell, node));
             match step {
                 Step::Over => break,
                 Step::Idle => {}
@@ -123,13 +175,30 @@ pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
             }
             give_way().await;
         }
-        let reset = simulator::<Lives>().reset.load(Ordering::Relaxed);
+        let (killed, reset) = (
+            processes.killed,
+            simulator::<Lives>().reset.load(Ordering::Relaxed),
+        );
         with(&cell, |shared| {
+            // A waker keeps its task, and each task keeps the world.
+            shared.waiting.clear();
             if reset != killed {
-                let text = format!("{killed} nodes were killed, {reset} reset");
-                shared.world.violate(NODE, "madsim", text);
+                shared.world.violate(
+                    "madsim",
+                    format!("{killed} nodes were killed, {reset} reset"),
+                );
             }
-            shared.world.finish(NODE)
+            finish(&mut shared.world, killed)
         })
     })
+}
+
+/// Run a world with its shards as tasks.
+pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
+    let with_tasks = || {
+        let mut world = world();
+        world.leave_turns_to_tasks(0);
+        world
+    };
+    run(seed, with_tasks, |world, _| world.finish(0))
 }

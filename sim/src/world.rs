@@ -1,10 +1,12 @@
-//! The world: nodes, their clusters and one queue of events, stepped event by event. It is a value: a copy goes
-//! on as the original does, and shares the disk pages that neither changes.
+//! Runs of a single broker, whose disk holds the only copy of each record. `kernel/` runs the broker. This module has the
+//! faults that no peer could repair, and the checks that only such a broker can pass.
 //!
-//! - `node.rs`, `cluster.rs`, `event.rs`, `queue.rs`: what there is; `view.rs`: what one event can reach
-//! - `dispatch.rs`, `turns.rs`, `broker.rs`, `clock.rs`: a node at work; `clients.rs`, `links.rs`: its clients
+//! A world is a value: a copy goes on as the original does, and shares the disk pages that neither changes.
+//!
+//! - `node.rs`, `cluster.rs`, `event.rs`: what there is; `view.rs`: what one event can reach
+//! - `host.rs`, `dispatch.rs`, `broker.rs`, `clock.rs`: a node at work; `clients.rs`, `scripts.rs`, `links.rs`: its clients
 //! - `faults.rs`, `strays.rs`, `endings.rs`: what goes wrong; `troubles.rs`: what that excuses
-//! - `monitor.rs`, `prompt.rs`, `overdue.rs`, `rows.rs`, `stopping.rs`: checks while it runs
+//! - `overdue.rs`, `stopping.rs`: checks while it runs
 //! - `fork.rs`, `audit.rs`, `derived.rs`, `restore.rs`, `rest.rs`, `idle.rs`: checks on copies of the disk, and at the end
 
 mod audit;
@@ -18,58 +20,37 @@ mod ending;
 mod endings;
 mod event;
 mod faults;
-mod fetches;
-pub(crate) mod files;
 mod fold;
 mod fork;
+mod host;
 mod idle;
 mod links;
-mod monitor;
 mod node;
 mod overdue;
-pub(crate) mod paths;
-mod prompt;
-pub(crate) mod queue;
 mod rest;
 mod restore;
 mod rotten_start;
-mod rows;
 mod scripts;
 mod stopping;
 mod strays;
 mod traced;
 mod troubles;
-mod turns;
 mod unlisted;
 mod view;
 
 use seedlog_core::config::Knobs;
 
 use crate::check::watch::Watch;
+use crate::kernel::{self, queue::Queue};
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::trace::stray::Stray;
 use cluster::Cluster;
 use event::Event;
 use node::Node;
-use queue::Queue;
 use view::{Settings, View};
 
-pub(crate) use traced::panic_text;
-
-/// A shard's task takes its turn at most about this late.
-const TASK_LATE_US: u64 = 300;
-
-/// How far a step got.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// The run is over.
-    Over,
-    /// Nothing is due before a shard's task has taken its turn.
-    Idle,
-    /// An event happened after so many microseconds.
-    Passed(u64),
-}
+pub use crate::kernel::Step;
 
 /// The whole simulated world.
 #[derive(Clone)]
@@ -140,17 +121,12 @@ impl World {
         let (mut goes_on, mut owed) = (false, false);
         for node in 0..self.nodes.len() {
             goes_on |= self.view(node).goes_on();
-            owed |= !self.nodes[node].owed.is_empty();
+            owed |= kernel::waits_for_tasks(&self.nodes[node], self.now_us, self.queue.next_us());
         }
         if !goes_on {
             return Step::Over;
         }
-        if owed
-            && self
-                .queue
-                .next_us()
-                .is_none_or(|at| at > self.now_us + TASK_LATE_US)
-        {
+        if owed {
             return Step::Idle;
         }
         let Some((time_us, (node, event))) = self.queue.pop() else {
@@ -173,12 +149,13 @@ impl World {
     /// The shards of this node's cluster take their turns as tasks of the runtime.
     pub fn leave_turns_to_tasks(&mut self, node: usize) {
         self.view(node).report.tasks = true;
+        self.nodes[node].has_tasks = true;
     }
 
     /// For tasks: the life of a node's broker and how many shards it runs, if it lives.
     pub fn life(&self, node: usize) -> Option<(u64, usize)> {
         let node = &self.nodes[node];
-        node.broker.as_ref().map(|it| (node.life, it.shards.len()))
+        node.is_up().then_some((node.life, node.shards.len()))
     }
 
     /// For tasks: the shards of a node that have yet to take a turn.
@@ -190,7 +167,7 @@ impl World {
     pub fn task_turn(&mut self, node: usize, life: u64, shard: usize) {
         let mut view = self.view(node);
         if life == view.node.life && view.node.owed.remove(&shard) && !view.progress.aborted {
-            view.guarded(|view| view.turn(shard));
+            view.guarded(|view| kernel::turn(view, shard));
         }
     }
 

@@ -153,6 +153,8 @@ pub struct History {
     pub(crate) is_replicated: bool,
     /// The partitions in which the broker whose response is being judged may be behind.
     pub(crate) lagging: BTreeMap<Part, Lag>,
+    /// The topic whose batches may be stored in other sizes than they were sent in.
+    pub(crate) recompressed: Option<usize>,
     /// No drill begins later, if that is not the usual time.
     pub(crate) drills_until_us: Option<u64>,
 }
@@ -535,7 +537,9 @@ impl History {
 
     /// A batch of so many bytes stands at `base`.
     pub fn sized(&mut self, part: Part, base: i64, bytes: u64) {
-        self.part(part).sizes.insert(base, bytes);
+        if self.recompressed != Some(part.0) {
+            self.part(part).sizes.insert(base, bytes);
+        }
     }
 
     /// OFFSET_OUT_OF_RANGE for an offset below the end: then the log starts behind it.

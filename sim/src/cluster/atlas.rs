@@ -91,6 +91,7 @@ impl World {
         self.damage
             .dirs
             .extend(log_of(node, wound.id).map(|it| (wound.node, it.dir().to_string())));
+        node.changed.insert(wound.file.to_string());
         match wound.harm {
             Harm::FlipPlace | Harm::FlipBatch | Harm::FlipRow => {
                 node.disk

@@ -11,8 +11,9 @@ use super::history::{records_in, records_of};
 use super::world::World;
 use super::wounds::log_of;
 use crate::disk::{is_compacted, SimDisk};
-use crate::world::files::unknown_file;
-use crate::world::paths::{base_of, dir_of};
+use crate::kernel;
+use crate::kernel::files::unknown_file;
+use crate::kernel::paths::{base_of, dir_of};
 
 impl World {
     pub fn audit(&self) -> Verdict {
@@ -60,8 +61,10 @@ impl World {
                 |_| false,
             );
             require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
+            let unrest = kernel::unrest(node);
+            require!(unrest.is_none(), "leak", "{:?}: {unrest:?}", node.id);
             require!(
-                node.shards.iter().all(|it| it.connections() == 0),
+                node.links.is_empty(),
                 "leak",
                 "{:?} keeps a connection",
                 node.id

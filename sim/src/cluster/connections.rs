@@ -1,13 +1,9 @@
 //! Clients' connections to brokers. They carry Kafka's bytes through `net`, and last until a fault or a timeout ends them.
 
-use std::collections::VecDeque;
-
-use bytes::Bytes;
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::Request;
 use seedlog_core::contract::{CloseReason, Input};
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::limits::Limits;
-use seedlog_core::shard::Shard;
 use seedlog_net::{client, server};
 
 use super::findings::{require, Verdict};
@@ -15,8 +11,8 @@ use super::node::Place;
 use super::plan::Kind;
 use super::world::{Connection, Event, World};
 use crate::choices::Choices;
+use crate::kernel::{self, Host, Link, LinkEvent, Sockets};
 use crate::load::hello::Hello;
-use crate::net::{Host, Link, LinkEvent, Sockets};
 
 /// The broker closes a connection that is idle for this long, by the fastest clock.
 const IDLE_US: u64 = Limits::DEFAULT.idle_ms * 980;
@@ -26,65 +22,6 @@ const STALL_NOTICED_US: u64 = 700_000;
 /// The client that has opened this connection.
 pub fn client_of(conn: ConnId) -> usize {
     (conn.0 >> 32) as usize
-}
-
-/// One node of a world, as its socket handling sees it.
-pub struct Machine<'a> {
-    world: &'a mut World,
-    node: usize,
-}
-
-impl Host for Machine<'_> {
-    fn now_us(&self) -> u64 {
-        self.world.now_us
-    }
-
-    fn sockets(&mut self) -> Option<&mut Sockets> {
-        Some(&mut self.world.nodes[self.node].sockets)
-    }
-
-    fn shard(&self, shard: usize) -> Option<(&Shard, &VecDeque<Input>)> {
-        let node = &self.world.nodes[self.node];
-        Some((node.shards.get(shard)?, &node.threads[shard].inbox))
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.world.nodes[self.node].stopping_since.is_some()
-    }
-
-    fn deliver(&mut self, shard: usize, input: Input) {
-        let place = self.world.nodes[self.node].place(shard);
-        self.world.deliver(place, input);
-    }
-
-    fn schedule(&mut self, at_us: u64, conn: ConnId, event: LinkEvent) {
-        let event = Event::Link(self.node, conn, event);
-        self.world.queue.push(at_us, event);
-    }
-
-    fn draw(&mut self, site: &'static str, conn: ConnId) -> Choices {
-        self.world.draws.of(site, client_of(conn) as u64)
-    }
-
-    fn arrival_us(
-        &mut self,
-        site: &'static str,
-        link: (ConnId, bool),
-        delay_us: (u64, u64),
-    ) -> u64 {
-        self.world.now_us + self.draw(site, link.0).between(delay_us.0, delay_us.1)
-    }
-
-    fn count(&mut self, name: &'static str) {
-        // A fault has that name too.
-        self.world
-            .findings
-            .count(if name == "split" { "bytes-split" } else { name });
-    }
-
-    fn malformed(&mut self, reason: String) {
-        self.world.after(0, Event::Malformed(reason));
-    }
 }
 
 /// The version of a Produce or a Fetch: topic ids replace names from version 13 on.
@@ -98,10 +35,6 @@ fn usual_version(request: &Request, draw: &mut Choices) -> Option<i16> {
 }
 
 impl World {
-    pub fn machine(&mut self, node: usize) -> Machine<'_> {
-        Machine { world: self, node }
-    }
-
     /// Opens a connection and asks for the API versions, if the broker takes clients.
     pub fn connect(&mut self, client: usize, index: usize) -> Option<ConnId> {
         let node = &mut self.nodes[index];
@@ -122,7 +55,7 @@ impl World {
         let is_cut =
             self.now_us < node.cut_clients.1 && node.cut_clients.0 >> (client % 64) & 1 == 1;
         link.dead = [is_cut; 2];
-        node.sockets.links.insert(conn, link);
+        node.links.insert(conn, link);
         let (hello, bytes) = Hello::ask(draw.chance(1, 4));
         let connection = Connection {
             node: index,
@@ -134,8 +67,8 @@ impl World {
         };
         self.connections.insert(conn, connection);
         self.findings.count("connected");
-        self.machine(index).deliver(shard, Input::Connect { conn });
-        self.machine(index).put_on_link(conn, &bytes);
+        self.host(index).deliver(shard, Input::Connect { conn });
+        self.host(index).put_on_link(conn, &bytes);
         Some(conn)
     }
 
@@ -160,47 +93,26 @@ impl World {
         connection.used_us = self.now_us;
         connection.has_unanswered |= matches!(request, Request::Produce(it) if it.acks == 0);
         self.observe_request(client, (conn, CallId(correlation as u64)), node, request);
-        self.machine(node).put_on_link(conn, &bytes);
-    }
-
-    /// A shard's response goes to its socket.
-    pub fn reply(&mut self, node: usize, (conn, call): (ConnId, CallId), response: Response) {
-        let mut machine = self.machine(node);
-        let Some(link) = machine.link(conn) else {
-            return;
-        };
-        let held = response.held_bytes();
-        link.server.reply(call, response);
-        let bytes = Bytes::from(link.server.take_output().concat());
-        machine.answer_on_link(conn, bytes, held);
-    }
-
-    pub fn link_event(&mut self, node: usize, conn: ConnId, event: LinkEvent) -> Verdict {
-        match event {
-            LinkEvent::ToServer => self.machine(node).at_server(conn),
-            LinkEvent::Dies => self.machine(node).reset_link(conn, 0),
-            LinkEvent::ToClient => return self.read_responses(node, conn),
-        }
-        Ok(())
+        self.host(node).put_on_link(conn, &bytes);
     }
 
     /// Bytes reach a client, unless it is not reading now.
-    fn read_responses(&mut self, node: usize, conn: ConnId) -> Verdict {
+    pub fn read_responses(&mut self, node: usize, conn: ConnId) -> Verdict {
         let (now_us, is_open) = (self.now_us, self.connections.contains_key(&conn));
-        let mut machine = self.machine(node);
-        let mut draw = machine.draw("split-down", conn);
-        let Some(link) = machine.link(conn) else {
+        let mut draw = self.draws.of("split-down", conn.0);
+        let mut host = self.host(node);
+        let Some(link) = host.link(conn) else {
             return Ok(());
         };
         if is_open && link.reads_nothing(now_us) {
             let at_us = link.reads_from;
-            machine.schedule(at_us, conn, LinkEvent::ToClient);
+            host.schedule(at_us, kernel::Event::Link(conn, LinkEvent::ToClient));
             return Ok(());
         }
         let (mut bytes, is_lost) = (link.take_for_client(&mut draw), link.dead[1]);
         match is_open {
-            true => machine.flush_link(conn, (1, 400)),
-            false => machine.reset_link(conn, 0),
+            true => host.flush_link(conn, (1, 400)),
+            false => host.reset_link(conn, 0),
         }
         let Some(connection) = self.connections.get_mut(&conn).filter(|_| !is_lost) else {
             return Ok(());
@@ -223,7 +135,7 @@ impl World {
     /// The client closes its side.
     pub fn close(&mut self, conn: ConnId) {
         if let Some(connection) = self.connections.remove(&conn) {
-            self.machine(connection.node).close_link(conn);
+            self.host(connection.node).close_link(conn);
         }
     }
 
@@ -237,9 +149,9 @@ impl World {
 
     /// A broker closes a connection, for which it needs a reason.
     pub fn closed_by_broker(&mut self, place: Place, conn: ConnId, why: CloseReason) -> Verdict {
-        let links = &self.nodes[place.node].sockets.links;
+        let links = &self.nodes[place.node].links;
         let (Some(link), Some(connection)) = (links.get(&conn), self.connections.get(&conn)) else {
-            self.machine(place.node).drop_link(conn);
+            self.host(place.node).drop_link(conn);
             return Ok(());
         };
         let since_us = self.now_us.saturating_sub(STALL_NOTICED_US);
@@ -268,7 +180,7 @@ impl World {
             place.node
         );
         self.findings.count(counter);
-        self.machine(place.node).drop_link(conn);
+        self.host(place.node).drop_link(conn);
         self.after(100, Event::Answer(conn, None));
         Ok(())
     }
@@ -283,12 +195,11 @@ impl World {
         }
         let there = self.connections.iter().filter(|it| it.1.node == node);
         for conn in Vec::from_iter(there.map(|it| *it.0)) {
-            let mut machine = self.machine(node);
-            let bytes = draw.below(machine.on_their_way(conn) as u64 + 1) as usize;
+            let mut host = self.host(node);
+            let bytes = draw.below(host.on_their_way(conn) as u64 + 1) as usize;
             let directions = match (kind, draw.below(4)) {
                 (Kind::SlowClients, _) => {
-                    machine
-                        .link(conn)
+                    host.link(conn)
                         .into_iter()
                         .for_each(|it| it.reads_from = until_us);
                     continue;
@@ -297,12 +208,12 @@ impl World {
                 (Kind::CutClients, _) => 0..2,
                 (_, direction @ (0 | 1)) => direction as usize..direction as usize + 1,
                 _ => {
-                    machine.reset_link(conn, bytes);
+                    host.reset_link(conn, bytes);
                     self.after(0, Event::Answer(conn, None));
                     continue;
                 }
             };
-            directions.for_each(|it| machine.kill_link(conn, it, bytes));
+            directions.for_each(|it| host.kill_link(conn, it, bytes));
             self.connections
                 .entry(conn)
                 .and_modify(|it| it.is_cut = true);

@@ -10,6 +10,7 @@ use super::world::{Event, World};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
+use crate::kernel;
 use crate::plan::FaultKind;
 
 /// The value with which a disk is armed so that a journal's ring is struck.
@@ -22,7 +23,7 @@ const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 fn trouble_disk(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
     use FaultKind::*;
     match kind {
-        Kind::SlowDisk => node.slow_until = node.slow_until.max(until_us),
+        Kind::SlowDisk => node.slow = (node.slow.0.max(until_us), 100),
         Kind::StalledDisk => node.stalled_until = node.stalled_until.max(until_us),
         Kind::FullDisk => (node.disk.room, node.full_until) = (Some(draw.below(4_096)), until_us),
         Kind::JournalError => node
@@ -331,6 +332,7 @@ impl World {
         self.nodes[index]
             .disk
             .power_loss(&mut Draws::new(draw.below(u64::MAX)));
+        kernel::count_fired(&mut self.host(index));
     }
 
     fn cut_link(&mut self, kind: Kind, node: usize, peer: usize, until_us: u64) {

@@ -1,61 +1,46 @@
 //! A broker's processes begin and end.
 
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, HaltCause, Input};
+use seedlog_core::contract::{Halt, HaltCause, Input};
 use seedlog_core::ids::ShardId;
-use seedlog_core::shard::Shard;
 
 use super::findings::{require, Verdict};
-use super::node::{Place, Thread};
+use super::node::Place;
 use super::plan::Cue;
 use super::world::{Event, World};
 use crate::disk::concerns;
 use crate::draws::Draws;
-use crate::net::Sockets;
+use crate::kernel::{self, Host};
 
 impl World {
-    pub fn start(&mut self, index: usize) -> Verdict {
+    pub fn start(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         if node.is_up() || node.down_until > self.now_us {
-            return Ok(());
+            return;
         }
         self.damage_journal(index);
         let node = &mut self.nodes[index];
         node.has_stopped_cleanly = false;
         // Each start raises the count by which a copy is told from its original.
         if let Some((copy, _)) = node.backup.as_ref().filter(|_| node.is_restored) {
-            node.disk = copy.clone();
+            node.machine.disk = copy.clone();
             node.disk.heal();
             self.monitor.wiped(index, node.directory());
         }
-        let (first, now) = (
-            node.config(&self.plan, self.options.bug),
-            node.now(self.now_us),
-        );
+        let first = node.config(&self.plan, self.options.bug);
         self.findings.tell(
             "life",
             format_args!("n{index} starts with {} shards", first.shards),
         );
-        let mut seeds = self.draws.of("incarnation", index as u64);
-        let mut effects = Vec::new();
-        for shard in (0..=first.running).map(ShardId) {
-            let (config, mut out) = (
-                Config {
-                    shard,
-                    ..first.clone()
-                },
-                Effects::default(),
-            );
-            node.shards
-                .push(Shard::boot(config, seeds.seed(), now, &mut out));
-            node.threads.push(Thread::default());
-            effects.push((node.place(shard.0.into()), out));
-        }
-        self.monitor.cues.push(Cue::Starts);
         self.observe_start(index);
-        effects
-            .into_iter()
-            .try_for_each(|(place, out)| self.carry_out(place, out))
+        let configs = (0..=first.running).map(ShardId).map(|shard| Config {
+            shard,
+            ..first.clone()
+        });
+        let seed = self.plan.seed;
+        kernel::start(&mut self.host(index), seed, configs.collect());
+        self.monitor.cues.push(Cue::Starts);
+        self.spring_faults(index);
     }
 
     /// No process starts on this node before then, and one does then.
@@ -73,22 +58,11 @@ impl World {
         }
         self.findings.tell("life", format_args!("n{index} is gone"));
         self.observe_death(index);
-        let open = self.queue.iter().filter_map(|event| match event {
-            Event::Disk(place, op) if place.node == index && self.lives(*place) => {
-                Some(op.request.clone())
-            }
-            _ => None,
-        });
-        let open: Vec<_> = open.collect();
         let mut draws = Draws::new(self.draws.of("death", index as u64).below(u64::MAX));
+        kernel::kill(&mut self.host(index), &mut draws);
         let node = &mut self.nodes[index];
-        node.disk.abandon(&open, &mut draws);
-        node.shards.clear();
-        node.threads.clear();
-        node.busy_until.clear();
-        (node.stopping_since, node.is_handing_over) = (None, false);
-        node.life += 1;
-        node.sockets = Sockets::default();
+        node.last_done.clear();
+        node.is_handing_over = false;
         self.history.troubles.disturb(index, self.now_us);
         self.history.load.life += 1;
         self.break_connections(|it| it.node == index);
@@ -102,9 +76,10 @@ impl World {
         for node in self.nodes.iter().filter(|it| it.id != lost && it.is_up()) {
             let at_us = self.now_us + draw.pick(&[1_000, 20_000, 200_000]) + draw.below(5_000);
             if draw.chance(percent, 100) {
-                let quorum = node.place(node.shards.len() - 1);
-                self.queue
-                    .push(at_us, Event::Input(quorum, Input::PeerLost(lost)));
+                let (life, shard, input) =
+                    (node.life, node.shards.len() - 1, Input::PeerLost(lost));
+                let event = kernel::Event::Input { life, shard, input };
+                self.queue.push(at_us, Event::Kernel(node.index, event));
             }
         }
     }
@@ -116,9 +91,9 @@ impl World {
         if node.is_up() && node.stopping_since.is_none() {
             node.is_handing_over = node.serves();
             node.stopping_since = Some(self.now_us);
-            let quorum = node.place(node.shards.len() - 1);
+            let quorum = node.shards.len() - 1;
             match hands_over {
-                true => self.deliver(quorum, Input::HandOver),
+                true => self.host(index).deliver(quorum, Input::HandOver),
                 false => self.shut_down(index),
             }
         }
@@ -127,7 +102,7 @@ impl World {
     pub fn shut_down(&mut self, index: usize) {
         self.nodes[index].is_handing_over = false;
         for shard in 0..self.nodes[index].shards.len() {
-            self.deliver(self.nodes[index].place(shard), Input::Shutdown);
+            self.host(index).deliver(shard, Input::Shutdown);
         }
     }
 
@@ -158,11 +133,11 @@ impl World {
         };
         // The operator does what the refusal says.
         node.wanted_shards = refusal.unwrap_or(node.wanted_shards);
-        let mut replicas = node.shards.iter().flat_map(Shard::replicas);
-        let has_uncommitted = replicas.any(|it| it.high_watermark() < it.log().end());
-        drop(replicas);
-        let thread = &mut node.threads[place.shard];
-        thread.has_halted = true;
+        let has_uncommitted = node
+            .topic_replicas()
+            .any(|it| it.high_watermark() < it.log().end());
+        node.threads[place.shard].has_halted = true;
+        let thread = &node.threads[place.shard];
         let (has_cause, counter, down_us) = match halt {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
             Halt::Again => (node.was_resharded, "resharded", 100),

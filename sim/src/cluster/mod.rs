@@ -3,7 +3,7 @@
 //! - `plan.rs`, `workload.rs`, `expect.rs`: a run as data; `language/`: as text
 //! - `shape.rs`, `shrink.rs`: how a seed draws a plan, and how a failing plan is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `connections.rs`, `calls.rs`: how it works
-//! - `driver.rs`, `tasks.rs`: who steps it
+//! - `host.rs`: what `kernel/` needs to run its brokers; `driver.rs`: who steps it
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
 //! - `wounds.rs`, `atlas.rs`, `damage.rs`, `journals.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
 //! - `monitor.rs`, `commits.rs`, `voters.rs`, `promises.rs`, `audit.rs`: the white box
@@ -27,6 +27,7 @@ mod findings;
 mod floors;
 mod groups;
 mod history;
+mod host;
 mod journals;
 mod language;
 mod links;
@@ -45,7 +46,6 @@ mod shape;
 mod shrink;
 #[cfg(test)]
 mod stories;
-mod tasks;
 mod timeline;
 mod troubles;
 mod turns;

@@ -1,11 +1,10 @@
 //! A broker's machine, and the process on it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use seedlog_core::config::{Config, Knobs, Settings};
-use seedlog_core::contract::Input;
-use seedlog_core::disk::DiskRequest;
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::partition::Replica;
@@ -16,8 +15,8 @@ use super::plan::Plan;
 use super::workload::{HEARTBEAT_MS, OFFSETS_PARTITIONS, SESSION_MS};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
+use crate::kernel::{Machine, SMALL_POOLS};
 use crate::load::script::short_sessions;
-use crate::net::{Sockets, SMALL_POOLS};
 use crate::plan::Clock;
 
 /// A shard of one process.
@@ -28,29 +27,10 @@ pub struct Place {
     pub shard: usize,
 }
 
-/// What a driver keeps for a shard.
-#[derive(Clone, Debug, Default)]
-pub struct Thread {
-    pub inbox: VecDeque<Input>,
-    /// When its next turn is. Any other that is in the queue is void.
-    pub due_us: Option<u64>,
-    pub paused_until: u64,
-    pub turns: u64,
-    /// Turns in a row that did nothing, and asked for the next at once.
-    pub spins: u32,
-    /// A second of the run, and the tails that it has carried forward in it.
-    pub carries: (u64, u32),
-    pub has_halted: bool,
-    /// What its disk has failed at.
-    pub failed: Vec<DiskRequest>,
-}
-
-/// A machine. It has no shards while no process runs.
+/// A machine, and what the faults and the judge know of it.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
-    pub id: NodeId,
-    pub clock: Clock,
-    pub disk: SimDisk,
+    pub machine: Machine,
     pub wipes: u8,
     /// An older copy of its folder, with the count of starts in it; and whether it was put back and has not served since.
     pub backup: Option<(SimDisk, i32)>,
@@ -66,26 +46,17 @@ pub struct Node {
     pub wanted_shards: u16,
     /// A fault has changed that number.
     pub was_resharded: bool,
-    /// One up with each death of a process.
-    pub life: u64,
-    pub shards: Vec<Shard>,
-    pub threads: Vec<Thread>,
-    pub sockets: Sockets,
+    /// By shard: a second of the run, and the tails that the shard has carried forward in it.
+    pub carries: BTreeMap<usize, (u64, u32)>,
     /// A bit for each client that cannot reach it, and until when.
     pub cut_clients: (u64, u64),
     /// Its clients read nothing before then.
     pub slow_clients_until: u64,
-    /// When the process was asked to stop.
-    pub stopping_since: Option<u64>,
     /// It still takes clients.
     pub is_handing_over: bool,
-    /// When the last operation on each file ends.
-    pub busy_until: BTreeMap<u64, u64>,
     /// By its own clock: when it has sent the last heartbeat that was answered, or has last been the controller.
     pub answered_at: Instant,
     pub down_until: u64,
-    pub slow_until: u64,
-    pub stalled_until: u64,
     pub full_until: u64,
     /// When a siege has last kept it from writing a segment.
     pub blocked_us: u64,
@@ -95,13 +66,19 @@ impl Node {
     pub fn new(plan: &Plan, index: u64) -> Node {
         let mut draw = Choices::new(plan.seed, "machine", index);
         let is_off = i64::from(plan.exact_clocks == 0);
-        Node {
+        let machine = Machine {
+            index: index as usize,
             id: NodeId(index as i32),
+            disk_us: 4_000,
             clock: Clock {
                 uptime_s: draw.pick(&[0, 1, 5_000, 900_000]),
                 skew_ms: is_off * (draw.below(20_000) as i64 - 10_000),
                 drift_ppm: is_off * draw.pick(&[0, 100, -100, 20_000, -20_000]),
             },
+            ..Machine::default()
+        };
+        Node {
+            machine,
             wanted_shards: draw.between(1, plan.shards) as u16,
             ..Node::default()
         }
@@ -139,12 +116,8 @@ impl Node {
         }
     }
 
-    pub fn is_up(&self) -> bool {
-        !self.shards.is_empty()
-    }
-
     pub fn serves(&self) -> bool {
-        self.is_up() && self.stopping_since.is_none() && self.shards.iter().all(Shard::is_ready)
+        self.is_ready() && self.stopping_since.is_none()
     }
 
     pub fn replicas(&self) -> impl Iterator<Item = &Replica> {
@@ -195,6 +168,20 @@ impl Node {
                 ..Knobs::default()
             },
         }
+    }
+}
+
+impl Deref for Node {
+    type Target = Machine;
+
+    fn deref(&self) -> &Machine {
+        &self.machine
+    }
+}
+
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut Machine {
+        &mut self.machine
     }
 }
 

@@ -10,11 +10,14 @@ use crate::check::part::Part;
 use crate::load::batches::BATCH_MAX;
 use crate::load::ops::topic_name;
 use crate::load::script::group_name;
-use crate::plan::{self, FaultKind};
+use crate::plan::{self, Choices, FaultKind};
 
 /// A wall clock is off by at most so many ms: by skew and drift, or after a jump.
 const SKEW_MS: i64 = 10_000 + 2_000_000;
 const JUMP_MS: i64 = 42_000_000;
+
+/// The topic whose batches the broker may compress anew, so that clients do not know their sizes.
+const RECOMPRESSED: usize = 2;
 
 /// The topics and habits of a plan's mixed clients.
 pub fn load_plan(plan: &Plan) -> plan::Plan {
@@ -32,6 +35,31 @@ pub fn load_plan(plan: &Plan) -> plan::Plan {
             .configs
             .push(("max.message.bytes".into(), BATCH_MAX.to_string()));
     }
+    let mut draw = Choices::new(plan.seed, "topic-configs", 0);
+    let mut set = |topic: usize, name: &str, values: &[&str]| {
+        let config = (name.to_string(), draw.pick(values).to_string());
+        load.topics
+            .get_mut(topic)
+            .into_iter()
+            .for_each(|it| it.configs.push(config.clone()));
+    };
+    // Clients' timestamps are up to 30 days old, and their wrong ones 10 days ahead.
+    set(
+        1,
+        "message.timestamp.before.max.ms",
+        &["2764800000", "9223372036854775807"],
+    );
+    set(
+        1,
+        "message.timestamp.after.max.ms",
+        &["3600000", "432000000"],
+    );
+    set(1, "segment.ms", &["2000", "604800000"]);
+    set(
+        RECOMPRESSED,
+        "compression.type",
+        &["producer", "uncompressed", "lz4", "snappy"],
+    );
     load
 }
 
@@ -48,6 +76,7 @@ impl History {
         let load = &mut history.load;
         load.is_replicated = true;
         load.expect_topics(&load_plan(plan).topics);
+        load.recompressed = Some(RECOMPRESSED);
         if !plan.has_right_time() {
             let has_jumps = plan.faults.iter().any(|it| it.kind == Kind::ClockJump);
             load.clock

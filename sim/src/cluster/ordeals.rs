@@ -8,6 +8,8 @@ use super::plan::{Kind, Plan};
 use super::voters::are_most;
 use super::world::{Event, World};
 use crate::choices::Choices;
+use crate::kernel;
+use crate::trace::{self, Actor};
 
 /// By [`Plan::frozen`].
 const FROZEN: [Kind; 8] = [
@@ -96,23 +98,29 @@ impl World {
         self.history.frozen = 0;
         self.links.troubles.clear();
         self.history.troubles.end_faults(self.now_us);
-        for op in self.queue.take(|_, it| matches!(it, Event::Disk(..))) {
+        for op in self
+            .queue
+            .take(|_, it| matches!(it, Event::Kernel(_, kernel::Event::Disk { .. })))
+        {
             self.after(0, op);
         }
         for index in 0..self.nodes.len() {
             let node = &mut self.nodes[index];
-            node.busy_until.clear();
-            let pauses = node.threads.iter_mut().map(|it| &mut it.paused_until);
+            let machine = &mut node.machine;
+            machine.last_done.clear();
+            let pauses = machine.threads.iter_mut().map(|it| &mut it.paused_until);
             for until in pauses.chain([
                 &mut node.down_until,
-                &mut node.slow_until,
-                &mut node.stalled_until,
                 &mut node.full_until,
+                &mut machine.slow.0,
+                &mut machine.slow_end,
+                &mut machine.stalled_until,
             ]) {
                 *until = self.now_us.min(*until);
             }
-            for shard in 0..node.shards.len() {
-                self.wake(self.nodes[index].place(shard), self.now_us);
+            let life = machine.life;
+            for shard in 0..machine.shards.len() {
+                self.after(0, Event::Kernel(index, kernel::Event::Turn { life, shard }));
             }
             self.after(0, Event::Start(index));
         }
@@ -146,11 +154,11 @@ impl World {
         };
         let mut fork = World {
             plan: plan.into(),
-            due_turns: None,
             ..self.clone()
         };
         fork.queue
             .take(|_, it| matches!(it, Event::Datagram(_) | Event::Fork(_)));
+        fork.nodes.iter_mut().for_each(|it| it.has_tasks = false);
         fork.history.has_drills = false;
         fork.observe_blackout(self.now_us);
         fork.strike(
@@ -160,7 +168,12 @@ impl World {
             Choices::new(value, "fork", 0),
         );
         let verdict = fork.run();
-        self.hash.0 = fork.hash.0;
+        self.trace.event(
+            Actor::World,
+            trace::Kind::End,
+            fork.trace.hash(),
+            String::new,
+        );
         verdict.map_err(|(rule, text)| {
             fork.findings.dump = readable(&fork.dump());
             self.findings = fork.findings;

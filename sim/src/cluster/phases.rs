@@ -265,7 +265,7 @@ impl World {
             };
             let pauses = node.threads.iter().map(|it| it.paused_until);
             let troubles = pauses.chain([
-                node.slow_until,
+                node.slow.0,
                 node.stalled_until,
                 node.full_until,
                 node.blocked_us,

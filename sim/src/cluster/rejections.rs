@@ -1,7 +1,7 @@
 //! Rules that no planted bug reaches first, each seen rejecting a doctored world.
 
 use seedlog_core::api::{ConsumerGroupHeartbeatResponse, Response};
-use seedlog_core::contract::{CloseReason, Effects, Input};
+use seedlog_core::contract::{CloseReason, Input};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::ConnId;
 
@@ -9,6 +9,7 @@ use super::history::Phase;
 use super::plan::Plan;
 use super::workload::PLAIN;
 use super::world::{Event, Options, World};
+use crate::kernel::Host;
 
 /// The rule that a run without faults breaks if this is done to it before each step of that phase.
 fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
@@ -120,12 +121,8 @@ fn a_cluster_that_does_not_rest_is_rejected() {
     );
     let connects = |it: &mut World| {
         if it.now_us == it.history.phase_since_us {
-            it.deliver(
-                it.nodes[0].place(0),
-                Input::Connect {
-                    conn: ConnId(it.events << 32),
-                },
-            );
+            let conn = ConnId(it.events << 32);
+            it.host(0).deliver(0, Input::Connect { conn });
         }
     };
     assert_eq!(at_rest(&connects), "leak");
@@ -151,15 +148,9 @@ fn what_no_shard_may_send_is_rejected() {
         let Some(conn) = world.connection(1, 0) else {
             return;
         };
-        let out = Effects {
-            closes: vec![(conn, CloseReason::Idle)],
-            ..Effects::default()
-        };
-        let verdict = world.carry_out(world.nodes[0].place(0), out);
-        assert!(matches!(verdict, Err(("closed", _))));
-        world.after(0, Event::Malformed("seen".into()));
+        world.host(0).closed(0, conn, CloseReason::Idle);
     };
-    assert_eq!(rule(ONE, Phase::Writing, closes), "wire");
+    assert_eq!(rule(ONE, Phase::Writing, closes), "closed");
 }
 
 #[test]

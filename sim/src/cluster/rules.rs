@@ -47,13 +47,17 @@ pub const RULES: &[(&str, &str)] = &[
     ("inconsistent-offsets", "An offset always holds the same record."),
     ("isr-lacks", "Each replica in the ISR or the ELR holds every committed record."),
     ("isr-not-full", "After the faults end, every replica returns to the ISR."),
+    ("large-fetch", "A fetch response exceeds its limits only by the first batch."),
+    ("late-fetch", "A healthy broker answers a waiting fetch as soon as it has enough records."),
+    ("late-timeout", "A broker answers a Produce when its timeout is over, whatever its disk does."),
     ("leader-epoch", "The leader epochs of a log's batches never fall."),
     ("leader-lacks", "A new leader holds every committed record."),
-    ("leak", "At the end, a broker keeps no stray file or connection."),
+    ("leak", "At the end, a broker keeps no stray file, connection or expired segment."),
     ("long-lease", "A broker's lease ends 1.5 s after its last answered heartbeat."),
     ("lost", "A record that was acknowledged or read stays readable until it is deleted."),
     ("lost-write", "An acknowledged record stays until it is deleted or expires."),
     ("low-watermark", "DeleteRecords moves the log start to the offset that it was given."),
+    ("madsim", "madsim resets each node that is killed."),
     ("malformed", "A history from real clients is well formed."),
     ("member-epoch", "A member's epoch never goes back."),
     ("member-lost", "A coordinator remembers each member until its session expires."),
@@ -63,7 +67,6 @@ pub const RULES: &[(&str, &str)] = &[
     ("no-goodput", "After the faults end, nine writes of ten succeed under the same load."),
     ("no-reads", "After the faults end, every partition can be read to its end."),
     ("no-rest", "After the clients stop, the cluster becomes idle."),
-    ("no-task", "madsim runs the task of each shard whose turn is due."),
     ("no-writes", "Each partition with enough working replicas accepts writes."),
     ("nonmonotonic-poll", "A consumer that reads on gets no earlier record."),
     ("nonmonotonic-send", "A producer's batches are stored in the order in which it sent them."),
@@ -83,6 +86,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("refused-is-there", "A record that a broker has refused is not in the log."),
     ("reordered", "A record is stored after those that were acknowledged before it was sent."),
     ("retained-too-short", "Retention removes no record before its time, or below its size."),
+    ("rows", "An index entry describes the batch that it points to."),
     ("scrub-rate", "The scrubber reads no faster than its setting allows."),
     ("session", "A fetch session's response has every partition that has changed, in a fair order."),
     ("silent-damage", "A broker reports damage that it cannot repair."),
@@ -100,6 +104,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("unseated", "Neither a slow disk nor idleness alone causes an election."),
     ("unseen", "A record that was read stays until it is deleted or expires."),
     ("vote-changed", "A voter votes once per epoch, and its epoch never goes back."),
+    ("waits-in-vain", "Nothing waits for memory or journal space that is free."),
     ("watermark-back", "A replica's high watermark never goes back while its broker runs."),
     ("wiped-votes", "A node that has lost its directory does not vote until it is admitted again."),
     ("wire", "Each side can decode the other's bytes, and the API versions are right."),
@@ -138,7 +143,7 @@ mod tests {
             all += &text.expect("text").replace("super::", "cluster::");
         }
         for module in [
-            "monitor", "commits", "voters", "promises", "node", "world", "shard",
+            "monitor", "commits", "voters", "promises", "node", "world", "shard", "kernel",
         ] {
             for parent in ["cluster", "crate", "seedlog_core"] {
                 assert!(
@@ -152,9 +157,10 @@ mod tests {
     #[test]
     fn the_list_has_the_rules_that_checkers_require_and_no_other() {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-        let all = ["cluster", "load", "check"]
+        let all = ["cluster", "kernel", "load", "check"]
             .map(|it| sources(&source.join(it)))
             .concat();
+        let all = all + include_str!("../tasks.rs");
         for call in all.split("require!(").skip(1) {
             let mut strings = call.split('"').skip(1).step_by(2);
             let is_listed = strings.by_ref().take(2).any(|it| statement(it).is_some());

@@ -1,120 +1,35 @@
-//! A shard's turns, and what becomes of their effects.
-
-use std::hash::Hash;
+//! What the judge makes of a shard's turn, its disk operations, its messages to peers and its reports.
 
 use bytes::Bytes;
 use seedlog_core::codec::{Form, Reader, Writer};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note};
-use seedlog_core::disk::{DiskError, DiskOp, DiskRequest};
-use seedlog_core::ids::ShardId;
+use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
 use seedlog_core::time::Instant;
-use seedlog_core::work;
 
 use super::findings::{require, Verdict};
 use super::node::Place;
 use super::world::{Event, World};
 use crate::disk::path_of;
-use crate::draws::number_of;
-use crate::net::Host;
-use crate::world::paths::dir_of;
+use crate::kernel::paths::dir_of;
+use crate::kernel::{self, Host};
 
-/// A shard's own invariants are asserted every so many turns.
-const CHECK_EVERY: u64 = 8;
-
-/// Shards that are tasks wake only at multiples of this, so that the scheduler often has several to choose from.
-const TASK_TICK_US: u64 = 200;
-
-/// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
-const SPINS_MAX: u32 = 100;
-const SPIN_US: u64 = 1_000;
-/// And where it carries so many tails forward in a second: twenty times all that it has.
+/// A shard is in a busy loop if it carries so many tails forward in a second: twenty times all that it has.
 const CARRIES_MAX: u32 = 400;
 /// What `docs/cluster.md` promises of a broker that is cut off.
 const LEASE_MS: u64 = 1_500;
 
 impl World {
-    pub fn deliver(&mut self, place: Place, input: Input) {
-        if !self.lives(place) {
-            return;
-        }
-        let inbox = &mut self.nodes[place.node].threads[place.shard].inbox;
-        inbox.push_back(input);
-        if inbox.len() == 1 {
-            let delay_us = self.draws.of("wake", actor(place)).below(200);
-            self.wake(place, self.now_us + delay_us);
-        }
-    }
-
-    pub fn wake(&mut self, place: Place, at_us: u64) {
-        let at_us = match self.plan.tasks {
-            0 => at_us,
-            _ => at_us.next_multiple_of(TASK_TICK_US),
-        };
-        let thread = &mut self.nodes[place.node].threads[place.shard];
-        if thread.due_us.is_none_or(|due_us| at_us < due_us) {
-            thread.due_us = Some(at_us);
-            self.queue.push(at_us, Event::Turn(place));
-        }
-    }
-
-    pub fn turn(&mut self, place: Place) -> Verdict {
-        let node = &mut self.nodes[place.node];
-        let now = node.now(self.now_us);
-        let (thread, shard) = (
-            &mut node.threads[place.shard],
-            &mut node.shards[place.shard],
-        );
-        if thread.has_halted || thread.due_us.take_if(|it| *it == self.now_us).is_none() {
-            return Ok(());
-        }
-        let paused_until = thread.paused_until;
-        if paused_until > self.now_us {
-            self.wake(place, paused_until);
-            return Ok(());
-        }
-        let size = match thread.inbox.len() {
-            few @ (0 | 1) => few,
-            many => many.min(self.draws.of("turn", actor(place)).pick(&[1, 3, 16, 64])),
-        };
-        let mut out = Effects::default();
-        for input in thread.inbox.drain(..size) {
-            input.hash(&mut self.hash);
-            shard.handle(now, input, &mut out);
-        }
-        shard.settle(now, &mut out);
-        (self.now_us, place, &out).hash(&mut self.hash);
-        thread.turns += 1;
-        if thread.turns % CHECK_EVERY == 0 && !self.options.clients_only {
-            shard.check();
-        }
-        if shard.waits_for_room() {
-            self.findings.count("ring-full");
-        }
-        let next_us = match thread.inbox.is_empty() {
-            true => shard.next_deadline().map(|at| node.clock.when_us(at)),
-            false => Some(0),
-        };
-        let is_idle = size == 0 && out == Effects::default();
-        let spins = is_idle && next_us.is_some_and(|at| at < self.now_us + SPIN_US);
-        thread.spins = if spins { thread.spins + 1 } else { 0 };
-        require!(
-            thread.spins < SPINS_MAX,
-            "busy-loop",
-            "{place:?} takes turns and does nothing"
-        );
+    pub fn look_at_turn(&mut self, place: Place, out: &Effects) -> Verdict {
+        let shard = &self.nodes[place.node].shards[place.shard];
         let newest = self.monitor.newest().offset();
         let verdict = self.monitor.look(place, shard, &mut self.findings);
         if self.monitor.newest().offset() > newest {
             self.note_metadata();
         }
         self.observe_turn(place);
-        let verdict = verdict.and(self.leases_are_earned(place, &out));
-        self.inside(verdict)?;
-        if let Some(at_us) = next_us {
-            self.wake(place, at_us.max(self.now_us + 1));
-        }
-        self.carry_out(place, out)
+        let verdict = verdict.and(self.leases_are_earned(place, out));
+        self.inside(verdict)
     }
 
     fn leases_are_earned(&mut self, place: Place, out: &Effects) -> Verdict {
@@ -136,84 +51,35 @@ impl World {
         Ok(())
     }
 
-    pub fn carry_out(&mut self, place: Place, out: Effects) -> Verdict {
-        for op in out.disk {
-            self.give_to_disk(place, op);
-        }
-        for job in out.work {
-            let took_us = self.draws.of("work", actor(place)).between(20, 3_000);
-            let (id, result) = (job.id, work::run(&job.request));
-            self.after(took_us, Event::Input(place, Input::Work { id, result }));
-        }
-        for (to, message) in out.neighbours {
-            let (from, shard) = (ShardId(place.shard as u16), usize::from(to.0));
-            self.deliver(Place { shard, ..place }, Input::Neighbour { from, message });
-        }
-        for datagram in &out.peers {
-            self.send(datagram)?;
-        }
-        for note in &out.notes {
-            self.note(place, note)?;
-        }
-        for (conn, call, response) in out.replies {
-            self.reply(place.node, (conn, call), response);
-        }
-        for (conn, why) in out.closes {
-            self.closed_by_broker(place, conn, why)?;
-        }
-        self.machine(place.node).look_at_waiting_links(place.shard);
-        self.spring_faults(place.node);
-        out.halt.map_or(Ok(()), |halt| self.halted(place, &halt))
-    }
-
-    /// The disk takes its time over each operation, and those of one file end in their order.
-    fn give_to_disk(&mut self, place: Place, op: DiskOp) {
+    pub fn disk_op(&mut self, place: Place, request: &DiskRequest) -> DiskResult {
         let node = &mut self.nodes[place.node];
-        let path = number_of(path_of(&op.request));
-        let took_us = self
-            .draws
-            .of("disk", path ^ place.node as u64)
-            .between(50, 4_000);
-        let slowed_us = (self.now_us + took_us * 100).min(node.slow_until);
-        let done_us = node.busy_until.entry(path).or_default();
-        *done_us = (self.now_us.max(slowed_us).max(node.stalled_until) + took_us).max(*done_us);
-        self.queue.push(*done_us, Event::Disk(place, op));
-    }
-
-    pub fn disk_op(&mut self, place: Place, DiskOp { op, request }: DiskOp) {
-        let node = &mut self.nodes[place.node];
-        node.disk.room.take_if(|_| node.full_until <= self.now_us);
-        if let DiskRequest::Rename { from, to } = &request {
+        if node.full_until <= self.now_us {
+            node.disk.room = None;
+        }
+        if let DiskRequest::Rename { from, to } = request {
             self.note_rename(place.node, from, to);
         }
-        let fails = self.besiege(place.node, &request);
-        let node = &mut self.nodes[place.node];
-        let result = if fails {
-            Err(DiskError::Io)
-        } else {
-            node.disk.run(&request)
+        let result = match self.besiege(place.node, request) {
+            true => Err(DiskError::Io),
+            false => self.nodes[place.node].disk.run(request),
         };
-        let (id, error) = (node.id, result.as_ref().err());
-        self.findings.tell(
-            "disk",
-            format_args!("{id:?} {} {error:?}", path_of(&request)),
-        );
-        if matches!(&request, DiskRequest::Read { file, .. } if file.ends_with(".log")) {
-            self.findings.count("cold-read");
-        }
-        let has_failed = error.is_some_and(|it| *it != DiskError::NotFound);
-        if !std::mem::take(&mut node.disk.fired).is_empty() {
-            self.damage.strike_file(place, path_of(&request));
+        let node = &mut self.nodes[place.node];
+        let (path, error) = (path_of(request), result.as_ref().err());
+        self.findings
+            .tell("disk", format_args!("n{} {path} {error:?}", place.node));
+        if !node.disk.fired.is_empty() {
+            self.damage.strike_file(place, path);
             self.history.troubles.fail_disk(place.node, self.now_us);
         }
-        if has_failed {
-            node.threads[place.shard].failed.push(request);
+        if error.is_some_and(|it| *it != DiskError::NotFound) {
+            node.threads[place.shard].failed.push(request.clone());
             self.history.troubles.fail_disk(place.node, self.now_us);
         }
-        self.deliver(place, Input::Disk { op, result });
+        kernel::count_fired(&mut self.host(place.node));
+        result
     }
 
-    fn send(&mut self, datagram: &Datagram) -> Verdict {
+    pub fn send(&mut self, datagram: &Datagram) -> Verdict {
         let Datagram { from, to, message } = datagram;
         let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
         require!(is_voter, "datagram", "to nobody: {datagram:?}");
@@ -273,12 +139,13 @@ impl World {
             let stale = self.monitor.is_past(datagram.to) || self.monitor.is_past(datagram.from);
             self.findings
                 .count(if stale { "stale-datagram" } else { "datagram" });
-            self.deliver(node.place(shard.0.into()), Input::Peer(Box::new(datagram)));
+            let mut host = self.host(datagram.to.node.0 as usize);
+            host.deliver(shard.0.into(), Input::Peer(Box::new(datagram)));
         }
         Ok(())
     }
 
-    fn note(&mut self, place: Place, note: &Note) -> Verdict {
+    pub fn note(&mut self, place: Place, note: &Note) -> Verdict {
         self.findings.tell(
             "note",
             format_args!("n{}.{} {note:?}", place.node, place.shard),
@@ -288,7 +155,7 @@ impl World {
             return Ok(());
         }
         let node = &mut self.nodes[place.node];
-        let failed = &node.threads[place.shard].failed;
+        let failed = &node.machine.threads[place.shard].failed;
         let has_failed = |dir: &str| failed.iter().any(|it| touches(it, dir));
         match note {
             Note::Ready if node.serves() => {
@@ -301,7 +168,7 @@ impl World {
             Note::Carried => {
                 self.findings.count("carried");
                 let (carries, second) = (
-                    &mut node.threads[place.shard].carries,
+                    node.carries.entry(place.shard).or_default(),
                     self.now_us / 1_000_000,
                 );
                 *carries = (
@@ -349,8 +216,4 @@ fn touches(request: &DiskRequest, dir: &str) -> bool {
         DiskRequest::SyncMany { files, dirs } => files.iter().chain(dirs).any(|it| is_in(it)),
         _ => is_in(path_of(request)),
     }
-}
-
-fn actor(place: Place) -> u64 {
-    (place.node << 8 | place.shard) as u64
 }

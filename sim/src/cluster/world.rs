@@ -1,32 +1,29 @@
 //! A cluster, its clients and its judges, stepped event by event.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog_core::api::{Request, Response};
-use seedlog_core::contract::Input;
-use seedlog_core::disk::DiskOp;
 use seedlog_core::ids::{CallId, ConnId, NodeId};
 use seedlog_net::client;
 
 use super::clients::Client;
-use super::findings::{readable, Findings, Verdict};
+use super::findings::{readable, Findings, Verdict, Violation};
 use super::history::{History, Phase};
 use super::links::Links;
 use super::monitor::Monitor;
-use super::node::{Node, Place};
+use super::node::Node;
 use super::plan::{Fault, Plan};
 use super::promises::Promises;
 use super::timeline::Timeline;
 use super::wounds::Damage;
 use crate::draws::Draws;
+use crate::kernel::queue::Queue;
+use crate::kernel::{self, panic_text};
 use crate::load::hello::Hello;
-use crate::net::LinkEvent;
-use crate::trace::Rolling;
-use crate::world::panic_text;
-use crate::world::queue::Queue;
+use crate::trace::Trace;
 
 /// How a plan is run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,19 +39,13 @@ pub struct Options {
 #[derive(Clone, Debug)]
 pub enum Event {
     Start(usize),
-    Turn(Place),
-    Input(Place, Input),
-    Disk(Place, DiskOp),
+    Kernel(usize, kernel::Event),
     Datagram(Bytes),
     Fault(Fault),
     /// A client's next call.
     Act(usize),
     /// A client sends a request, in this version if it names one.
     Send(ConnId, Box<Request>, Option<i16>),
-    /// Something is due on a connection of this node.
-    Link(usize, ConnId, LinkEvent),
-    /// A broker could not decode what a client has sent.
-    Malformed(String),
     /// A client gives up its call of this number.
     Timeout(usize, u64),
     /// A client has decoded a response. Without one, its connection is gone.
@@ -87,10 +78,10 @@ pub struct World {
     pub now_us: u64,
     pub queue: Queue<Event>,
     pub draws: Draws,
-    pub hash: Rolling,
+    pub trace: Trace,
+    /// The rule that a check has found broken in the middle of the kernel's work.
+    pub broken: Option<Violation>,
     pub nodes: Vec<Node>,
-    /// While madsim schedules the shards: those whose turn is due.
-    pub due_turns: Option<BTreeSet<Place>>,
     pub links: Links,
     pub clients: Vec<Client>,
     pub connections: BTreeMap<ConnId, Connection>,
@@ -132,11 +123,11 @@ impl World {
         let mut world = World {
             plan: Arc::new(plan.clone()),
             options,
-            due_turns: None,
             now_us: 0,
             queue: Queue::default(),
             draws: Draws::new(plan.seed),
-            hash: Rolling(plan.seed),
+            trace: Trace::new(plan.seed),
+            broken: None,
             monitor: Monitor::new(nodes.iter().map(Node::directory).collect()),
             nodes,
             links: Links::default(),
@@ -177,6 +168,8 @@ impl World {
     /// Takes these steps, and completes the findings.
     pub fn judge(&mut self, steps: impl FnOnce(&mut Self) -> Verdict) {
         if let Err((rule, text)) = catching_panics(|| steps(self)) {
+            // A panic may follow from what was broken before it.
+            let (rule, text) = self.broken.take().unwrap_or((rule, text));
             self.findings.violation = Some((rule, readable(&text)));
             // A fork has left its own.
             if self.findings.dump.is_empty() {
@@ -191,7 +184,7 @@ impl World {
         let image = self.monitor.newest();
         self.findings.records = self.history.records(|id| image.partition(id).is_some());
         self.findings.name_topics(&self.monitor.names);
-        self.findings.hash = self.hash.0;
+        self.findings.hash = self.trace.hash();
     }
 
     pub fn after(&mut self, us: u64, event: Event) {
@@ -208,33 +201,21 @@ impl World {
     pub fn step(&mut self) -> Verdict {
         let (at_us, event) = self.queue.pop().expect("the next look is in the queue");
         (self.now_us, self.findings.now_us) = (at_us, at_us);
+        self.trace.at(at_us);
         self.count_event()?;
         match event {
-            Event::Turn(place) | Event::Disk(place, _) if !self.lives(place) => {}
-            Event::Start(node) => self.start(node)?,
-            Event::Turn(place) => match &mut self.due_turns {
-                Some(due) => drop(due.insert(place)),
-                None => self.turn(place)?,
-            },
-            Event::Input(place, input) => self.deliver(place, input),
-            Event::Disk(place, op) => self.disk_op(place, op),
+            Event::Start(node) => self.start(node),
+            Event::Kernel(node, event) => kernel::take(&mut self.host(node), event),
             Event::Datagram(bytes) => self.receive(bytes)?,
             Event::Fault(fault) => self.fault(fault),
             Event::Act(client) => self.act(client)?,
             Event::Send(conn, request, version) => self.send_call(conn, &request, version),
-            Event::Link(node, conn, event) => self.link_event(node, conn, event)?,
-            Event::Malformed(reason) => return Err(("wire", reason)),
             Event::Timeout(client, call) => self.time_out(client, call)?,
             Event::Fork(value) => self.fork(value)?,
             Event::Answer(conn, response) => self.answer(conn, response)?,
             Event::Look => self.look()?,
         }
-        Ok(())
-    }
-
-    pub fn lives(&self, place: Place) -> bool {
-        let node = &self.nodes[place.node];
-        node.life == place.life && node.is_up()
+        self.broken.take().map_or(Ok(()), Err)
     }
 
     /// A verdict of the white box, if that is listened to.

@@ -12,7 +12,7 @@ use seedlog_core::log::{Log, Segment, SET_ASIDE};
 use super::node::{Node, Place};
 use crate::choices::Choices;
 use crate::disk::SECTOR;
-use crate::world::paths::dir_of;
+use crate::kernel::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {

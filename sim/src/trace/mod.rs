@@ -173,6 +173,10 @@ impl Trace {
         }
     }
 
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash.0
+    }
+
     /// The hash so far, the checkpoints, and the events if they were kept.
     pub fn take(&mut self) -> (u64, Vec<Checkpoint>, Vec<Event>) {
         let checkpoints = std::mem::take(&mut self.checkpoints);

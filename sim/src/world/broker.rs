@@ -1,70 +1,31 @@
 //! The broker's lives: start, stop, and what its disk does when it dies.
 
-use std::collections::VecDeque;
-
 use seedlog_core::config::{Config, Knobs};
-use seedlog_core::contract::Effects;
-use seedlog_core::disk::DiskRequest;
 use seedlog_core::ids::{ShardId, Uuid};
 use seedlog_core::limits::Limits;
-use seedlog_core::shard::{self, Shard};
+use seedlog_core::shard;
 
 use super::event::Event;
-use super::node::{Broker, Node};
+use super::node::{Node, Process};
 use super::view::View;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
-use crate::net::{Sockets, SMALL_POOLS};
-use crate::plan::Choices;
-use crate::trace::{Actor, Kind};
+use crate::kernel::{self, Host, SMALL_POOLS};
 
 impl View<'_> {
     pub(super) fn start_broker(&mut self) {
-        if self.node.broker.is_some() {
+        if self.node.is_up() {
             return;
         }
-        self.node.life += 1;
-        let life = self.node.life;
-        self.trace
-            .event(Actor::Broker, Kind::Start, (life, &self.node.disk), || {
-                format!("life {life} starts")
-            });
-        self.history.life = self.node.life;
+        self.history.life = self.node.life + 1;
         self.node.starts_since = Some(self.now_us);
         self.node.troubles.process_starts();
-        self.node.monitor.begins(self.now_us);
         self.look_at_clock();
         let running = shards_to_run(self.node.wanted, &self.node.disk);
-        let count = usize::from(running) + 1;
-        let mut seeds = Choices::new(self.plan.seed, "incarnation", self.node.life);
-        self.node.broker = Some(Broker {
-            shards: Vec::new(),
-            inboxes: vec![VecDeque::new(); count],
-            scheduled: vec![false; count],
-            full_us: vec![0; count],
-            timers: vec![u64::MAX; count],
-            turns: vec![0; count],
-            spins: vec![0; count],
-            heads: vec![0; count],
-            in_vain: vec![0; count],
-            sockets: Sockets::default(),
-            failed: Vec::new(),
-            rows_given: Vec::new(),
-            moving: false,
-            over: 0,
-            stopping: false,
-            served: false,
-            asked_us: 0,
-        });
-        for shard in 0..count {
-            let config = config(self.node, running, shard as u16, self.settings.knobs);
-            let mut out = Effects::default();
-            let booted = Shard::boot(config, seeds.seed(), self.now(), &mut out);
-            if let Some(broker) = &mut self.node.broker {
-                broker.shards.push(booted);
-            }
-            self.carry_out(shard, out);
-        }
+        let configs =
+            (0..=running).map(|shard| config(self.node, running, shard, self.settings.knobs));
+        let configs = configs.collect();
+        kernel::start(self, self.plan.seed, configs);
     }
 
     /// The broker's process ends of itself.
@@ -74,22 +35,13 @@ impl View<'_> {
 
     /// The broker's process is no more. What became of the disk operations it had under way is drawn.
     pub(super) fn kill_broker(&mut self, draws: &mut Draws) {
-        if self.node.broker.take().is_none() {
+        if !self.node.is_up() {
             return;
         }
-        let open = self.disk_ops();
-        self.node.disk.abandon(&open, draws);
-        self.mark_fired();
-        self.trace
-            .event(Actor::Broker, Kind::Stop, self.node.life, || {
-                "gone".to_string()
-            });
-        self.node.prompt.clear();
-        self.node.monitor.forget_hosts();
-        self.node.life += 1;
+        kernel::kill(self, draws);
+        self.node.process = Process::default();
         self.history.life = self.node.life;
         self.node.starts_since = None;
-        self.node.owed.clear();
         self.take_disk_events(u64::MAX);
         for client in 0..self.clients.len() {
             self.lose_connection(client);
@@ -101,19 +53,10 @@ impl View<'_> {
         self.at(self.now_us + after, Event::Restart);
     }
 
-    /// The disk operations under way, in the order asked for as far as they are of one file.
-    fn disk_ops(&self) -> Vec<DiskRequest> {
-        let open = |event: &Event| match event {
-            Event::Disk { life, op, .. } if *life == self.node.life => Some(op.request.clone()),
-            _ => None,
-        };
-        self.events().filter_map(open).collect()
-    }
-
     /// The disk as another process would find it if this one died now, with the power if `cut`.
     pub(super) fn fork_disk(&self, draws: &mut Draws, cut: bool) -> SimDisk {
         let mut disk = self.node.disk.clone();
-        disk.abandon(&self.disk_ops(), draws);
+        disk.abandon(&self.node.disk_requests(self.events()), draws);
         disk.heal();
         if cut {
             disk.power_loss(draws);

@@ -11,12 +11,12 @@ use super::broker::LIMITS;
 use super::event::Event;
 use super::view::View;
 use crate::choices::keyed;
+use crate::kernel::{Host, Link, Sockets};
 use crate::load::client::{Silent, Waiting};
 use crate::load::hello::Hello;
 use crate::load::moment::Moment;
 use crate::load::ops::{Known, Op};
 use crate::load::script;
-use crate::net::{Host, Link};
 use crate::plan::Clock;
 use crate::trace::stray::{self, Stray};
 use crate::trace::{words, Actor, Kind};
@@ -218,9 +218,9 @@ impl View<'_> {
         let by_hash = self.diverges(Stray::HashOrder);
         let n = self.progress.connections[number];
         let conn = ConnId((number as u64) << 32 | n);
-        let Some(broker) = self.node.broker.as_mut().filter(|broker| !broker.stopping) else {
+        if !self.node.is_up() || self.is_stopping() {
             return false;
-        };
+        }
         self.progress.connections[number] += 1;
         let mut home = keyed(self.plan.seed, "home", number as u64, n);
         let mut shard = home.below(u64::from(self.node.wanted)) as usize;
@@ -228,8 +228,7 @@ impl View<'_> {
             shard = stray::by_hash((0..usize::from(self.node.wanted)).collect())[0];
         }
         let server = Server::new("sim".into(), 9092, LIMITS);
-        broker
-            .sockets
+        self.node
             .links
             .insert(conn, Link::new(number, shard, server));
         self.clients[number].conn = Some(conn);

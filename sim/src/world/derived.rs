@@ -14,10 +14,7 @@ use crate::disk::SimDisk;
 impl View<'_> {
     /// At the end, if nothing moves.
     pub(super) fn compare_at_rest(&mut self) {
-        let ready = |broker: &super::node::Broker| {
-            !broker.moving && broker.shards.iter().all(Shard::is_ready)
-        };
-        if self.node.broker.as_ref().is_some_and(ready) {
+        if !self.node.process.moving && self.node.is_ready() {
             let disk = self.fork_disk(&mut self.draws_of("at-rest", self.node.life), false);
             self.compare_with_replay(disk);
         }
@@ -40,7 +37,7 @@ impl View<'_> {
     }
 
     fn replay_differs(&self, replayed: &[Shard]) -> Option<String> {
-        let live = &self.node.broker.as_ref()?.shards;
+        let live = &self.node.shards;
         let told = metadata_differs(live, replayed);
         told.or_else(|| {
             let parts = self.history.partitions.keys();

@@ -1,20 +1,12 @@
-//! Who takes each event, and what becomes of a shard's effects.
+//! Who takes each event, and what a shard's reports mean to the judge.
 
-use bytes::Bytes;
-use seedlog_core::api::Response;
-use seedlog_core::contract::{Effects, Input, Note};
-use seedlog_core::disk::DiskOp;
-use seedlog_core::ids::{CallId, ConnId, ShardId};
-use seedlog_core::work;
+use seedlog_core::contract::Note;
 
 use super::cluster::Rest;
 use super::event::Event;
-use super::view::{View, SLOWEST_US};
-use crate::disk::path_of;
-use crate::draws::number_of;
-use crate::net::Host;
+use super::view::View;
+use crate::kernel;
 use crate::trace::stray::Stray;
-use crate::trace::{short, words, Actor, Kind};
 
 /// A run is undecided if a round of its clients' work takes longer.
 const END_US: u64 = 60_000_000;
@@ -62,38 +54,11 @@ impl View<'_> {
         self.happen(event);
     }
 
-    pub(super) fn turn_or_owe(&mut self, shard: usize) {
-        if self.report.tasks {
-            self.node.owed.insert(shard);
-        } else {
-            self.turn(shard);
-        }
-    }
-
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Turn { life, shard } if life == self.node.life => self.turn_or_owe(shard),
-            Event::Disk { life, shard, op } if life == self.node.life => self.disk_op(shard, &op),
-            Event::Neighbour { life, shard, input } if life == self.node.life => {
-                self.deliver(shard, input)
-            }
-            Event::Work { life, shard, job } if life == self.node.life => {
-                self.mark("work");
-                let result = work::run(&job.request);
-                self.deliver(shard, Input::Work { id: job.id, result });
-            }
-            Event::Timer { life, shard, at } if life == self.node.life => self.timer(shard, at),
+            Event::Kernel(event) => kernel::take(self, event),
             Event::Stopped { life } if life == self.node.life => self.stopped(),
-            // Of a life that is over.
-            Event::Turn { .. }
-            | Event::Timer { .. }
-            | Event::Neighbour { .. }
-            | Event::Work { .. }
-            | Event::Disk { .. }
-            | Event::Stopped { .. } => {}
-            Event::ToServer { conn } => self.at_server(conn),
-            Event::LinkDies { conn } => self.reset_link(conn, 0),
-            Event::ToClient { conn } => self.at_client_end(conn),
+            Event::Stopped { .. } => {}
             Event::Act { client } => self.act(client),
             Event::Timeout { client } => self.timed_out(client),
             Event::Fault(fault) => self.fault(fault),
@@ -107,105 +72,7 @@ impl View<'_> {
         }
     }
 
-    /// The disk takes its time over each operation, and those of one file end in their order.
-    fn give_to_disk(&mut self, shard: usize, op: DiskOp) {
-        let life = self.node.life;
-        if let Some(done) = self.late_read(&op.request) {
-            return self.at(done, Event::Disk { life, shard, op });
-        }
-        let path = number_of(path_of(&op.request));
-        let times = match self.now_us < self.node.slow.0 {
-            true => self.node.slow.1,
-            false => 1,
-        };
-        let mut draw = self.draws.of("disk-time", path);
-        let latency = draw.between(50, SLOWEST_US) * times;
-        let start = self.now_us.max(self.node.stalled_until);
-        let free = self.node.last_done.entry(path).or_default();
-        *free = (start + latency).max(*free + 1);
-        let done = *free;
-        if times > 1 {
-            // Behind a stall it ends long after the disk was slow.
-            self.node.slow_end = self.node.slow_end.max(done);
-        }
-        self.at(done, Event::Disk { life, shard, op });
-    }
-
-    pub(super) fn carry_out(&mut self, shard: usize, out: Effects) {
-        let life = self.node.life;
-        let actor = Actor::Shard(shard as u16);
-        if out != Effects::default() {
-            self.trace.event(actor, Kind::Effects, &out, || short(&out));
-        }
-        for op in out.disk {
-            self.give_to_disk(shard, op);
-        }
-        for job in out.work {
-            let mut draw = self.draws.of("work-time", shard as u64);
-            // Now and then a batch holds as much as it may, and others wait for it: not where all is well.
-            let took = match draw.chance(1, 50) && !self.plan.faults.is_empty() {
-                true => draw.between(100_000, 1_500_000),
-                false => draw.between(20, 3_000),
-            };
-            let done = self.now_us + took;
-            if took >= 100_000 {
-                self.node.troubles.works_long(self.now_us, done);
-                self.mark("long-job");
-            }
-            self.at(done, Event::Work { life, shard, job });
-        }
-        for (to, message) in out.neighbours {
-            let from = ShardId(shard as u16);
-            let key = (
-                ConnId(u64::MAX - from.0 as u64 * 64 - u64::from(to.0)),
-                true,
-            );
-            let time = self.in_order("neighbour", key, (1, 60));
-            let input = Input::Neighbour { from, message };
-            self.at(
-                time,
-                Event::Neighbour {
-                    life,
-                    shard: usize::from(to.0),
-                    input,
-                },
-            );
-        }
-        for note in out.notes {
-            self.trace
-                .event(actor, Kind::Note, (), || words::noted(&note));
-            self.note(&note);
-        }
-        for (conn, call, response) in out.replies {
-            self.judge_promptness(shard, (conn, call), &response);
-            self.reply((conn, call), response);
-        }
-        for (conn, why) in out.closes {
-            self.closed_by_broker(conn, why);
-        }
-        if let Some(halt) = out.halt {
-            self.trace.event(actor, Kind::Halt, (), || short(&halt));
-            self.halted(shard, halt);
-        }
-    }
-
-    /// An answer goes on its way to its client.
-    fn reply(&mut self, (conn, call): (ConnId, CallId), response: Response) {
-        let broker = self.node.broker.as_mut();
-        let Some(link) = broker.and_then(|broker| broker.sockets.links.get_mut(&conn)) else {
-            return;
-        };
-        let held = response.held_bytes();
-        let said = self.trace.keeps().then(|| words::told(&response));
-        link.server.reply(call, response);
-        let bytes = Bytes::from(link.server.take_output().concat());
-        let to = Actor::Client(link.client as u16);
-        self.trace
-            .event(to, Kind::Reply, &bytes, || said.unwrap_or_default());
-        self.answer_on_link(conn, bytes, held);
-    }
-
-    fn note(&mut self, note: &Note) {
+    pub(super) fn note(&mut self, note: &Note) {
         match note {
             Note::Ready => {
                 self.mark("ready");
@@ -235,9 +102,11 @@ impl View<'_> {
             | Note::ListenersUnregistered
             | Note::Unrepairable
             | Note::Stalled(_)
-            | Note::HandedOver
-            | Note::CannotReplicate { .. }
-            | Note::DataLoss { .. } => {}
+            | Note::HandedOver => {}
+            // A broker without peers has no reason for these.
+            Note::CannotReplicate { .. } | Note::DataLoss { .. } => {
+                self.history.violate("alarm", format!("{note:?}"))
+            }
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {
                 self.mark("retained");
@@ -263,18 +132,5 @@ impl View<'_> {
     /// metadata is lost.
     fn quarantined(&mut self, dir: &str) {
         self.history.violate("quarantine", dir.to_string());
-    }
-
-    /// A time after the last message on this link: links do not reorder.
-    pub(super) fn in_order(
-        &mut self,
-        site: &'static str,
-        link: (ConnId, bool),
-        (low, high): (u64, u64),
-    ) -> u64 {
-        let time = self.now_us + self.draws.of(site, link.0 .0).between(low, high);
-        let free = self.node.link_free.entry(link).or_default();
-        *free = time.max(*free + 1);
-        *free
     }
 }

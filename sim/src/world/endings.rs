@@ -22,7 +22,7 @@ impl View<'_> {
     }
 
     pub(super) fn ending(&mut self) {
-        if self.node.broker.is_none() || self.node.paused_until > self.now_us {
+        if !self.node.is_up() || self.node.paused_until > self.now_us {
             return self.at(self.now_us + QUIET_US, Event::Ending);
         }
         if let Stage::InUse(file) = self.progress.ending.stage.clone() {
@@ -77,15 +77,14 @@ impl View<'_> {
         }
         self.mark("refused");
         self.progress.ending.stage = Stage::Over;
-        self.node.broker = None;
+        self.node.shards.clear();
+        self.node.threads.clear();
+        self.node.links.clear();
     }
 
     /// The broker serves in spite of the damage: then everything must be there.
     pub(super) fn look_at_ending(&mut self) {
-        let ready =
-            |broker: &super::node::Broker| broker.shards.iter().all(|shard| shard.is_ready());
-        let serves = self.progress.ending.is_on() && self.node.broker.as_ref().is_some_and(ready);
-        if !serves {
+        if !(self.progress.ending.is_on() && self.node.is_ready()) {
             return;
         }
         match &self.progress.ending.stage {

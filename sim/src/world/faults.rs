@@ -1,18 +1,18 @@
 //! Faults as they strike.
 
 use seedlog_core::batch::parse_header;
-use seedlog_core::contract::Input;
-use seedlog_core::disk::{DiskError, DiskOp, DiskRequest, DiskResult};
+use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
 use seedlog_core::ids::ShardId;
 use seedlog_core::log::journal::{FIRST_PAGE, PAGE};
 
 use super::event::Event;
-use super::paths::part_of;
 use super::view::View;
 use crate::check::part::Part;
 use crate::choices::keyed;
 use crate::disk::{path_of, Decayed, FileSystem};
 use crate::draws::Draws;
+use crate::kernel;
+use crate::kernel::paths::part_of;
 use crate::load::moment::SLOW_US;
 use crate::plan::{Choices, Fault, FaultKind, Feature};
 
@@ -38,9 +38,7 @@ impl View<'_> {
             };
             self.at(fault.at_us, Event::Fault(fault));
         }
-        if let Some(broker) = &mut self.node.broker {
-            broker.moving = true;
-        }
+        self.node.process.moving = true;
     }
 
     /// Always another number, from 1 to 4. The fault has fired when partitions move, and says how often
@@ -54,12 +52,7 @@ impl View<'_> {
 
     /// Partitions were moving: half of the time the next start wants as many shards as before.
     fn count_cut(&mut self) {
-        if self
-            .node
-            .broker
-            .as_ref()
-            .is_some_and(|broker| broker.moving)
-        {
+        if self.node.process.moving {
             self.mark("reshard-cut");
             let (left, value) = self.node.cuts;
             let mut back = Choices::new(value, "reshard-back", left);
@@ -90,16 +83,9 @@ impl View<'_> {
         Draws::new(keyed(self.plan.seed, site, value, 0).below(u64::MAX))
     }
 
-    /// What the disk met counts.
-    pub(super) fn mark_fired(&mut self) {
-        for name in std::mem::take(&mut self.node.disk.fired) {
-            self.mark(name);
-        }
-    }
-
     /// The disk carries it out. What a failed sync of a journal did not cover counts as written from
     /// then on, and is not.
-    pub(super) fn run_disk(&mut self, request: &DiskRequest) -> DiskResult {
+    fn run_request(&mut self, request: &DiskRequest) -> DiskResult {
         let before = self.node.disk.fired.len();
         let result = self.node.disk.run(request);
         let failed = self.node.disk.fired[before..].contains(&"sync-error");
@@ -148,19 +134,19 @@ impl View<'_> {
             self.mark("late-fault");
         }
         match fault.kind {
-            FaultKind::Crash if self.node.broker.is_some() => {
+            FaultKind::Crash if self.node.is_up() => {
                 self.mark("crash");
                 self.count_cut();
                 self.kill_broker(&mut self.draws_of("crash", fault.value));
             }
-            FaultKind::PowerLoss if self.node.broker.is_some() => {
+            FaultKind::PowerLoss if self.node.is_up() => {
                 self.mark("power-loss");
                 self.count_cut();
                 let mut draws = self.draws_of("power-loss", fault.value);
                 self.kill_broker(&mut draws);
                 self.lose_unsynced(None);
                 self.node.disk.power_loss(&mut draws);
-                self.mark_fired();
+                kernel::count_fired(self);
             }
             FaultKind::Crash | FaultKind::PowerLoss => {}
             FaultKind::BrokenFolder => self.break_folder(fault.value),
@@ -230,18 +216,13 @@ impl View<'_> {
 
     /// A block at an earlier page than the one before it has wrapped the ring.
     fn count_ring(&mut self, shard: usize, request: &DiskRequest) {
-        let Some(broker) = self
-            .node
-            .broker
-            .as_mut()
-            .filter(|_| path_of(request).ends_with(".ring"))
-        else {
+        if !path_of(request).ends_with(".ring") {
             return;
-        };
+        }
         match request {
             DiskRequest::Allocate { .. } => self.mark("ring-grown"),
             DiskRequest::Write { offset, .. } if *offset >= FIRST_PAGE * PAGE => {
-                let before = std::mem::replace(&mut broker.heads[shard], *offset);
+                let before = self.node.process.heads.insert(shard, *offset).unwrap_or(0);
                 if *offset < before {
                     self.mark("ring-wrapped");
                 }
@@ -283,25 +264,23 @@ impl View<'_> {
     }
 
     /// An operation ends. One that a fault made fail is remembered: its shard may halt for it.
-    pub(super) fn disk_op(&mut self, shard: usize, op: &DiskOp) {
-        if matches!(&op.request, DiskRequest::Read { file, .. } if file.ends_with(".log")) {
-            self.mark("cold-read");
-        }
-        let result = self.run_disk(&op.request);
+    pub(super) fn disk_op(&mut self, shard: usize, request: &DiskRequest) -> DiskResult {
+        let result = self.run_request(request);
         if result.is_ok() {
-            self.count_ring(shard, &op.request);
+            self.count_ring(shard, request);
         }
         let fired = std::mem::take(&mut self.node.disk.fired);
-        if let DiskRequest::Read { file, .. } = &op.request {
+        if let DiskRequest::Read { file, .. } = request {
             let file = (!fired.is_empty()).then(|| file.to_string());
             self.node.misread.extend(file);
         }
-        if let Some(broker) = self.node.broker.as_mut().filter(|_| result.is_err()) {
+        if result.is_err() {
             // A journal that finds no room to grow goes on as it is.
             let full = result == Err(DiskError::NoSpace);
-            let grows = matches!(&op.request, DiskRequest::Allocate { file, .. } if file.ends_with(".ring"));
+            let grows =
+                matches!(request, DiskRequest::Allocate { file, .. } if file.ends_with(".ring"));
             if !(fired.is_empty() || full && grows) {
-                broker.failed.push((shard, op.request.clone()));
+                self.node.threads[shard].failed.push(request.clone());
             }
         }
         for name in fired {
@@ -313,10 +292,9 @@ impl View<'_> {
             self.note_damage(&path);
             self.node.changed.insert(path);
         }
-        self.note_rows(shard, &op.request, &result);
-        self.note_rename(&op.request);
-        self.judge_removal(&op.request);
-        self.deliver(shard, Input::Disk { op: op.op, result });
+        self.note_rename(request);
+        self.judge_removal(request);
+        result
     }
 }
 

@@ -5,8 +5,8 @@ use seedlog_core::shard::Shard;
 
 use super::cluster::Rest;
 use super::event::Event;
-use super::paths::part_of;
 use super::view::View;
+use crate::kernel::paths::part_of;
 use crate::plan::{MISLED_HOURS, PRODUCER_HOURS};
 
 /// Kafka's `connections.max.idle.ms`, microseconds.
@@ -52,7 +52,7 @@ impl View<'_> {
     /// that was days ahead has dated them.
     fn expire_producers(&mut self) {
         let must = self.plan.idle_hours > PRODUCER_HOURS && !self.history.clock.was_set();
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         for replica in shards.flat_map(Shard::replicas) {
             let part = part_of(replica.log().dir());
             if let Some(known) = part.and_then(|part| self.history.partitions.get_mut(&part)) {

@@ -1,71 +1,13 @@
-//! Connects this kernel to the socket handling of `net`, and knows what explains a connection that the broker closes.
-
-use std::collections::VecDeque;
+//! Clients read their responses, now and then slowly. Also what explains a connection that the broker closes.
 
 use seedlog_core::contract::Input;
 use seedlog_core::ids::ConnId;
-use seedlog_core::shard::Shard;
 
-use super::event::Event;
 use super::view::View;
-use crate::choices::Choices;
-use crate::net::{Host, LinkEvent, Sockets};
+use crate::kernel::{Event, Host, LinkEvent, Sockets};
 
 /// A little more than `pressed_stall_ms`.
 const HELD_UP_US: u64 = 700_000;
-
-impl Host for View<'_> {
-    fn now_us(&self) -> u64 {
-        self.now_us
-    }
-
-    fn sockets(&mut self) -> Option<&mut Sockets> {
-        Some(&mut self.node.broker.as_mut()?.sockets)
-    }
-
-    fn shard(&self, shard: usize) -> Option<(&Shard, &VecDeque<Input>)> {
-        let broker = self.node.broker.as_ref()?;
-        Some((broker.shards.get(shard)?, &broker.inboxes[shard]))
-    }
-
-    fn is_stopping(&self) -> bool {
-        View::is_stopping(self)
-    }
-
-    fn deliver(&mut self, shard: usize, input: Input) {
-        View::deliver(self, shard, input);
-    }
-
-    fn schedule(&mut self, at_us: u64, conn: ConnId, event: LinkEvent) {
-        let event = match event {
-            LinkEvent::ToServer => Event::ToServer { conn },
-            LinkEvent::ToClient => Event::ToClient { conn },
-            LinkEvent::Dies => Event::LinkDies { conn },
-        };
-        self.at(at_us, event);
-    }
-
-    fn draw(&mut self, site: &'static str, conn: ConnId) -> Choices {
-        self.draws.of(site, conn.0)
-    }
-
-    fn arrival_us(
-        &mut self,
-        site: &'static str,
-        link: (ConnId, bool),
-        delay_us: (u64, u64),
-    ) -> u64 {
-        self.in_order(site, link, delay_us)
-    }
-
-    fn count(&mut self, name: &'static str) {
-        self.mark(name);
-    }
-
-    fn malformed(&mut self, reason: String) {
-        self.history.violate("wire", reason);
-    }
-}
 
 impl View<'_> {
     /// Requests of this shard's connections may have stood still for as long as it bears when its pools are
@@ -73,46 +15,29 @@ impl View<'_> {
     /// wait for room themselves.
     pub(super) fn is_held_up(&self, shard: usize) -> bool {
         let since = self.now_us.saturating_sub(HELD_UP_US);
-        let links = self
-            .node
-            .broker
-            .iter()
-            .flat_map(|broker| broker.sockets.links.values());
-        let mut links = links.filter(|link| link.shard == shard);
+        let mut links = self.node.links.values().filter(|link| link.shard == shard);
         links.any(|link| link.dead[0] || link.reads_from > since)
             || self.node.paused_until > since
             || self.node.troubles.writes_since(since, self.now_us)
-            || self
-                .node
-                .broker
-                .as_ref()
-                .is_some_and(|it| it.full_us[shard] == self.now_us)
+            || self.node.threads[shard].full_us == self.now_us
     }
 
     /// The broker itself has not read this connection in that time, as requests waited for room. That they have
     /// found some a moment ago does not give the client its time back.
     pub(super) fn was_left_unread(&self, conn: ConnId) -> bool {
         let since = self.now_us.saturating_sub(HELD_UP_US);
-        self.node.broker.as_ref().is_some_and(|broker| {
-            broker.sockets.links.get(&conn).is_some_and(|link| {
-                (link.starved || link.starved_us > since) && broker.full_us[link.shard] > since
-            })
+        self.node.links.get(&conn).is_some_and(|link| {
+            (link.starved || link.starved_us > since)
+                && self.node.threads[link.shard].full_us > since
         })
     }
 
     /// The shard knows that a whole request of this connection is there.
     pub(super) fn is_known_whole(&self, conn: ConnId) -> bool {
-        let Some(broker) = &self.node.broker else {
-            return false;
-        };
-        let told = broker
-            .sockets
-            .links
-            .get(&conn)
-            .filter(|link| link.told_whole);
+        let told = self.node.links.get(&conn).filter(|link| link.told_whole);
         let on_its_way =
             |input: &Input| matches!(input, Input::Receiving { conn: other, .. } if *other == conn);
-        told.is_some_and(|link| !broker.inboxes[link.shard].iter().any(on_its_way))
+        told.is_some_and(|link| !self.node.threads[link.shard].inbox.iter().any(on_its_way))
     }
 
     /// Some of the answers reach their client, unless it reads nothing now.
@@ -140,7 +65,7 @@ impl View<'_> {
         };
         if link.reads_from > now {
             let at = link.reads_from;
-            return self.at(at, Event::ToClient { conn });
+            return self.schedule(at, Event::Link(conn, LinkEvent::ToClient));
         }
         let bytes = link.take_for_client(&mut choice);
         let dead = link.dead[1];

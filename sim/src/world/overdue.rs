@@ -3,8 +3,8 @@
 
 use seedlog_core::ids::{PartitionId, ShardId};
 
-use super::monitor::Monitor;
 use crate::check::troubles::Troubles;
+use crate::kernel::Monitor;
 
 /// A flush waits for the block before it, and is one itself.
 const WITHIN_US: u64 = 60_000;

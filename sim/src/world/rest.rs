@@ -6,11 +6,12 @@ use seedlog_core::shard::Shard;
 
 use super::cluster::Rest;
 use super::event::Event;
-use super::files::unknown_file;
-use super::paths::part_of;
 use super::view::View;
 use crate::check::part::Part;
 use crate::check::watch::Watch;
+use crate::kernel::files::unknown_file;
+use crate::kernel::paths::part_of;
+use crate::kernel::{self, Host, LinkEvent};
 
 /// It takes no longer: several rounds of what is looked at every five seconds.
 const REST_WITHIN_US: u64 = 30_000_000;
@@ -23,15 +24,6 @@ const EXPIRES_WITHIN_MS: u64 = 10_000;
 const BELIEVED_WITHIN_MS: u64 = 370_000;
 /// How often it is looked at.
 const LOOK_EVERY_US: u64 = 50_000;
-
-/// The folder of a partition whose first segment retention by size is to remove.
-fn too_much(replica: &Replica) -> Option<&str> {
-    let (_, limit) = replica.log().config().retention();
-    let (first, others) = replica.log().segments().split_first()?;
-    let left = others.iter().map(|it| it.size).sum::<u64>() + replica.log().tail_bytes();
-    let due = limit >= 0 && left >= limit as u64 && first.end <= replica.high_watermark();
-    (due && !others.is_empty() && !replica.is_quarantined()).then_some(replica.log().dir())
-}
 
 /// How long retention by time keeps the records of this partition, if it takes them in a run.
 fn expires_in_ms(replica: &Replica) -> Option<u64> {
@@ -97,7 +89,7 @@ impl View<'_> {
     /// Records are gone where somebody asked for that or retention takes them, and nowhere else, however long the
     /// broker is up: only after minutes is it sure of the time.
     pub(super) fn look_at_starts(&mut self) {
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         let starts = shards.flat_map(Shard::replicas).filter_map(|replica| {
             let part = part_of(replica.log().dir())?;
             (part.0 < self.plan.topics.len()).then_some((part, replica.log().start()))
@@ -113,7 +105,7 @@ impl View<'_> {
     /// more. After a clock was wrong, wait in any case until it is believed. A run whose end is drawn keeps its
     /// records for that.
     fn expire(&mut self) {
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         let kept_ms = shards.flat_map(Shard::replicas).filter_map(expires_in_ms);
         let kept_ms = kept_ms.max();
         let was_set = self.history.clock.was_set();
@@ -130,7 +122,7 @@ impl View<'_> {
 
     /// A partition that still has records which retention by time should have taken.
     fn kept_too_long(&self) -> Option<String> {
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         let mut replicas = shards.flat_map(Shard::replicas);
         let kept =
             replicas.find(|it| expires_in_ms(it).is_some() && it.log().start() < it.log().end())?;
@@ -139,55 +131,22 @@ impl View<'_> {
     }
 
     fn unrest(&self) -> Option<String> {
-        let Some(broker) = &self.node.broker else {
-            return Some("the broker is down".into());
-        };
-        let shards = broker.shards.iter().enumerate();
-        let mut reasons =
-            shards.filter_map(|(n, shard)| Some(format!("shard {n}: {}", shard.unrest()?)));
-        if let Some(reason) = reasons.next() {
+        if let Some(reason) = kernel::unrest(self.node) {
             return Some(reason);
         }
-        let known = broker.shards.iter().map(Shard::connections).enumerate();
-        let mut known = known.map(|(n, known)| {
-            let links = broker.sockets.links.values().filter(|link| link.shard == n);
-            (n, known, links.count())
-        });
-        if let Some((n, known, links)) = known.find(|(_, known, links)| known != links) {
-            return Some(format!(
-                "shard {n} has {known} connections, and {links} are open"
-            ));
-        }
-        let replicas = broker.shards.iter().flat_map(|shard| shard.replicas());
-        let mut kept = replicas.filter_map(|replica| {
-            let first = replica.log().tail().front()?;
-            (first.row.next <= replica.log().start()).then_some(replica.log().id())
-        });
-        if let Some(id) = kept.next() {
-            return Some(format!(
-                "{id:?} keeps a batch that its log start has passed"
-            ));
-        }
-        if let Some(dir) = broker
-            .shards
-            .iter()
-            .flat_map(Shard::replicas)
-            .find_map(too_much)
-        {
-            return Some(format!(
-                "{dir} has more segments than retention.bytes leaves"
-            ));
-        }
-        let waiting = broker.inboxes.iter().any(|inbox| !inbox.is_empty());
-        let under_way = |event: &Event| {
-            let happens = matches!(event, Event::Disk { .. } | Event::Work { .. });
-            happens || matches!(event, Event::Neighbour { .. } | Event::ToServer { .. })
+        let waiting = self.node.threads.iter().any(|it| !it.inbox.is_empty());
+        let under_way = |event: &kernel::Event| {
+            use kernel::Event::*;
+            matches!(
+                event,
+                Disk { .. } | Work { .. } | Input { .. } | Link(_, LinkEvent::ToServer)
+            )
         };
         if waiting || self.events().any(under_way) {
             return Some("inputs are under way".into());
         }
         unknown_file(
-            &broker.shards,
+            &self.node.shards,
             &self.node.disk,
             |it| self.may_be_unlisted(it),
             |it| self.node.lost.contains(it),

@@ -31,7 +31,7 @@ impl View<'_> {
         if fork.fatal.is_none() {
             self.mark("older-journal-served");
         }
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         for replica in shards.flat_map(|shard| shard.replicas()) {
             let mut paths = replica
                 .log()

@@ -28,7 +28,7 @@ impl View<'_> {
                 self.history.violate("halt", text);
             }
         }
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         let files: Vec<String> = shards.filter_map(checkpoint_file).collect();
         let Some(file) = files.get(choices.below(files.len().max(1) as u64) as usize) else {
             return;

@@ -5,9 +5,9 @@ use seedlog_core::shard::Shard;
 
 use super::event::Event;
 use super::fork::Fork;
-use super::paths::part_of;
 use super::view::View;
 use crate::check::watch::Watch;
+use crate::kernel::paths::part_of;
 use crate::load::client::Client;
 use crate::load::moment::Moment;
 use crate::load::ops::Op;
@@ -129,7 +129,7 @@ impl View<'_> {
 
     /// P7 of groups: after a power cut each coordinator that can load has what this one has.
     pub(super) fn compare_groups(&mut self) {
-        let shards = || self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = || self.node.shards.iter();
         let ids = shards().flat_map(Shard::replicas).map(|it| it.log().id());
         let loaded = Vec::from_iter(
             ids.filter_map(|id| Some((id, shards().find_map(|it| it.durable_groups(id))?))),

@@ -2,12 +2,12 @@
 //! call that it had heard is answered, and what the shards held is there even after a power cut.
 
 use seedlog_core::contract::{Halt, Input};
-use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_core::shard::LOCAL_STORE;
 
 use super::event::Event;
 use super::view::View;
 use crate::disk::concerns;
-use crate::net::Link;
+use crate::kernel::{Host, Link};
 
 /// A clean stop takes no longer, whatever the disk is at; from the end of a `long-stall`, if it meets one.
 const STOP_WITHIN_US: u64 = 10_000_000;
@@ -16,21 +16,17 @@ const ANSWERS_US: u64 = 50_000;
 
 impl View<'_> {
     pub(super) fn is_stopping(&self) -> bool {
-        self.node
-            .broker
-            .as_ref()
-            .is_some_and(|broker| broker.stopping)
+        self.node.stopping_since.is_some()
     }
 
     /// The operator stops the broker. From now on it reads what clients send, and answers no new call.
     pub(super) fn ask_to_stop(&mut self) {
-        let Some(broker) = self.node.broker.as_mut().filter(|broker| !broker.stopping) else {
+        if !self.node.is_up() || self.is_stopping() {
             return;
-        };
-        broker.stopping = true;
-        broker.asked_us = self.now_us;
-        broker.served = broker.shards.iter().all(Shard::is_ready);
-        let shards = broker.shards.len();
+        }
+        self.node.stopping_since = Some(self.now_us);
+        self.node.process.served = self.node.is_ready();
+        let shards = self.node.shards.len();
         self.mark("clean-stop");
         for shard in 0..shards {
             self.deliver(shard, Input::Shutdown);
@@ -41,24 +37,22 @@ impl View<'_> {
 
     /// A shard has ended. With the last one the broker has, once its answers have arrived.
     pub(super) fn halted_cleanly(&mut self) {
-        let Some(broker) = &mut self.node.broker else {
-            return;
-        };
-        broker.over += 1;
-        if broker.over < broker.shards.len() {
+        self.node.process.over += 1;
+        if self.node.process.over < self.node.shards.len() {
             return;
         }
+        let asked_us = self.node.stopping_since.unwrap_or_default();
         // Of connections that clients have not given up, and on which they take their answers since the stop
         // was asked for: what comes behind answers that nobody takes is not begun.
         let open = |(conn, link): &(&_, &Link)| {
             let client = &self.clients[link.client];
-            let takes = !link.is_full() && !link.reads_nothing(broker.asked_us);
+            let takes = !link.is_full() && !link.reads_nothing(asked_us);
             client.conn == Some(**conn) && !client.cut && takes
         };
-        let open = broker.sockets.links.iter().filter(open);
+        let open = self.node.links.iter().filter(open);
         let owed = open.map(|(_, link)| link.server.pending_calls() - link.too_late);
         let owed: usize = owed.sum();
-        if owed > 0 && broker.served {
+        if owed > 0 && self.node.process.served {
             let text = format!("{owed} calls were never answered");
             self.history.violate("clean-stop", text);
         }
@@ -77,9 +71,10 @@ impl View<'_> {
         if !needed {
             return false;
         }
-        let broker = self.node.broker.as_ref();
-        let mut failed = broker.iter().flat_map(|broker| &broker.failed);
-        failed.any(|(of, request)| *of == shard && concerns(request, name))
+        self.node.threads[shard]
+            .failed
+            .iter()
+            .any(|it| concerns(it, name))
     }
 
     pub(super) fn halted(&mut self, shard: usize, halt: Halt) {
@@ -89,11 +84,8 @@ impl View<'_> {
         match halt {
             Halt::Clean if self.is_stopping() => return self.halted_cleanly(),
             Halt::Again => {
-                let last = self.node.broker.as_mut().is_none_or(|broker| {
-                    broker.over += 1;
-                    broker.over == broker.shards.len()
-                });
-                if !last {
+                self.node.process.over += 1;
+                if self.node.process.over < self.node.shards.len() {
                     return;
                 }
                 self.judge_start();
@@ -106,8 +98,7 @@ impl View<'_> {
     }
 
     pub(super) fn stopped(&mut self) {
-        let whole = |broker: &super::node::Broker| broker.over == broker.shards.len();
-        if !self.node.broker.as_ref().is_some_and(whole) {
+        if self.node.process.over < self.node.shards.len() {
             let (life, due_us) = (self.node.life, self.node.long_stall_until + STOP_WITHIN_US);
             if due_us > self.now_us {
                 return self.at(due_us, Event::Stopped { life });

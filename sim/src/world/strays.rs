@@ -7,9 +7,9 @@ use seedlog_core::disk::DiskRequest;
 use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 
-use super::paths::{base_of, dir_of, part_of};
 use super::view::View;
 use crate::disk::is_compacted;
+use crate::kernel::paths::{base_of, dir_of, part_of};
 use crate::plan::Choices;
 
 impl View<'_> {
@@ -27,10 +27,7 @@ impl View<'_> {
     /// come to, or in its tail.
     pub(super) fn place_foreign(&mut self, value: u64) {
         let mut choices = Choices::new(value, "foreign", 0);
-        let Some(broker) = &self.node.broker else {
-            return;
-        };
-        let replicas = broker.shards.iter().flat_map(|shard| shard.replicas());
+        let replicas = self.node.topic_replicas();
         // Where a manifest may be on its way, segments may be listed up to the end soon: a later journal has
         // begun none before that.
         let folders: Vec<(String, i64, i64)> = replicas
@@ -121,7 +118,7 @@ impl View<'_> {
 
     /// The partition whose files stand in this folder.
     fn replica_in(&self, dir: &str) -> Option<&Replica> {
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.shards.iter();
         let mut replicas = shards.flat_map(|it| it.replicas().chain(it.metadata_replica()));
         replicas.find(|replica| replica.log().dir() == dir)
     }

@@ -1,9 +1,9 @@
 //! How a run's events reach its trace, and what becomes of a panic.
 
-use std::any::Any;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
 use super::view::View;
+use crate::kernel::panic_text;
 use crate::plan::Fault;
 use crate::report::Report;
 
@@ -68,6 +68,7 @@ impl View<'_> {
 
     fn sum_up(&mut self) -> Report {
         let report = &mut *self.report;
+        report.events = self.node.inputs;
         self.trace.event(
             Actor::World,
             Kind::End,
@@ -92,11 +93,4 @@ impl View<'_> {
         self.progress.verdicts_seen = 0;
         std::mem::take(report)
     }
-}
-
-/// What a panic said.
-pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without a text").to_string()
 }

@@ -7,14 +7,15 @@ use seedlog_core::shard::Shard;
 
 use super::clients::ANSWERED_WITHIN_US;
 
-use super::paths::{base_of, part_of};
-use super::view::{View, SLOWEST_US};
+use super::node::SLOWEST_US;
+use super::view::View;
 use crate::check::part::Part;
+use crate::kernel::paths::{base_of, part_of};
+use crate::kernel::Link;
 use crate::load::client::{Client, Waiting};
 use crate::load::moment::SLOW_US;
 use crate::load::ops::Op;
 use crate::load::script::{KEYED, OFFSETS};
-use crate::net::Link;
 
 /// A start takes no longer, microseconds, but for the time that the disk or the process stands still: a folder
 /// that could not be removed is tried again after 5 s, and nobody waits for that.
@@ -33,12 +34,12 @@ impl View<'_> {
         if matches!(part.0, KEYED | OFFSETS) {
             return self.node.troubles.damage(part, (from, i64::MAX));
         }
-        let served = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let served = self.node.machine.shards.iter();
         let served = served.filter(|shard| shard.is_ready());
         let mut all = served.flat_map(Shard::replicas);
         let rows = name.ends_with(".seal");
         let Some(replica) = all.find(|replica| replica.log().dir() == dir) else {
-            return match rows && self.node.broker.is_some() {
+            return match rows && self.node.is_up() {
                 true => self.node.troubles.damage_rows(part, from),
                 false => self.node.troubles.damage_open(part, from),
             };
@@ -60,7 +61,7 @@ impl View<'_> {
     /// A shard serves: it knows where damaged segments end.
     fn settle_damage(&mut self) {
         let open: Vec<Part> = self.node.troubles.open().collect();
-        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.machine.shards.iter();
         for replica in shards.flat_map(Shard::replicas) {
             let part = part_of(replica.log().dir()).filter(|part| open.contains(part));
             let log = replica.log();
@@ -82,11 +83,11 @@ impl View<'_> {
     /// Segments whose rows are damaged end where others have begun by now.
     pub(super) fn close_damage(&mut self, shard: usize) {
         let open: Vec<Part> = self.node.troubles.open().collect();
-        let Some(broker) = self.node.broker.as_ref().filter(|_| !open.is_empty()) else {
+        if open.is_empty() || !self.node.is_up() {
             return;
-        };
+        }
         let may_be = |it: &&Replica| open.iter().any(|part| part.1 == it.log().id().index as i32);
-        for replica in broker.shards[shard].replicas().filter(may_be) {
+        for replica in self.node.machine.shards[shard].replicas().filter(may_be) {
             let part = part_of(replica.log().dir()).filter(|part| open.contains(part));
             let bases = replica.log().segments().iter().map(|segment| segment.base);
             if let Some(part) = part {
@@ -163,8 +164,7 @@ impl View<'_> {
 
     /// A shard serves; with the last one the broker does.
     pub(super) fn serves(&mut self) {
-        let all = |broker: &super::node::Broker| broker.shards.iter().all(Shard::is_ready);
-        if self.node.broker.as_ref().is_some_and(all) {
+        if self.node.is_ready() {
             self.settle_damage();
             self.judge_start();
             let since = self.node.starts_since.take().unwrap_or(self.now_us);
@@ -234,7 +234,7 @@ impl View<'_> {
 
     fn link_of(&self, number: usize) -> Option<&Link> {
         let conn = self.clients[number].conn?;
-        self.node.broker.as_ref()?.sockets.links.get(&conn)
+        self.node.links.get(&conn)
     }
 
     /// A client has waited: too long, unless the world stood still meanwhile. Then it gives up.

@@ -6,18 +6,17 @@ use seedlog_core::config::Knobs;
 use super::cluster::{Cluster, Progress};
 use super::event::Event;
 use super::node::Node;
-use super::queue::Queue;
 use crate::check::history::History;
 use crate::check::watch::Watch;
 use crate::draws::Draws;
+use crate::kernel;
+use crate::kernel::queue::Queue;
 use crate::load::client::Client;
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::trace::stray::Stray;
 use crate::trace::Trace;
 
-/// What a disk that is not slow takes at most for an operation.
-pub const SLOWEST_US: u64 = 2_000;
 /// A planted divergence keeps to the plan until then.
 const STRAY_FROM_US: u64 = 500_000;
 
@@ -73,19 +72,21 @@ impl<'a> View<'a> {
     /// This happens here at that time, or now if that is over.
     pub fn at(&mut self, time_us: u64, event: Event) {
         self.queue
-            .push(time_us.max(self.now_us), (self.node.index, event));
+            .push(time_us.max(self.now_us), (self.node.place, event));
     }
 
     /// What is yet to happen here, in order.
-    pub fn events(&self) -> impl Iterator<Item = &Event> {
-        let own = self.queue.iter().filter(|(of, _)| *of == self.node.index);
+    pub fn all_events(&self) -> impl Iterator<Item = &Event> {
+        let own = self.queue.iter().filter(|(of, _)| *of == self.node.place);
         own.map(|(_, event)| event)
     }
 
     /// Take the operations that this node's disk would have ended by then.
     pub fn take_disk_events(&mut self, until_us: u64) -> Vec<Event> {
         let taken = self.queue.take(|at_us, (of, event)| {
-            *of == self.node.index && at_us <= until_us && matches!(event, Event::Disk { .. })
+            *of == self.node.place
+                && at_us <= until_us
+                && matches!(event, Event::Kernel(kernel::Event::Disk { .. }))
         });
         taken.into_iter().map(|(_, event)| event).collect()
     }

@@ -151,7 +151,7 @@ impl Client {
             ));
         }
         for (nth, script) in mixed::Mixed::all(plan).into_iter().enumerate() {
-            all.push(Client::new(format!("mixed {nth}"), script, 1));
+            all.push(Client::new(format!("mixed {nth}"), script, 2));
         }
         if plan.mixed_clients > 0 {
             all.push(Client::new(

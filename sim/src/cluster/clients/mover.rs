@@ -138,7 +138,8 @@ impl Script for Mover {
         }
         let (name, replicas) = self.partitions[&self.id].clone();
         let request = match scene.draw.below(8) {
-            0 => throttle(name, scene),
+            // The mixed clients write more than the rates would let a follower copy within a phase.
+            0 if !scene.plan.is_numbered(&name) => throttle(name, scene),
             1 | 2 => {
                 let topics = scene.draw.chance(1, 2).then(|| {
                     vec![TopicElections {

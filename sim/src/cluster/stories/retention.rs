@@ -29,7 +29,10 @@ fn a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged() {
     let plan = plan_of("hints_percent 100");
     let answer = |bug| {
         let mut world = without_clients(&plan, bug);
-        world.verbs(&["wait", "create n0 n1 n2", "crash n1", "produce n0"], 2_000);
+        world.verbs(
+            &["wait", "create n0 n1 n2", "crash n1", "produce n0"],
+            2_000,
+        );
         world.verbs(&["retain-briefly n0"], 25_000);
         world.verbs(&["start n1", "crash n0"], 4_000);
         let replica = world.replica_at(1);

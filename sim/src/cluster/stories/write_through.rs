@@ -91,7 +91,7 @@ fn a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off() {
         world
             .damage
             .dirs
-            .insert((0, crate::world::paths::dir_of(&file).into()));
+            .insert((0, crate::kernel::paths::dir_of(&file).into()));
         world.verbs(&["start n0", "start n1", "wait"], 12_000);
         let answers = ["produce n0", "produce n1"].map(|it| world.verb(it, 500));
         answers.concat().contains(&"acknowledged at 30".into()) && world.is_whole().is_ok()

@@ -2,61 +2,37 @@
 //! lookup by time believes a row's timestamp, and a reader its place.
 
 use seedlog_core::batch::verify;
-use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::log::frame::seal;
 use seedlog_core::log::rows::Row;
 use seedlog_core::log::{Log, Segment};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
-use super::view::View;
-use crate::check::watch::Watch;
+use super::host::Host;
 
-impl View<'_> {
-    /// An operation has ended: one that gave a segment's rows is remembered until its shard has taken it.
-    pub(super) fn note_rows(&mut self, shard: usize, request: &DiskRequest, result: &DiskResult) {
-        let broker = self.node.broker.as_mut();
-        let Some(broker) = broker.filter(|_| self.settings.watch == Watch::All && result.is_ok())
-        else {
-            return;
-        };
-        match request {
-            DiskRequest::Read { file, .. } if file.ends_with(".seal") => {
-                broker.rows_given.push((shard, file.to_string()));
-            }
-            _ => {}
-        }
-    }
-
-    /// A shard has taken its turn: the rows that it was given and has kept are true.
-    pub(super) fn look_at_rows(&mut self, shard: usize) {
-        let Some(broker) = &mut self.node.broker else {
-            return;
-        };
-        let given = &broker.rows_given;
-        if !broker.inboxes[shard].is_empty() || given.iter().all(|(of, _)| *of != shard) {
-            return;
-        }
-        let given = std::mem::take(&mut broker.rows_given);
-        let (own, others) = given.into_iter().partition(|(of, _)| *of == shard);
-        broker.rows_given = others;
-        let kept = |(_, file): &(usize, String)| kept_rows(&broker.shards[shard], file);
-        let own: Vec<(usize, String)> = own;
-        for (log, segment) in own.iter().filter_map(kept) {
-            let path = log.segment_path(segment.name());
-            // A changed base offset or epoch is not seen in the batch alone.
-            if self.node.changed.contains(&*path) {
-                continue;
-            }
-            let bytes = self.node.disk.bytes(&path).unwrap_or_default();
-            let rows = log
-                .loaded_rows()
-                .flatten()
-                .filter(|row| (segment.base..segment.end).contains(&row.base));
-            if let Some(text) = untrue(log, rows.copied(), &bytes) {
-                return self.history.violate("rows", format!("{path}: {text}"));
-            }
-        }
+/// Once a shard has taken all its inputs, the rows that it has read and kept are true.
+pub fn check(host: &mut impl Host, shard: usize) {
+    let thread = host.parts().machine.threads.get_mut(shard);
+    let Some(thread) = thread.filter(|it| it.inbox.is_empty()) else {
+        return;
+    };
+    let (files, machine) = (std::mem::take(&mut thread.rows_given), host.machine());
+    let mut kept = files
+        .iter()
+        .filter_map(|it| kept_rows(&machine.shards[shard], it));
+    let wrong = kept.find_map(|(log, segment)| {
+        let path = log.segment_path(segment.name());
+        // A changed base offset or epoch is not seen in the batch alone.
+        let bytes = machine
+            .disk
+            .bytes(&path)
+            .filter(|_| !machine.changed.contains(&*path))?;
+        let rows = log.loaded_rows().flatten().copied();
+        let rows = rows.filter(|row| (segment.base..segment.end).contains(&row.base));
+        Some(format!("{path}: {}", untrue(log, rows, &bytes)?))
+    });
+    if let Some(text) = wrong {
+        host.violate("rows", text);
     }
 }
 
@@ -78,7 +54,9 @@ fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Optio
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let head = verify(stored).ok()?;
         // Where compaction has left a gap the row of the batch behind it covers that.
-        let is_after_gap = log.config().compacts && row.base < head.base_offset;
+        // So does one behind deleted records that a replica has never had, or that a repair has left out.
+        let may_have_gap = log.config().compacts || head.base_offset <= log.start();
+        let is_after_gap = may_have_gap && row.base < head.base_offset;
         let (id, base) = (
             log.id(),
             if is_after_gap {

@@ -4,17 +4,15 @@
 //! bytes. It decodes a request once that request's pool has room. The shard learns what the socket has taken of its
 //! responses. Bytes on their way are split and merged at any place, and either direction may die at any byte.
 
-use std::collections::{BTreeMap, VecDeque};
-
 use bytes::Bytes;
 use seedlog_core::api::Request;
 use seedlog_core::contract::{Appetite, Input};
 use seedlog_core::ids::ConnId;
-use seedlog_core::shard::Shard;
 use seedlog_net::server::Call;
 
+use super::host::Host;
 use super::link::{Answer, Lent, Link, LENT_FOR_US};
-use crate::choices::Choices;
+use super::machine::{Event, LinkEvent, Machine};
 
 /// A connection may buffer so much although its shard has no budget.
 const SMALL_BYTES: usize = 4 << 10;
@@ -25,43 +23,12 @@ const KEEPALIVE_US: u64 = 2_000_000;
 /// The least and the most microseconds that bytes are under way.
 const LATENCY_US: (u64, u64) = (50, 1_500);
 
-/// The connections of one broker process.
-#[derive(Clone, Debug, Default)]
-pub struct Sockets {
-    pub links: BTreeMap<ConnId, Link>,
-    /// For each shard, the connection that is read although the shard has no budget.
-    lent: BTreeMap<usize, Lent>,
-}
+impl<H: Host> Sockets for H {}
 
-/// What can be due on a connection.
-#[derive(Clone, Copy, Debug)]
-pub enum LinkEvent {
-    ToServer,
-    ToClient,
-    /// The broker notices that the client is gone.
-    Dies,
-}
-
-/// The machine that a broker runs on. The provided methods are the broker's socket handling.
-pub trait Host {
-    fn now_us(&self) -> u64;
-    /// `None` while no process runs.
-    fn sockets(&mut self) -> Option<&mut Sockets>;
-    /// A shard, and the inputs that it has not taken yet.
-    fn shard(&self, shard: usize) -> Option<(&Shard, &VecDeque<Input>)>;
-    fn is_stopping(&self) -> bool;
-    fn deliver(&mut self, shard: usize, input: Input);
-    fn schedule(&mut self, at_us: u64, conn: ConnId, event: LinkEvent);
-    fn draw(&mut self, site: &'static str, conn: ConnId) -> Choices;
-    /// When bytes arrive that are sent now. `link` is a connection, and whether they go to its client.
-    fn arrival_us(&mut self, site: &'static str, link: (ConnId, bool), delay_us: (u64, u64))
-        -> u64;
-    fn count(&mut self, name: &'static str);
-    /// The broker's codec has refused a client's bytes.
-    fn malformed(&mut self, reason: String);
-
+/// The sockets of a machine.
+pub trait Sockets: Host {
     fn link(&mut self, conn: ConnId) -> Option<&mut Link> {
-        self.sockets()?.links.get_mut(&conn)
+        self.parts().machine.links.get_mut(&conn)
     }
 
     /// A client sends bytes.
@@ -75,7 +42,8 @@ pub trait Host {
 
     /// Bytes reach the broker: mostly all that are on their way, otherwise any number.
     fn at_server(&mut self, conn: ConnId) {
-        let (mut choice, is_stopping) = (self.draw("split-up", conn), self.is_stopping());
+        let mut choice = self.parts().draws.of("split-up", conn.0);
+        let is_stopping = self.machine().stopping_since.is_some();
         let Some(link) = self.link(conn) else {
             return;
         };
@@ -103,7 +71,7 @@ pub trait Host {
         let waits = |link: &Link| {
             link.shard == shard && (!link.arrived.is_empty() || link.server.has_frame())
         };
-        let links = self.sockets().into_iter().flat_map(|it| &it.links);
+        let links = self.machine().links.iter();
         for conn in Vec::from_iter(links.filter(|it| waits(it.1)).map(|it| *it.0)) {
             poll(self, conn);
         }
@@ -132,8 +100,8 @@ pub trait Host {
             self.deliver(shard, Input::Sent { conn, bytes });
         }
         if carries {
-            let at_us = self.arrival_us("to-client", (conn, true), delay_us);
-            self.schedule(at_us, conn, LinkEvent::ToClient);
+            let at_us = self.in_order("to-client", (conn, true), delay_us);
+            self.schedule(at_us, Event::Link(conn, LinkEvent::ToClient));
         }
     }
 
@@ -143,7 +111,10 @@ pub trait Host {
             return;
         };
         if link.dead[0] {
-            return self.schedule(self.now_us() + KEEPALIVE_US, conn, LinkEvent::Dies);
+            return self.schedule(
+                self.now_us() + KEEPALIVE_US,
+                Event::Link(conn, LinkEvent::Dies),
+            );
         }
         link.closed = true;
         carry_up(self, conn, LATENCY_US);
@@ -176,34 +147,32 @@ pub trait Host {
 
     /// Closes the broker's end, and tells the shard.
     fn drop_link(&mut self, conn: ConnId) {
-        let Some(sockets) = self.sockets() else {
-            return;
-        };
-        if let Some(link) = sockets.links.remove(&conn) {
-            sockets.lent.retain(|_, it| it.to != conn);
+        let machine = self.parts().machine;
+        if let Some(link) = machine.links.remove(&conn) {
+            machine.threads[link.shard].lent.take_if(|it| it.to == conn);
             self.deliver(link.shard, Input::Hangup { conn });
         }
     }
 }
 
-fn carry_up(host: &mut (impl Host + ?Sized), conn: ConnId, delay_us: (u64, u64)) {
+fn carry_up(host: &mut impl Host, conn: ConnId, delay_us: (u64, u64)) {
     let Some(link) = host.link(conn) else {
         return;
     };
     if !std::mem::replace(&mut link.carries_up, true) {
-        let at_us = host.arrival_us("to-server", (conn, false), delay_us);
-        host.schedule(at_us, conn, LinkEvent::ToServer);
+        let at_us = host.in_order("to-server", (conn, false), delay_us);
+        host.schedule(at_us, Event::Link(conn, LinkEvent::ToServer));
     }
 }
 
 /// The shard of a connection with its budget, less what has arrived and the shard does not know of.
-fn budget(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<(usize, Appetite)> {
-    let links = &host.sockets()?.links;
+fn budget(machine: &Machine, conn: ConnId) -> Option<(usize, Appetite)> {
+    let links = &machine.links;
     let index = links.get(&conn)?.shard;
     let unreported = |link: &Link| link.server.buffered_bytes().saturating_sub(link.told);
     let of_shard = links.values().filter(|link| link.shard == index);
     let unreported: usize = of_shard.map(unreported).sum();
-    let (shard, inbox) = host.shard(index)?;
+    let (shard, inbox) = (&machine.shards[index], &machine.threads[index].inbox);
     let mut room = shard.appetite();
     room.frame_bytes = room.frame_bytes.saturating_sub(unreported as u64);
     for input in inbox {
@@ -222,15 +191,17 @@ fn budget(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<(usize, Appet
 }
 
 /// Reads and decodes what there is room for. The shard learns what is buffered, and when the client has left.
-fn poll(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<()> {
+fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
     while read(host, conn) == Some(true) && decode(host, conn) == Some(true) {}
-    let sockets = host.sockets()?;
-    let link = sockets.links.get_mut(&conn)?;
+    let machine = host.parts().machine;
+    let link = machine.links.get_mut(&conn)?;
     let (shard, buffered) = (link.shard, link.server.buffered_bytes());
     let whole = link.server.has_frame();
     if !whole {
         // Its request is decoded, so another connection may read on.
-        sockets.lent.retain(|_, it| !(it.to == conn && it.whole));
+        machine.threads[shard]
+            .lent
+            .take_if(|it| it.to == conn && it.whole);
     }
     let told = std::mem::replace(&mut link.told, buffered);
     if std::mem::replace(&mut link.told_whole, whole) != whole || told != buffered {
@@ -248,20 +219,22 @@ fn poll(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<()> {
 }
 
 /// Takes bytes from the socket if the connection may be read. Returns whether there is something to decode.
-fn read(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<bool> {
-    let ((shard, room), now_us) = (budget(host, conn)?, host.now_us());
-    let Sockets { links, lent } = host.sockets()?;
-    let link = links.get_mut(&conn)?;
+fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
+    let ((shard, room), now_us) = (budget(host.machine(), conn)?, host.now_us());
+    let machine = host.parts().machine;
+    let (link, lent) = (
+        machine.links.get_mut(&conn)?,
+        &mut machine.threads[shard].lent,
+    );
     if link.server.has_frame() {
         return Some(true);
     }
     let (missing, buffered) = (link.server.missing(), link.server.buffered_bytes());
-    let borrower = lent.get(&shard).copied();
     let most = if room.frame_bytes > 0 {
         room.frame_bytes as usize
-    } else if missing > 0 && borrower.is_none_or(|it| it.to == conn || it.is_left(now_us)) {
-        let own = borrower.filter(|it| it.to == conn);
-        lent.insert(shard, own.unwrap_or(Lent::new(conn, now_us)));
+    } else if missing > 0 && lent.is_none_or(|it| it.to == conn || it.is_left(now_us)) {
+        lent.take_if(|it| it.to != conn);
+        lent.get_or_insert(Lent::new(conn, now_us));
         missing
     } else {
         SMALL_BYTES.saturating_sub(buffered)
@@ -275,28 +248,31 @@ fn read(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<bool> {
         if !std::mem::replace(&mut link.starved, starved) && starved {
             host.count("paused-by-frames");
             // The connection that may read on now may never send the rest.
-            host.schedule(now_us + LENT_FOR_US, conn, LinkEvent::ToServer);
+            host.schedule(now_us + LENT_FOR_US, Event::Link(conn, LinkEvent::ToServer));
         }
         return Some(false);
     }
     link.starved = false;
     let bytes = link.arrived.split_to(some);
     let read = link.server.arrived(&bytes);
-    if let Some(lent) = lent.get_mut(&shard).filter(|it| it.to == conn) {
+    if let Some(lent) = lent.as_mut().filter(|it| it.to == conn) {
         (lent.at, lent.whole) = (now_us, link.server.has_frame());
     }
-    Some(read.map_err(|close| host.malformed(close.reason)).is_ok())
+    Some(
+        read.map_err(|close| host.violate("wire", close.reason))
+            .is_ok(),
+    )
 }
 
 /// Decodes the requests that there is room for. Returns true if no whole one is left.
-fn decode(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<bool> {
-    let is_stopping = host.is_stopping();
+fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
+    let is_stopping = host.machine().stopping_since.is_some();
     loop {
         let link = host.link(conn)?;
         let Some(waiting) = link.server.waiting() else {
             return Some(!link.server.has_frame());
         };
-        let (shard, room) = budget(host, conn)?;
+        let (shard, room) = budget(host.machine(), conn)?;
         let link = host.link(conn)?;
         let is_blocked = room.of(waiting.produce, waiting.small) == 0;
         let was_blocked = std::mem::replace(&mut link.blocked, is_blocked);
@@ -332,7 +308,7 @@ fn decode(host: &mut (impl Host + ?Sized), conn: ConnId) -> Option<bool> {
                 host.answer_on_link(conn, bytes, 0);
             }
             Err(close) => {
-                host.malformed(close.reason);
+                host.violate("wire", close.reason);
                 return Some(false);
             }
         }

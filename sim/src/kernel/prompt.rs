@@ -10,14 +10,16 @@ use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
+use super::host::Host;
+use super::machine::Machine;
 use super::paths::part_of;
-use super::view::{View, SLOWEST_US};
+use crate::check::history::History;
 use crate::check::part::Part;
 use crate::load::moment::SLOW_US;
 
-/// An answer that nothing holds up comes within so long, microseconds: a Fetch of many partitions reads
-/// several segments one after another, each in a disk's 2 ms, and a shard has others to serve.
-const WITHIN_US: u64 = 60_000;
+/// A response that nothing holds up comes within the time of so many disk operations. A Fetch of many partitions reads
+/// several segments in turn, and a shard has others to serve.
+const WITHIN_OPERATIONS: u64 = 30;
 
 fn rows(request: &FetchRequest) -> impl Iterator<Item = &PartitionFetch> {
     request.topics.iter().flat_map(|topic| &topic.partitions)
@@ -120,121 +122,143 @@ fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
     })
 }
 
-impl View<'_> {
-    /// When the records of an answer had become as many as the client waits for. None if they are fewer,
-    /// or it is not known since when they could be read.
-    fn enough_at(&self, response: &FetchResponse, least: u64, begun: u64) -> Option<u64> {
-        let came = batches(response).map(|(id, base, bytes)| {
-            let at = self.node.monitor.visible(id, base, begun)?;
-            Some((at, bytes))
-        });
-        reached(came.collect::<Option<Vec<_>>>()?, least)
-    }
+/// When the records of an answer had become as many as the client waits for. None if they are fewer,
+/// or it is not known since when they could be read.
+fn enough_at(machine: &Machine, response: &FetchResponse, least: u64, begun: u64) -> Option<u64> {
+    let came = batches(response).map(|(id, base, bytes)| {
+        let at = machine.monitor.visible(id, base, begun)?;
+        Some((at, bytes))
+    });
+    reached(came.collect::<Option<Vec<_>>>()?, least)
+}
 
-    /// The same of what could be read, as far as clients know which batches there are: an answer may hold
-    /// less, as one read does not go beyond a segment.
-    fn enough_there_at(
-        &self,
-        request: &FetchRequest,
-        response: &FetchResponse,
-        begun: u64,
-    ) -> Option<u64> {
-        let mut came = Vec::new();
-        for (row, (id, offset)) in rows(request).zip(asked(request, response)) {
-            let part = self.node.monitor.part(id);
-            let known = part.and_then(|part| self.history.partitions.get(&part));
-            let sizes = known
-                .into_iter()
-                .flat_map(|known| known.sizes.range(offset..));
-            let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
-            for (base, bytes) in sizes {
-                let Some(at) = self.node.monitor.visible(id, *base, begun) else {
-                    break;
-                };
-                let counted = left.min(*bytes);
-                left -= counted;
-                came.push((at, counted));
-            }
-        }
-        reached(came, request.min_bytes as u64)
-    }
-
-    /// A Produce is answered when its time is up, whatever the disk does (`DelayedProduce.scala`).
-    fn judge_timeout(&mut self, shard: usize, conn: ConnId, call: CallId) {
-        let prompt = &mut self.node.prompt;
-        let Some((given, timeout_ms)) = prompt.produces.remove(&(conn, call)) else {
-            return;
-        };
-        let due = prompt.begun(shard, conn, given) + SLOW_US.max(timeout_ms as u64 * 1_000);
-        let late = self.now_us.saturating_sub(due.max(self.node.paused_until));
-        if late > WITHIN_US {
-            let text = format!("{call:?} of {conn:?}: {} ms after its timeout", late / 1000);
-            self.history.violate("late-timeout", text);
+/// The same of what could be read, as far as clients know which batches there are: an answer may hold
+/// less, as one read does not go beyond a segment.
+fn enough_there_at(
+    machine: &Machine,
+    history: &History,
+    request: &FetchRequest,
+    response: &FetchResponse,
+    begun: u64,
+) -> Option<u64> {
+    let mut came = Vec::new();
+    for (row, (id, offset)) in rows(request).zip(asked(request, response)) {
+        let part = machine.monitor.part(id);
+        let known = part.and_then(|part| history.partitions.get(&part));
+        let sizes = known
+            .into_iter()
+            .flat_map(|known| known.sizes.range(offset..));
+        let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
+        for (base, bytes) in sizes {
+            let Some(at) = machine.monitor.visible(id, *base, begun) else {
+                break;
+            };
+            let counted = left.min(*bytes);
+            left -= counted;
+            came.push((at, counted));
         }
     }
+    reached(came, request.min_bytes as u64)
+}
 
-    /// An answer goes out: it is no later than it may be.
-    pub(super) fn judge_promptness(
-        &mut self,
-        shard: usize,
-        (conn, call): (ConnId, CallId),
-        response: &Response,
-    ) {
-        self.judge_timeout(shard, conn, call);
-        let now = self.now_us;
-        let found = self.node.prompt.answered(now, (shard, conn, call));
-        let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {
-            return;
-        };
-        if let Some(text) = too_much(&request, response).filter(|_| request.session_epoch <= 0) {
-            self.history.violate("large-fetch", text);
+/// A Produce is answered when its time is up, whatever the disk does (`DelayedProduce.scala`).
+fn check_timeout(host: &mut impl Host, shard: usize, (conn, call): (ConnId, CallId)) {
+    let now_us = host.now_us();
+    let machine = host.parts().machine;
+    let Some((given_us, timeout_ms)) = machine.prompt.produces.remove(&(conn, call)) else {
+        return;
+    };
+    let paused_until = machine
+        .paused_until
+        .max(machine.threads[shard].paused_until);
+    let begun = machine
+        .clock
+        .mono(machine.prompt.begun(shard, conn, given_us));
+    let due = begun.plus_millis((SLOW_US / 1_000).max(timeout_ms as u64));
+    let late_us = now_us.saturating_sub(machine.clock.when_us(due).max(paused_until));
+    if late_us > WITHIN_OPERATIONS * machine.disk_us {
+        let text = format!(
+            "{call:?} of {conn:?}: {} ms after its timeout",
+            late_us / 1_000
+        );
+        host.violate("late-timeout", text);
+    }
+}
+
+/// Since when the broker has had a reason to answer a Fetch that it has `begun`.
+fn due_since(
+    host: &impl Host,
+    request: &FetchRequest,
+    response: &FetchResponse,
+    begun: u64,
+) -> Option<u64> {
+    let (machine, monitor) = (host.machine(), &host.machine().monitor);
+    let visible = match request.min_bytes > 1 {
+        false => asked(request, response)
+            .filter_map(|(id, offset)| monitor.visible(id, offset, begun))
+            .min(),
+        true => enough_at(machine, response, request.min_bytes as u64, begun)
+            .or_else(|| enough_there_at(machine, host.load(), request, response, begun)),
+    };
+    let removed = unknown(request, response)
+        .filter_map(|part| monitor.removed(part).filter(|at| *at > begun));
+    // What a slow disk was given takes its time after that as well.
+    let is_disk_well = |since: &u64| {
+        *since
+            >= machine
+                .slow_end
+                .max(machine.stalled_until + machine.disk_us)
+    };
+    removed.chain(visible).min().filter(is_disk_well)
+}
+
+/// A response goes out. It is neither later nor larger than it may be.
+pub fn check(
+    host: &mut impl Host,
+    shard: usize,
+    (conn, call): (ConnId, CallId),
+    response: &Response,
+) {
+    check_timeout(host, shard, (conn, call));
+    let now_us = host.now_us();
+    let found = host
+        .parts()
+        .machine
+        .prompt
+        .answered(now_us, (shard, conn, call));
+    let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {
+        return;
+    };
+    // In a session, neither the request nor the response names all partitions.
+    if request.session_epoch > 0 {
+        return;
+    }
+    if let Some(text) = too_much(&request, response) {
+        host.violate("large-fetch", text);
+    }
+    let is_served = host.machine().stopping_since.is_none() && response.error == ErrorCode::None;
+    let since = due_since(host, &request, response, begun).filter(|_| is_served);
+    let Some((since, stood_us)) = since.and_then(|it| Some((it, host.stood_still_us(it)?))) else {
+        return;
+    };
+    if since > begun {
+        host.count("woken-in-time");
+        if request.min_bytes > 1 {
+            host.count("woken-for-enough");
         }
-        if self.is_stopping()
-            || self.node.starts_since.is_some()
-            || response.error != ErrorCode::None
-            // In a session neither names all partitions.
-            || request.session_epoch > 0
-        {
-            return;
-        }
-        let visible = match request.min_bytes > 1 {
-            false => asked(&request, response)
-                .filter_map(|(id, offset)| self.node.monitor.visible(id, offset, begun))
-                .min(),
-            true => self
-                .enough_at(response, request.min_bytes as u64, begun)
-                .or_else(|| self.enough_there_at(&request, response, begun)),
-        };
-        let removed = unknown(&request, response)
-            .filter_map(|part| self.node.monitor.removed(part).filter(|at| *at > begun));
-        let Some(since) = removed.chain(visible).min() else {
-            return;
-        };
-        // What a slow disk was given takes its time after that as well.
-        let stalled = self.node.stalled_until + SLOWEST_US;
-        if since < self.node.slow_end.max(stalled) {
-            return;
-        }
-        let stood = self.node.troubles.idle_us(now) - self.node.troubles.idle_us(since);
-        let late = (now - since).saturating_sub(stood);
-        if since > begun {
-            self.mark("woken-in-time");
-            if request.min_bytes > 1 {
-                self.mark("woken-for-enough");
-            }
-        }
-        if late > WITHIN_US {
-            let text = format!("{call:?} of {conn:?}: {} ms, {request:?}", late / 1000);
-            self.history.violate("late-fetch", text);
-        }
+    }
+    let late_us = (now_us - since).saturating_sub(stood_us);
+    if late_us > WITHIN_OPERATIONS * host.machine().disk_us {
+        let text = format!("{call:?} of {conn:?}: {} ms, {request:?}", late_us / 1_000);
+        host.violate("late-fetch", text);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kernel::pending::Prompt;
     use crate::load::ops::fetch_request;
-    use crate::world::fetches::Prompt;
     use seedlog_core::api::{PerTopic, Request, TopicFetched};
     use seedlog_core::batch::{build_batch, BatchSpec};
     use seedlog_core::contract::Input;

@@ -1,0 +1,128 @@
+//! Carries out a shard's effects.
+
+use bytes::Bytes;
+use seedlog_core::api::Response;
+use seedlog_core::contract::{Effects, Input};
+use seedlog_core::disk::{DiskOp, DiskRequest};
+use seedlog_core::ids::{CallId, ConnId, ShardId};
+
+use super::host::{Host, Parts};
+use super::machine::Event;
+use super::prompt;
+use super::sockets::Sockets;
+use crate::disk::path_of;
+use crate::draws::number_of;
+use crate::trace::{short, words, Actor, Kind};
+
+pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
+    let machine = host.machine();
+    let (life, key, actor) = (machine.life, machine.key(shard), machine.actor(shard));
+    if out != Effects::default() {
+        host.parts()
+            .trace
+            .event(actor, Kind::Effects, &out, || short(&out));
+    }
+    for op in out.disk {
+        let done_us = disk_done_us(host, &op.request);
+        host.schedule(done_us, Event::Disk { life, shard, op });
+    }
+    for job in out.work {
+        let mut draw = host.parts().draws.of("work-time", key);
+        let took_us = host
+            .long_job_us(&mut draw)
+            .unwrap_or_else(|| draw.between(20, 3_000));
+        host.schedule(host.now_us() + took_us, Event::Work { life, shard, job });
+    }
+    for (to, message) in out.neighbours {
+        let (from, shard) = (ShardId(shard as u16), usize::from(to.0));
+        let link = ConnId(u64::MAX - u64::from(from.0) * 64 - u64::from(to.0));
+        let at_us = host.in_order("neighbour", (link, true), (1, 60));
+        let input = Input::Neighbour { from, message };
+        host.schedule(at_us, Event::Input { life, shard, input });
+    }
+    out.peers.iter().for_each(|it| host.send_to_peer(it));
+    for note in out.notes {
+        host.parts()
+            .trace
+            .event(actor, Kind::Note, (), || words::noted(&note));
+        host.noted(shard, &note);
+    }
+    for (conn, call, response) in out.replies {
+        prompt::check(host, shard, (conn, call), &response);
+        reply(host, (conn, call), response);
+    }
+    for (conn, why) in out.closes {
+        host.closed(shard, conn, why);
+    }
+    if let Some(halt) = out.halt {
+        host.parts()
+            .trace
+            .event(actor, Kind::Halt, (), || short(&halt));
+        host.halted(shard, halt);
+    }
+}
+
+/// The disk takes its time over each operation, and those of one file end in their order.
+fn disk_done_us(host: &mut impl Host, request: &DiskRequest) -> u64 {
+    if let Some(done_us) = host.overtaken_until(request) {
+        return done_us;
+    }
+    let (now_us, path) = (host.now_us(), number_of(path_of(request)));
+    let Parts { machine, draws, .. } = host.parts();
+    let times = if now_us < machine.slow.0 {
+        machine.slow.1
+    } else {
+        1
+    };
+    let mut draw = draws.of("disk-time", path ^ machine.index as u64);
+    let took_us = draw.between(50, machine.disk_us) * times;
+    let done_us = machine.last_done.entry(path).or_default();
+    *done_us = (now_us.max(machine.stalled_until) + took_us).max(*done_us + 1);
+    if times > 1 {
+        // Behind a stall it ends long after the disk was slow.
+        machine.slow_end = machine.slow_end.max(*done_us);
+    }
+    *done_us
+}
+
+pub fn end_disk_op(host: &mut impl Host, shard: usize, op: &DiskOp) {
+    let read = match &op.request {
+        DiskRequest::Read { file, .. } => file,
+        _ => "",
+    };
+    if read.ends_with(".log") {
+        host.count("cold-read");
+    }
+    let result = host.run_disk(shard, &op.request);
+    if read.ends_with(".seal") && result.is_ok() && host.looks_inside() {
+        let thread = host.parts().machine.threads.get_mut(shard);
+        thread
+            .into_iter()
+            .for_each(|it| it.rows_given.push(read.into()));
+    }
+    host.deliver(shard, Input::Disk { op: op.op, result });
+}
+
+/// Counts the faults that the disk has met.
+pub fn count_fired(host: &mut impl Host) {
+    for name in std::mem::take(&mut host.parts().machine.disk.fired) {
+        host.count(name);
+    }
+}
+
+/// Encodes a response, and gives it to its socket.
+fn reply(host: &mut impl Host, (conn, call): (ConnId, CallId), response: Response) {
+    let Parts { machine, trace, .. } = host.parts();
+    let Some(link) = machine.links.get_mut(&conn) else {
+        return;
+    };
+    let (held, said) = (
+        response.held_bytes(),
+        trace.keeps().then(|| words::told(&response)),
+    );
+    link.server.reply(call, response);
+    let bytes = Bytes::from(link.server.take_output().concat());
+    let client = Actor::Client(link.client as u16);
+    trace.event(client, Kind::Reply, &bytes, || said.unwrap_or_default());
+    host.answer_on_link(conn, bytes, held);
+}

@@ -1,0 +1,49 @@
+//! Runs a broker on a simulated machine, as `node` does on a real one. Every run uses it for each of its nodes.
+//!
+//! - `machine.rs`: a node's state and events; `host.rs`: what a world must supply; `queue.rs`: its events by time
+//! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects; `link.rs`, `sockets.rs`: clients' connections
+//! - `marks.rs`, `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `paths.rs`: the checks of one node
+
+mod effects;
+pub mod files;
+mod host;
+mod link;
+mod machine;
+mod marks;
+pub mod paths;
+mod pending;
+mod process;
+mod prompt;
+pub mod queue;
+mod rest;
+mod rows;
+mod sockets;
+
+use seedlog_core::limits::Limits;
+
+pub use effects::count_fired;
+pub use host::{queue_input, Host, Parts};
+pub use link::Link;
+pub use machine::{Event, LinkEvent, Machine};
+pub use marks::Monitor;
+pub use process::{kill, panic_text, start, take, turn, waits_for_tasks, Step};
+pub use rest::unrest;
+pub use sockets::Sockets;
+
+/// Pools so small that a few clients use them up.
+pub const SMALL_POOLS: Limits = Limits {
+    request_max_bytes: 1 << 20,
+    produce_bytes: 8 << 10,
+    request_bytes: 1 << 10,
+    parked_bytes: 2 << 10,
+    frame_bytes: 8 << 10,
+    fetch_bytes: 96 << 10,
+    reply_bytes: 32 << 10,
+    small_answer_bytes: 512,
+    small_request_bytes: 512,
+    jobs_per_shard: 2,
+    pressed_pace_bytes: 32,
+    unsent_per_connection: 24 << 10,
+    stalled_reader_ms: 1_000,
+    ..Limits::DEFAULT
+};

@@ -1,0 +1,236 @@
+//! A broker's process starts, takes turns, and dies.
+
+use std::any::Any;
+
+use seedlog_core::config::Config;
+use seedlog_core::contract::{Effects, Input, Note};
+use seedlog_core::ids::ShardId;
+use seedlog_core::shard::Shard;
+use seedlog_core::work;
+
+use super::effects::{carry_out, count_fired, end_disk_op};
+use super::host::{Host, Parts};
+use super::machine::{Event, LinkEvent, Machine};
+use super::rows;
+use super::sockets::Sockets;
+use crate::choices::Choices;
+use crate::draws::Draws;
+use crate::trace::{short, Actor, Kind};
+
+/// A shard's indexes are built anew and compared every so many turns. A wrong entry stays until then.
+const CHECK_ALL_EVERY: u64 = 16;
+/// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
+const SPINS_MAX: u32 = 100;
+const SPIN_US: u64 = 1_000;
+/// A shard's task takes its turn at most about this late.
+const TASK_LATE_US: u64 = 300;
+
+/// How far a step got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The run is over.
+    Over,
+    /// Nothing is due before a shard's task has taken its turn.
+    Idle,
+    /// An event happened after so many microseconds.
+    Passed(u64),
+}
+
+/// A task on this machine must take its turn before the event that is due at `next_us`.
+pub fn waits_for_tasks(machine: &Machine, now_us: u64, next_us: Option<u64>) -> bool {
+    !machine.owed.is_empty() && next_us.is_none_or(|it| it > now_us + TASK_LATE_US)
+}
+
+/// Boots a shard for each config. `seed` is the run's.
+pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
+    let Parts { machine, trace, .. } = host.parts();
+    machine.life += 1;
+    let life = machine.life;
+    trace.event(Actor::Broker, Kind::Start, (life, &machine.disk), || {
+        format!("life {life} starts")
+    });
+    machine.threads = vec![Default::default(); configs.len()];
+    let mut seeds = Choices::new(seed, "incarnation", life | (machine.index as u64) << 32);
+    let now_us = host.now_us();
+    host.parts().machine.monitor.begins(now_us);
+    for (shard, config) in configs.into_iter().enumerate() {
+        let mut out = Effects::default();
+        let booted = Shard::boot(config, seeds.seed(), host.now(), &mut out);
+        host.parts().machine.shards.push(booted);
+        carry_out(host, shard, out);
+    }
+}
+
+/// The process dies. `draws` decide what becomes of the disk operations that it had under way.
+pub fn kill(host: &mut impl Host, draws: &mut Draws) {
+    let open = host.machine().disk_requests(host.events());
+    let machine = host.parts().machine;
+    machine.shards.clear();
+    machine.threads.clear();
+    machine.links.clear();
+    machine.owed.clear();
+    machine.prompt.clear();
+    machine.monitor.forget_hosts();
+    machine.stopping_since = None;
+    machine.disk.abandon(&open, draws);
+    count_fired(host);
+    let Parts { machine, trace, .. } = host.parts();
+    trace.event(Actor::Broker, Kind::Stop, machine.life, || "gone".into());
+    machine.life += 1;
+}
+
+/// An event of this machine is due.
+pub fn take(host: &mut impl Host, event: Event) {
+    let present = host.machine().life;
+    match event {
+        Event::Link(conn, LinkEvent::ToServer) => host.at_server(conn),
+        Event::Link(conn, LinkEvent::ToClient) => host.reached_client(conn),
+        Event::Link(conn, LinkEvent::Dies) => host.reset_link(conn, 0),
+        Event::Turn { life, shard } if life == present => turn_or_owe(host, shard),
+        Event::Timer { life, shard, at_us } if life == present => {
+            let thread = host.parts().machine.threads.get_mut(shard);
+            if thread
+                .and_then(|it| it.timer_us.take_if(|it| *it == at_us))
+                .is_some()
+            {
+                turn_or_owe(host, shard);
+            }
+        }
+        Event::Input { life, shard, input } if life == present => host.deliver(shard, input),
+        Event::Disk { life, shard, op } if life == present => end_disk_op(host, shard, &op),
+        Event::Work { life, shard, job } if life == present => {
+            host.count("work");
+            let result = work::run(&job.request);
+            host.deliver(shard, Input::Work { id: job.id, result });
+        }
+        _ => {}
+    }
+}
+
+fn turn_or_owe(host: &mut impl Host, shard: usize) {
+    match host.machine().has_tasks {
+        true => drop(host.parts().machine.owed.insert(shard)),
+        false => turn(host, shard),
+    }
+}
+
+/// One turn of a shard: it handles some of its inputs, settles, and is checked. Then its effects are carried out.
+pub fn turn(host: &mut impl Host, shard: usize) {
+    let (machine, now_us) = (host.machine(), host.now_us());
+    let Some(thread) = machine.threads.get(shard).filter(|it| !it.has_halted) else {
+        return;
+    };
+    let (life, paused_until) = (machine.life, thread.paused_until.max(machine.paused_until));
+    if paused_until > now_us {
+        return host.schedule(paused_until, Event::Turn { life, shard });
+    }
+    let (had_no_input, was_stalled) = (
+        thread.inbox.is_empty(),
+        machine.shards[shard].waits_for_room(),
+    );
+    let out = handle_inputs(host, shard);
+    if !was_stalled && host.machine().shards[shard].waits_for_room() {
+        host.count("ring-stalled");
+    }
+    check(host, shard, &out);
+    schedule_next(host, shard, had_no_input && out == Effects::default());
+    let is_silent = out.replies.is_empty() && out.neighbours.is_empty();
+    if is_silent && out.notes.contains(&Note::DuplicateSequence) {
+        host.count("parked-duplicate");
+    }
+    carry_out(host, shard, out);
+    rows::check(host, shard);
+    host.look_at_waiting_links(shard);
+    host.turned(shard);
+}
+
+fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
+    let (now, now_us) = (host.now(), host.now_us());
+    let Parts {
+        machine,
+        draws,
+        trace,
+    } = host.parts();
+    let (actor, mut draw) = (machine.actor(index), draws.of("turn", machine.key(index)));
+    let size = if draw.chance(1, 3) {
+        1
+    } else {
+        draw.between(1, 16)
+    };
+    let (thread, shard) = (&mut machine.threads[index], &mut machine.shards[index]);
+    thread.is_scheduled = false;
+    machine.prompt.look(now_us, index, shard);
+    if shard.appetite().large_bytes.contains(&0) {
+        thread.full_us = now_us;
+    }
+    let mut out = Effects::default();
+    for input in thread.inbox.drain(..thread.inbox.len().min(size as usize)) {
+        trace.event(actor, Kind::Input, &input, || short(&input));
+        machine.prompt.given(now_us, &input);
+        shard.handle(now, input, &mut out);
+        machine.inputs += 1;
+    }
+    shard.settle(now, &mut out);
+    out
+}
+
+/// The shard's own invariants hold, and nothing waits in it without need.
+fn check(host: &mut impl Host, index: usize, out: &Effects) {
+    let (now_us, looks_inside) = (host.now_us(), host.looks_inside());
+    let machine = host.parts().machine;
+    let (thread, shard) = (&mut machine.threads[index], &machine.shards[index]);
+    let went_back = machine.monitor.look(now_us, ShardId(index as u16), shard);
+    machine.prompt.look(now_us, index, shard);
+    thread.turns += 1;
+    if looks_inside {
+        match thread.turns % CHECK_ALL_EVERY {
+            0 => shard.check(),
+            _ => shard.check_turn(),
+        }
+        thread.in_vain = if shard.waits_in_vain() {
+            thread.in_vain + 1
+        } else {
+            0
+        };
+        if thread.in_vain == 3 {
+            host.violate(
+                "waits-in-vain",
+                format!("shard {index}: something waits for room that is there"),
+            );
+        }
+    }
+    host.settled(index, out, went_back);
+}
+
+/// Schedules the shard's next turn: at once if it has more inputs, and at its next deadline.
+fn schedule_next(host: &mut impl Host, shard: usize, was_idle: bool) {
+    let now_us = host.now_us();
+    let machine = host.parts().machine;
+    let deadline = machine.shards[shard].next_deadline();
+    let deadline_us = deadline.map(|at| machine.clock.when_us(at).max(now_us + 1));
+    let (life, thread) = (machine.life, &mut machine.threads[shard]);
+    let spins = was_idle && deadline_us.is_some_and(|at| at < now_us + SPIN_US);
+    thread.spins = if spins { thread.spins + 1 } else { 0 };
+    if thread.spins == SPINS_MAX {
+        return host.violate(
+            "busy-loop",
+            format!("shard {shard} takes turn after turn, and does nothing"),
+        );
+    }
+    let timer_us = deadline_us.filter(|at| thread.timer_us.is_none_or(|it| *at < it));
+    thread.timer_us = timer_us.or(thread.timer_us);
+    if !thread.inbox.is_empty() {
+        thread.is_scheduled = true;
+        host.schedule(now_us + 1, Event::Turn { life, shard });
+    }
+    if let Some(at_us) = timer_us {
+        host.schedule(at_us, Event::Timer { life, shard, at_us });
+    }
+}
+
+/// What a panic said.
+pub fn panic_text(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+    text.unwrap_or("a panic without a text").to_string()
+}

@@ -1,0 +1,53 @@
+//! What a broker must not hold or have left to do once its clients are silent.
+
+use seedlog_core::partition::Replica;
+
+use super::machine::Machine;
+
+/// The folder of a partition whose first segment retention by size is to remove.
+fn too_much(replica: &Replica) -> Option<&str> {
+    let (_, limit) = replica.log().config().retention();
+    let (first, others) = replica.log().segments().split_first()?;
+    let left = others.iter().map(|it| it.size).sum::<u64>() + replica.log().tail_bytes();
+    // A follower takes its log start from the leader, whose segments end elsewhere.
+    let due = !replica.is_follower()
+        && limit >= 0
+        && left >= limit as u64
+        && first.end <= replica.high_watermark();
+    (due && !others.is_empty() && !replica.is_quarantined()).then_some(replica.log().dir())
+}
+
+/// The first reason why this machine's broker is not at rest.
+pub fn unrest(machine: &Machine) -> Option<String> {
+    if !machine.is_up() {
+        return Some("the broker is down".into());
+    }
+    for (index, shard) in machine.shards.iter().enumerate() {
+        if let Some(reason) = shard.unrest() {
+            return Some(format!("shard {index}: {reason}"));
+        }
+        let (known, links) = (shard.connections(), machine.links.values());
+        let open = links.filter(|link| link.shard == index).count();
+        if known != open {
+            return Some(format!(
+                "shard {index} has {known} connections, and {open} are open"
+            ));
+        }
+    }
+    for log in machine.topic_replicas().map(Replica::log) {
+        if log
+            .tail()
+            .front()
+            .is_some_and(|it| it.row.next <= log.start())
+        {
+            return Some(format!(
+                "{:?} keeps a batch that its log start has passed",
+                log.id()
+            ));
+        }
+    }
+    let dir = machine.topic_replicas().find_map(too_much)?;
+    Some(format!(
+        "{dir} has more segments than retention.bytes leaves"
+    ))
+}
