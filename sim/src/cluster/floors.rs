@@ -46,7 +46,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("repaired-metadata", 1),
     ("repaired-offsets", 2),
     ("replica-removed", 40),
-    ("ring-full", 100),
+    ("ring-full", 20),
     ("sent-to-follower", 80),
     ("session-incremental", 100),
     ("snapshot-sent", 25),

@@ -125,11 +125,35 @@ impl Plan {
             for_ms: 0,
             value,
         };
-        plan.faults
-            .insert(plan.faults.partition_point(|it| it.at_ms < at_ms), oracle);
+        plan.insert(oracle);
+        plan.add_kind_in_turn(&mut draw);
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
         plan
+    }
+
+    /// Seeds take the kinds of faults in turn, so that a short campaign has each.
+    fn add_kind_in_turn(&mut self, draw: &mut Choices) {
+        let kind = Kind::ALL[self.seed as usize % Kind::ALL.len()];
+        if kind == Kind::Oracle || (kind.loses_folder() && self.least_copies == 1) {
+            return;
+        }
+        for _ in 0..2 {
+            let (at_ms, node) = (draw.between(1_000, self.chaos_ms), draw.below(self.brokers));
+            let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
+            self.insert(Fault::new(
+                at_ms,
+                kind,
+                Target::Node(node as usize),
+                for_ms,
+                draw.below(10_000),
+            ));
+        }
+    }
+
+    fn insert(&mut self, fault: Fault) {
+        let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
+        self.faults.insert(place, fault);
     }
 
     /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
@@ -191,9 +215,13 @@ impl Plan {
     fn strand_first_replica(&mut self, draw: &mut Choices) {
         let at_ms = draw.between(1_000, self.chaos_ms - 4_000);
         for (after_ms, node, for_ms) in [(0, 0, 1_900), (1_800, 1, 2_500)] {
-            let fault = Fault::new(at_ms + after_ms, Kind::Crash, Target::Node(node), for_ms, 0);
-            let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
-            self.faults.insert(place, fault);
+            self.insert(Fault::new(
+                at_ms + after_ms,
+                Kind::Crash,
+                Target::Node(node),
+                for_ms,
+                0,
+            ));
         }
     }
 

@@ -70,8 +70,9 @@ fn a_card_names_the_observation_that_a_failure_contradicts() {
         "{inside:?}"
     );
     let mut runs = (0..40).map(|seed| explain(&plan.with_seed(seed), options));
+    // Under some timings a producer notices the loss first, by an error that contradicts no single observation.
     let run = runs
-        .find(|it| it.findings.violation.is_some())
+        .find(|it| it.findings.rule().is_some_and(|it| it != "implausible"))
         .expect("the bug shows");
     let card = run.card().expect("it has failed");
     let earlier = card.lines().find(|it| it.starts_with("  earlier"));
