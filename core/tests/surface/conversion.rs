@@ -16,6 +16,7 @@ use crate::driver::{self, Driver};
 
 const KEPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/tests/folders");
 
+#[allow(clippy::disallowed_methods, reason = "the test reads kept directories")]
 fn load(root: &Path, dir: &Path, disk: &mut Disk) {
     for entry in fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();

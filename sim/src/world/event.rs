@@ -5,7 +5,10 @@ use crate::plan::Fault;
 
 /// Something that will happen.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "nearly all events are the kernel's, so a box would only add an allocation")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all events are the kernel's, so a box would only add an allocation"
+)]
 pub enum Event {
     Kernel(kernel::Event),
     Act {
