@@ -13,8 +13,8 @@ use seedlog_core::format::ring::{
 use seedlog_core::format::JournalFault;
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::image::{
-    encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, TopicRecord,
+    encode_records, ConfigEntry, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord,
+    Record, RemoveTopicRecord, TopicRecord,
 };
 use seedlog_core::metadata::METADATA;
 use seedlog_core::partition::Replica;
@@ -348,6 +348,29 @@ fn partitions_without_any_metadata_are_refused_at_the_start() {
             "it is missing or blank",
         );
     }
+}
+
+/// A first controller enters the founders before any of them registers.
+#[test]
+fn metadata_without_a_registration_is_refused_unless_its_cluster_is_new() {
+    let with_member = |incarnation| {
+        let member = MemberRecord {
+            incarnation,
+            ..MemberRecord::default()
+        };
+        let records = [
+            Record::Member(member),
+            Record::Controller(Default::default()),
+        ];
+        let blocks = [vec![create(METADATA, METADATA_DIR)], ledger(0, &records)];
+        Start::with_metadata(&blocks, 1)
+    };
+    assert!(with_member(0).driver.is_ready());
+    refused_for(
+        with_member(7),
+        METADATA_DIR,
+        "first records are missing, and no snapshot holds them",
+    );
 }
 
 /// A start with more shards that ran out of room leaves a later shard's journal and lacks an earlier one. Going

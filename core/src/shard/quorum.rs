@@ -180,6 +180,8 @@ impl Shard {
 
 /// Why a sole voter must not append to this metadata. A new cluster may have had a controller and no registration yet.
 fn fault_of(image: &Image) -> Option<String> {
-    let is_new = image.controller().is_some() && image.brokers().is_empty();
+    let is_new = image.controller().is_some()
+        && image.brokers().is_empty()
+        && image.members().values().all(|it| it.incarnation == 0);
     image.fault().filter(|_| !is_new)
 }
