@@ -91,13 +91,13 @@ impl Script for Abuser {
         let (subject, refusals) = match response {
             // The controller may know of the topic's deletion.
             Response::AlterPartitionReassignments(_) => (
-                Subject::Controller,
+                Subject::Reassignment,
                 &[ErrorCode::UnknownTopicOrPartition][..],
             ),
             _ => (Subject::Partition(self.id), &[][..]),
         };
         scene.allows(
-            "What cannot be",
+            "an invalid request",
             subject,
             error,
             &[self.refusals, refusals].concat(),

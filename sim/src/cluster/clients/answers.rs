@@ -6,6 +6,9 @@ use seedlog_core::ids::PartitionId;
 use super::scene::Scene;
 use crate::cluster::findings::{require, Verdict};
 
+/// A controller refuses moves for 3 s on its own clock after its disk was last full.
+const REFUSES_MOVES_US: u64 = 3_070_000;
+
 /// What a request depends on.
 #[derive(Clone, Copy, Debug)]
 pub enum Subject {
@@ -17,6 +20,8 @@ pub enum Subject {
     Coordinator(PartitionId),
     /// The controller, through the broker that was asked.
     Controller,
+    /// The controller, for a move of replicas.
+    Reassignment,
 }
 
 impl Scene<'_> {
@@ -57,6 +62,10 @@ impl Scene<'_> {
                 let leader = troubles.partitions.get(&id).map(|it| it.leader);
                 !is_asked_well || leader.is_none_or(|it| !troubles.is_steady(id, it, since_us))
             }
+            (Subject::Reassignment, KafkaStorageError) => {
+                troubles.has_controller_failed(since_us.saturating_sub(REFUSES_MOVES_US))
+            }
+            (Subject::Reassignment, _) => self.explains(Subject::Controller, error),
             (Subject::Controller, KafkaStorageError) => troubles.has_controller_failed(since_us),
             (
                 Subject::Controller,

@@ -71,7 +71,7 @@ impl Mover {
         let refusals = [NOT_NOW, &refusals[..=usize::from(self.target.is_none())]].concat();
         scene.allows(
             "AlterPartitionReassignments",
-            Subject::Controller,
+            Subject::Reassignment,
             error,
             &refusals,
         )?;
