@@ -14,7 +14,7 @@ pub fn plan_of(what: &str) -> Result<Plan, String> {
     }
 }
 
-/// The plan in a cluster's scenario. `None` for a trace file, and for a standalone broker's `sim 2`.
+/// The plan in a cluster's scenario. `None` for a trace file, and for a single broker's `sim 2`.
 pub fn cluster_plan(file: &Path) -> Result<Option<cluster::Plan>, String> {
     if std::fs::read(file).is_ok_and(|bytes| is_trace(&bytes)) {
         return Ok(None);

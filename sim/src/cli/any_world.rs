@@ -1,4 +1,4 @@
-//! The commands that take a run of either world. Each passes it on to the standalone broker's code or the cluster's.
+//! The commands that take a run of either world. Each passes it on to the single broker's code or the cluster's.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -48,8 +48,11 @@ pub fn diff(a: &str, b: &str, no_madsim: bool) -> Result<ExitCode, String> {
     match (Which::of(a).cluster_plan()?, Which::of(b).cluster_plan()?) {
         (None, None) => alone::diff(a, b, no_madsim),
         (Some(a), Some(b)) if !no_madsim => Ok(one::diff([&a, &b])),
-        (Some(_), Some(_)) => Err("--no-madsim is for a standalone broker; a cluster's events are recorded without madsim".into()),
-        _ => Err("one of these is a cluster's run, and the other a standalone broker's".into()),
+        (Some(_), Some(_)) => Err(
+            "--no-madsim is for a single broker; a cluster's events are recorded without madsim"
+                .into(),
+        ),
+        _ => Err("one of these is a cluster's run, and the other a single broker's".into()),
     }
 }
 

@@ -69,7 +69,7 @@ impl Which {
         }
     }
 
-    /// The run of a standalone broker.
+    /// The run of a single broker.
     pub fn run(&self) -> Result<Run, String> {
         Ok(Run {
             knobs: knobs(self.bug.as_deref())?,

@@ -68,7 +68,7 @@ fn of_a_cluster(plan: &cluster::Plan, text: &str) {
     }
 }
 
-fn of_a_standalone_broker(name: &str, text: &str) {
+fn of_a_single_broker(name: &str, text: &str) {
     let plan = Plan::from_text(text).expect("a plan");
     assert_eq!(Plan::format(text).as_deref(), Ok(text), "seedlog-sim fmt");
     assert!(
@@ -99,11 +99,11 @@ fn run(name: &str) {
     let text = scenario::read_text(&file).expect("it is text");
     match scenario::cluster_plan(&file).expect("it is a scenario") {
         Some(plan) => of_a_cluster(&plan, &text),
-        None => of_a_standalone_broker(name, &text),
+        None => of_a_single_broker(name, &text),
     }
 }
 
-fn each_standalone_fault_has_a_scenario() {
+fn each_single_broker_fault_has_a_scenario() {
     let files = FaultKind::ALL.iter().copied().map(file_of);
     assert_eq!(
         Vec::from_iter(files.filter(|it| !root().join(it).exists())),
@@ -130,8 +130,8 @@ fn trial(name: String, test: impl FnOnce() + Send + 'static) -> Trial {
 fn main() -> ExitCode {
     let mut trials = vec![
         trial(
-            "each_standalone_fault_has_a_scenario".into(),
-            each_standalone_fault_has_a_scenario,
+            "each_single_broker_fault_has_a_scenario".into(),
+            each_single_broker_fault_has_a_scenario,
         ),
         trial(
             "the_index_lists_each_story_and_folder".into(),
