@@ -162,6 +162,14 @@ impl Troubles {
         all.any(|(from, until)| *from <= now_us && *until >= since_us)
     }
 
+    /// Since then the broker has stood still or started, or its disk has failed it.
+    pub(crate) fn is_disturbed_since(&self, since_us: u64, now_us: u64) -> bool {
+        let overlaps = |(from, until): &(u64, u64)| *from <= now_us && *until >= since_us;
+        self.writes_since(since_us, now_us)
+            || self.still.iter().any(overlaps)
+            || self.reads.iter().any(|at| *at >= since_us)
+    }
+
     /// A read of this offset may fail, or of any with -1: it is damaged, or one went wrong since then.
     pub fn reads_since(&self, part: Part, offset: i64, since_us: u64) -> bool {
         self.reads.iter().any(|at| *at >= since_us) || self.is_damaged(part, offset)

@@ -97,6 +97,11 @@ impl World {
                 node.disk
                     .patch(&wound.file, wound.at, &[wound.before[0] ^ 1])
             }
+            Harm::Overwritten | Harm::Unwritten => {
+                let bytes = wound.misdirected_bytes(&node.disk);
+                node.disk.patch(&wound.file, wound.at, &bytes);
+                self.findings.count("misdirected-write");
+            }
             Harm::BadSector => node.disk.spoil(&wound.file, wound.at),
             Harm::LoseSegment | Harm::LoseRows => node.disk.lose(&wound.file),
         }

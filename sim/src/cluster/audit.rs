@@ -29,7 +29,7 @@ impl World {
                 self.audit_producers(log).map_err(named)?;
             }
         }
-        Ok(())
+        self.keeps_foreign_segments()
     }
 
     /// What a compaction had made of records that a start has only in its journal cannot be told from what an older journal has
@@ -54,12 +54,18 @@ impl World {
                         .iter()
                         .any(|it| it.rsplit_once('.').is_some_and(|it| path.starts_with(it.0)))
             };
-            let file = unknown_file(
-                &node.shards,
-                &node.disk,
-                |it| is_torn(it) || self.damage.may_be_aside(node.id.0 as usize, it),
-                |_| false,
-            );
+            // A broker scans a directory for foreign segments only before it writes there.
+            let is_scanned = |path: &str| {
+                let mut logs = node.replicas().map(|it| it.log());
+                logs.any(|it| it.dir() == dir_of(path) && it.listed())
+            };
+            let may_stay = |path: &str| {
+                is_torn(path)
+                    || self.damage.may_be_aside(node.index, path)
+                    || (self.damage.is_foreign(node.index, path)
+                        && (path.contains(SET_ASIDE) || !is_scanned(path)))
+            };
+            let file = unknown_file(&node.shards, &node.disk, may_stay, |_| false);
             require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
             let unrest = kernel::unrest(node);
             require!(unrest.is_none(), "leak", "{:?}: {unrest:?}", node.id);

@@ -13,6 +13,8 @@ use crate::trace::words;
 
 impl World {
     fn scene(&mut self, index: usize) -> (&mut Client, Scene<'_>) {
+        self.history
+            .allow_retention(&self.plan.workload.topics, self.now_us);
         let client = &mut self.clients[index];
         let scene = Scene {
             plan: &self.plan,

@@ -51,7 +51,8 @@ impl World {
         use Harm::*;
         let mut draw = self.draws.of("wound", node as u64);
         let lost = draw.pick(&[LoseSegment, LoseRows]);
-        let harm = draw.pick(&[FlipPlace, FlipBatch, FlipRow, BadSector, lost]);
+        let misdirected = draw.pick(&[Overwritten, Overwritten, Unwritten]);
+        let harm = draw.pick(&[FlipPlace, FlipBatch, FlipRow, BadSector, lost, misdirected]);
         let at = (id, draw.between(first, last) as i64);
         let mut wound = Wound::at(
             &self.nodes[node],

@@ -227,6 +227,7 @@ impl World {
                 }
             }
             Kind::Restore => self.restore(index, until_us),
+            Kind::ForeignSegment => self.place_foreign(index, until_us, draw),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
                 (node.wanted_shards, node.was_resharded) = (other, true);
@@ -270,6 +271,7 @@ impl World {
         node.wipes += 1;
         (node.backup, node.is_restored, node.damaged_journal) = (None, false, None);
         self.damage.wounds.retain(|it| it.node != index);
+        self.damage.foreign.retain(|it, _| it.0 != index);
         self.monitor.wiped(index, node.directory());
     }
 

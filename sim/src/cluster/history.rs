@@ -1,5 +1,7 @@
 //! The black box: what clients have sent, and what they were told.
 
+mod retention;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -93,7 +95,9 @@ pub struct Known {
     skipped: BTreeSet<i64>,
     /// Offsets by producer and record.
     ordered: BTreeMap<(i64, usize), i64>,
-    /// The highest log start that was asked for, and the highest that was acknowledged.
+    /// Records that were sent, and whose offset no client has learnt.
+    unplaced: BTreeSet<usize>,
+    /// The highest log start that was asked for or that retention allows, and the highest that was acknowledged.
     pub start_asked: i64,
     pub start_acked: i64,
     /// The highest log start at which a replica has begun anew. As in Kafka, it knows no producer's batches below that.
@@ -207,7 +211,8 @@ impl History {
     pub fn record(&mut self, id: PartitionId, key: u8, size: usize, timestamp: i64) -> Record {
         let mut record = crate::load::records::record(self.sent.len() as u64, timestamp, size);
         record.key = Some(vec![0, key].into());
-        let not_before = self.log(id).end();
+        let (not_before, number) = (self.log(id).end(), self.sent.len());
+        self.log(id).unplaced.insert(number);
         self.sent.push(Sent {
             id,
             record: record.clone(),
@@ -296,6 +301,7 @@ impl History {
             "refused-is-there",
             "at {offset}: {sent:?}"
         );
+        log.unplaced.remove(&number);
         let known = *log.numbers.entry(offset).or_insert(number);
         require!(
             self.contradicted

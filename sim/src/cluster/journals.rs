@@ -1,10 +1,13 @@
-//! A node whose journal, checkpoint log or local store is damaged.
+//! A node whose journal, checkpoint log or local store is damaged, or does not list one of its segments.
 //!
-//! It must refuse to start and leave the file alone, or else still have all that it had. After a refusal the operator gives
-//! it an empty folder, and its peers fill that.
+//! With damage, it must refuse to start and leave the file alone, or else still have all that it had. After a refusal the
+//! operator gives it an empty folder, and its peers fill that.
 
 use super::findings::{require, Verdict};
 use super::world::World;
+use crate::choices::Choices;
+use crate::kernel::foreign::{is_kept, Placement};
+use crate::kernel::paths::dir_of;
 use crate::plan::Ending;
 
 impl World {
@@ -60,6 +63,36 @@ impl World {
         self.findings.count("journal-refused");
         self.kill(index, self.now_us + 200_000);
         self.wipe(index);
+        Ok(())
+    }
+
+    /// Crashes a node, and puts a foreign segment into one of its partitions.
+    pub fn place_foreign(&mut self, index: usize, until_us: u64, mut draw: Choices) {
+        let placement = Placement::draw(&self.nodes[index], &mut draw);
+        self.kill(index, until_us);
+        if let Some((path, bytes)) = placement.and_then(|it| it.put(&mut self.nodes[index].disk)) {
+            self.findings.count("foreign-placed");
+            self.findings
+                .tell("fault", format_args!("n{index} finds {path}"));
+            self.damage.foreign.insert((index, path), bytes);
+        }
+    }
+
+    /// No broker has destroyed a foreign segment of a replica that it still has.
+    pub fn keeps_foreign_segments(&self) -> Verdict {
+        // A replica that is moved away and back begins with an empty directory, and a restored one with an older.
+        if self.plan.mover > 0 || self.plan.loses_folders() {
+            return Ok(());
+        }
+        for ((index, path), bytes) in &self.damage.foreign {
+            let node = &self.nodes[*index];
+            let is_hosted = node.replicas().any(|it| it.log().dir() == dir_of(path));
+            require!(
+                !is_hosted || is_kept(&node.disk, path, bytes),
+                "foreign-destroyed",
+                "n{index}: {path}"
+            );
+        }
         Ok(())
     }
 }

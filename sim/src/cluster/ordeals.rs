@@ -112,6 +112,8 @@ impl World {
             for until in pauses.chain([
                 &mut node.down_until,
                 &mut node.full_until,
+                &mut node.cut_clients.1,
+                &mut node.slow_clients_until,
                 &mut machine.slow.0,
                 &mut machine.slow_end,
                 &mut machine.stalled_until,

@@ -106,6 +106,8 @@ named! {
         CutClients = "cut-clients",
         /// Its clients read no responses.
         SlowClients = "slow-clients",
+        /// It crashes, and finds a segment that its journal does not list.
+        ForeignSegment = "foreign-segment",
     }
 }
 

@@ -38,6 +38,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("end-back", "A log end offset that clients were told never goes back."),
     ("epoch-end", "OffsetForLeaderEpoch returns the offset at which the epoch ends."),
     ("evicted", "A coordinator removes a member only after its session or rebalance timeout."),
+    ("foreign-destroyed", "A broker neither removes nor overwrites a segment that its journal does not list."),
     ("garbled", "A fetch returns whole, valid batches in offset order."),
     ("generation", "A member is never told a generation below one that it has synced in."),
     ("halt", "A broker stops by itself only after a fault that justifies it."),
@@ -138,7 +139,14 @@ mod tests {
         let mut all = ["cluster/clients", "load", "check"]
             .map(|it| sources(&source.join(it)))
             .concat();
-        for file in ["history", "numbered", "groups", "troubles", "ndjson"] {
+        for file in [
+            "history",
+            "history/retention",
+            "numbered",
+            "groups",
+            "troubles",
+            "ndjson",
+        ] {
             let text = std::fs::read_to_string(source.join(format!("cluster/{file}.rs")));
             all += &text.expect("text").replace("super::", "cluster::");
         }

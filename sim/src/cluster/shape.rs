@@ -91,41 +91,24 @@ impl Plan {
                 for (after_ms, kind, target, for_ms) in motif(&mut draw, brokers as usize) {
                     at_ms += after_ms;
                     let value = draw.below(10_000);
-                    plan.faults.push(Fault {
-                        at_ms,
-                        kind,
-                        target,
-                        peer: None,
-                        for_ms,
-                        value,
-                    });
+                    plan.faults
+                        .push(Fault::new(at_ms, kind, target, for_ms, value));
                 }
                 at_ms += draw.between(300, 2_000);
                 continue;
             }
             for _ in 0..draw.between(1, 5) {
-                plan.faults.push(Fault {
-                    at_ms,
-                    kind: draw.pick(&kinds),
-                    target: target(&mut draw, brokers),
-                    peer: None,
-                    for_ms: up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]),
-                    value: draw.below(10_000),
-                });
+                let (kind, target) = (draw.pick(&kinds), target(&mut draw, brokers));
+                let for_ms = up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]);
+                plan.faults
+                    .push(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
                 at_ms += up_to_one_of(&mut draw, &[4, 50, 400, 1_800]);
             }
             at_ms += draw.between(200, 4_000);
         }
         let (at_ms, value) = (draw.below(plan.chaos_ms), draw.below(10_000));
-        let oracle = Fault {
-            at_ms,
-            kind: Kind::Oracle,
-            target: target(&mut draw, brokers),
-            peer: None,
-            for_ms: 0,
-            value,
-        };
-        plan.insert(oracle);
+        let target = target(&mut draw, brokers);
+        plan.insert(Fault::new(at_ms, Kind::Oracle, target, 0, value));
         plan.add_kind_in_turn(&mut draw);
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
@@ -200,13 +183,8 @@ impl Plan {
             }
             _ => return,
         };
-        let fault = |(at_ms, kind, target, for_ms)| Fault {
-            at_ms,
-            kind,
-            target,
-            peer: None,
-            for_ms,
-            value: draw.below(10_000),
+        let fault = |(at_ms, kind, target, for_ms)| {
+            Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
         };
         (self.operator, self.faults) = (0, steps.into_iter().map(fault).collect());
     }

@@ -10,8 +10,10 @@ pub const KEYED: &str = "keyed";
 /// The topic in which unclean elections are forced.
 pub const UNCLEAN: &str = "topic-400";
 /// The config in which the admin numbers its changes. It counts from so much that no record expires.
-pub const TAG: &str = "retention.ms";
+pub const TAG: &str = RETENTION_MS;
 pub const FIRST_TAG: u64 = 1_000_000_000;
+pub const RETENTION_MS: &str = "retention.ms";
+pub const RETENTION_BYTES: &str = "retention.bytes";
 /// Partitions of `__consumer_offsets`.
 pub const OFFSETS_PARTITIONS: u32 = 2;
 /// The session timeout of the groups that a scenario declares.
@@ -26,6 +28,20 @@ pub struct TopicPlan {
     pub partitions: u32,
     pub replicas: u16,
     pub configs: Vec<(String, String)>,
+}
+
+impl TopicPlan {
+    /// The value of a numeric config, if the scenario sets it.
+    pub fn number(&self, config: &str) -> Option<u64> {
+        let found = self.configs.iter().find(|it| it.0 == config)?;
+        found.1.parse().ok()
+    }
+
+    pub fn has_retention(&self) -> bool {
+        self.number(RETENTION_MS)
+            .or(self.number(RETENTION_BYTES))
+            .is_some()
+    }
 }
 
 /// A consumer group that a scenario declares.
@@ -78,8 +94,11 @@ impl Workload {
         self.topics.first().map_or(PLAIN, |it| &it.name)
     }
 
+    /// Its log start moves, by DeleteRecords or by retention.
     pub fn is_trimmed(&self, topic: &str) -> bool {
-        self.is_standard() && topic == TRIMMED
+        let mut declared = self.topics.iter();
+        (self.is_standard() && topic == TRIMMED)
+            || declared.any(|it| it.name == topic && it.has_retention())
     }
 
     pub fn is_compacted(&self, topic: &str) -> bool {

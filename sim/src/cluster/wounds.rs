@@ -11,7 +11,7 @@ use seedlog_core::log::{Log, Segment, SET_ASIDE};
 
 use super::node::{Node, Place};
 use crate::choices::Choices;
-use crate::disk::SECTOR;
+use crate::disk::{SimDisk, SECTOR};
 use crate::kernel::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +20,10 @@ pub enum Harm {
     FlipPlace,
     FlipBatch,
     FlipRow,
+    /// A write that was meant for another segment has landed on a batch.
+    Overwritten,
+    /// The write of a batch has landed elsewhere, and left zeros.
+    Unwritten,
     BadSector,
     LoseSegment,
     LoseRows,
@@ -111,6 +115,7 @@ impl Wound {
         let (file, bytes, offsets) = match harm {
             Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
             Harm::FlipBatch => (data, byte(any), one),
+            Harm::Overwritten | Harm::Unwritten => (data, span(&row), one),
             Harm::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
             Harm::LoseSegment | Harm::LoseRows if is_growing => return None,
             Harm::LoseSegment => (data, 0..size, all),
@@ -150,6 +155,19 @@ impl Wound {
         })
     }
 
+    /// The bytes that a misdirected write leaves in its place. Another segment's begin with a valid batch.
+    pub fn misdirected_bytes(&self, disk: &SimDisk) -> Vec<u8> {
+        let others = disk
+            .paths()
+            .filter(|it| it.ends_with(".log") && **it != *self.file);
+        let mut starts = others.filter_map(|it| disk.peek(it, 0..self.before.len()));
+        let other = starts.find(|it| !it.is_empty() && !self.before.starts_with(it));
+        let other = other.filter(|_| self.harm == Harm::Overwritten);
+        let mut bytes = other.map_or(Vec::new(), |it| it.to_vec());
+        bytes.resize(self.before.len(), 0);
+        bytes
+    }
+
     /// Its file counts, and is not as it was. A start may have gone back to the journal's copy, and written that anew.
     pub fn is_in(&self, log: &Log, node: &Node) -> bool {
         let segment = log.file_of(self.offsets.start);
@@ -187,6 +205,8 @@ pub struct Damage {
     pub refused: BTreeSet<(usize, String)>,
     /// Files that a compaction has made of records which a start had only in its journal, by the names that it gave them.
     pub of_unlisted: BTreeSet<(usize, String)>,
+    /// The foreign segments that a fault has placed, by node and path.
+    pub foreign: BTreeMap<(usize, String), Bytes>,
     /// Files that have had a wound.
     pub files: BTreeSet<(usize, String)>,
     /// By node and life: the files whose reads or writes a fault has spoilt.
@@ -214,6 +234,12 @@ impl Damage {
         self.dirs
             .iter()
             .any(|it| it.0 == node && text.starts_with(&it.1))
+    }
+
+    /// This is a foreign segment, under its first name or set aside.
+    pub fn is_foreign(&self, node: usize, path: &str) -> bool {
+        let mut placed = self.foreign.keys();
+        placed.any(|it| it.0 == node && path.starts_with(&it.1))
     }
 
     /// Beside damage a start keeps what a crash has left: it may be the better copy.

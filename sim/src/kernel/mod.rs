@@ -2,10 +2,11 @@
 //!
 //! - `machine.rs`: a node's state and events; `host.rs`: what a world must supply; `queue.rs`: its events by time
 //! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects; `link.rs`, `sockets.rs`: clients' connections
-//! - `marks.rs`, `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `paths.rs`: the checks of one node
+//! - `marks.rs`, `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
 
 mod effects;
 pub mod files;
+pub mod foreign;
 mod host;
 mod link;
 mod machine;

@@ -2,13 +2,13 @@
 //! stand for what was acknowledged and is in no journal any more, as an older one was put back or a disk
 //! gave up an older one: whatever the broker does, their bytes must stay.
 
-use seedlog_core::batch::parse_header;
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 
 use super::view::View;
 use crate::disk::is_compacted;
+use crate::kernel::foreign::{is_kept, Placement};
 use crate::kernel::paths::{base_of, dir_of, part_of};
 use crate::plan::Choices;
 
@@ -27,47 +27,14 @@ impl View<'_> {
     /// come to, or in its tail.
     pub(super) fn place_foreign(&mut self, value: u64) {
         let mut choices = Choices::new(value, "foreign", 0);
-        let replicas = self.node.topic_replicas();
-        // Where a manifest may be on its way, segments may be listed up to the end soon: a later journal has
-        // begun none before that.
-        let folders: Vec<(String, i64, i64)> = replicas
-            .map(|replica| {
-                let end = replica.log().end();
-                let front = replica
-                    .log()
-                    .tail()
-                    .front()
-                    .filter(|_| replica.log().is_idle());
-                let first = front.map_or(end, |batch| batch.row.base);
-                (replica.log().dir().to_string(), first, end)
-            })
-            .collect();
-        let segments = self.node.disk.paths().filter(|path| path.ends_with(".log"));
-        let segments: Vec<String> = segments.map(str::to_string).collect();
-        if folders.is_empty() || segments.is_empty() {
+        let Some(placement) = Placement::draw(self.node, &mut choices) else {
             return;
-        }
-        let (dir, first, end) = &folders[choices.below(folders.len() as u64) as usize];
-        let base = match choices.below(4) {
-            0 => *first,
-            1 => *end,
-            2 => choices.between(*first as u64, *end as u64) as i64,
-            _ => end + choices.below(30) as i64,
         };
-        let source = &segments[choices.below(segments.len() as u64) as usize];
         self.stop_broker();
-        let path = format!("{dir}/{base:020}.log");
-        let rows = format!("{dir}/{base:020}.seal");
-        let taken = self.node.disk.paths().any(|it| it == path || it == rows);
-        let bytes = self.node.disk.bytes(source).unwrap_or_default();
-        // What stands at another offset is no copy of what the journal holds at this one.
-        let elsewhere = parse_header(&bytes).is_ok_and(|head| head.base_offset != base);
-        if taken || !elsewhere {
-            return;
+        if let Some((path, bytes)) = placement.put(&mut self.node.disk) {
+            self.mark("foreign-segment");
+            self.node.strays.foreign.insert(path, bytes);
         }
-        self.mark("foreign-segment");
-        self.node.disk.put(&path, bytes.clone());
-        self.node.strays.foreign.insert(path, bytes);
     }
 
     /// Nobody lists this file, and it may be so: it is foreign, or could not be told from such a one.
@@ -132,13 +99,9 @@ impl View<'_> {
     /// Bytes of a foreign segment that are not there any more although their partition is.
     pub(super) fn foreign_gone(&self) -> Option<String> {
         let gone = |path: &str, bytes| {
-            let dir = dir_of(path);
-            let is_it = |name: &str| {
-                let name = format!("{dir}/{name}");
-                name.starts_with(path) && self.node.disk.bytes(&name).as_ref() == Some(bytes)
-            };
-            let there = self.node.disk.list(dir).iter().any(|(name, _)| is_it(name));
-            self.replica_in(dir).is_some() && !there && !self.node.changed.contains(path)
+            self.replica_in(dir_of(path)).is_some()
+                && !is_kept(&self.node.disk, path, bytes)
+                && !self.node.changed.contains(path)
         };
         let mut foreign = self.node.strays.foreign.iter();
         let found = foreign.find(|(path, bytes)| gone(path, bytes));

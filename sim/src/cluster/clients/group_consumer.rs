@@ -260,7 +260,9 @@ impl GroupConsumer {
                 let start = scene.history.log(id).start_asked;
                 let may_be = from < start || !self.is_current;
                 require!(may_be, "lost", "{id:?}: {from} is out of range");
-                from.max(start)
+                let next = from.max(start.min(scene.history.log(id).end()));
+                self.session.positions.insert(id, Some(next));
+                return Ok(());
             }
             error => return scene.allows("Fetch", Subject::Partition(id), error, &[]),
         };

@@ -4,7 +4,7 @@ use super::time;
 use crate::cluster::expect::{Expectation, COMPARISONS, COUNTS};
 use crate::cluster::plan::Plan;
 use crate::cluster::rules::RULES;
-use crate::cluster::workload::{GroupPlan, TopicPlan};
+use crate::cluster::workload::{GroupPlan, TopicPlan, RETENTION_BYTES, RETENTION_MS};
 use crate::plan::line::{Line, TextError};
 
 /// These bounds keep a run within the hundred clients that the world can tell apart.
@@ -14,15 +14,25 @@ const CLIENTS_MAX: u64 = 8;
 const PARTITIONS_MAX: u64 = 16;
 
 /// The numeric topic configs that the checkers can judge, with their ranges.
-const CONFIGS: [(&str, u64, u64); 4] = [
+const CONFIGS: [(&str, u64, u64); 7] = [
     ("min.insync.replicas", 1, 7),
+    (RETENTION_MS, 1, u32::MAX as u64),
+    (RETENTION_BYTES, 1, 1 << 30),
     ("segment.ms", 1, u32::MAX as u64),
     ("internal.segment.bytes", 1_024, 1 << 30),
+    ("min.compaction.lag.ms", 0, u32::MAX as u64),
     ("max.compaction.lag.ms", 1, u32::MAX as u64),
+];
+/// The others, with their values.
+const CHOICES: [(&str, &[&str]); 2] = [
+    ("cleanup.policy", &["delete", "compact"]),
+    (
+        "compression.type",
+        &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
+    ),
 ];
 /// The groups of the standard clients.
 const STANDARD_GROUPS: [&str; 4] = ["a", "b", "c", "d"];
-const POLICIES: [&str; 2] = ["delete", "compact"];
 
 /// The `KEY=VALUE` words of one line.
 struct Pairs<'k> {
@@ -87,24 +97,37 @@ pub fn topic(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
         replicas: plan.holders().min(3) as u16,
         configs: Vec::new(),
     };
-    let mut pairs = Pairs::of(&["partitions", "replicas", "cleanup.policy"]);
+    let mut pairs = Pairs::of(&["partitions", "replicas"]);
     pairs.known.extend(CONFIGS.map(|it| it.0));
+    pairs.known.extend(CHOICES.map(|it| it.0));
     while let Some((key, value)) = pairs.next(line)? {
-        match (key, CONFIGS.iter().find(|it| it.0 == key)) {
-            ("partitions", _) => {
-                topic.partitions = line.parse(value, key, 1, PARTITIONS_MAX)? as u32
-            }
-            ("replicas", _) => topic.replicas = line.parse(value, key, 1, plan.holders())? as u16,
-            (_, Some(&(_, low, high))) => {
-                let value = line.parse(value, key, low, high)?;
-                topic.configs.push((key.into(), value.to_string()));
-            }
-            _ if POLICIES.contains(&value) => topic.configs.push((key.into(), value.into())),
-            _ => return Err(line.unknown(value, "cleanup policy", &POLICIES)),
+        match key {
+            "partitions" => topic.partitions = line.parse(value, key, 1, PARTITIONS_MAX)? as u32,
+            "replicas" => topic.replicas = line.parse(value, key, 1, plan.holders())? as u16,
+            _ => topic.configs.push((key.into(), config(line, key, value)?)),
         }
+    }
+    let lags = ["min", "max"].map(|it| topic.number(&format!("{it}.compaction.lag.ms")));
+    if matches!(lags, [Some(min), Some(max)] if min > max) {
+        return Err(line.error("min.compaction.lag.ms must not exceed max.compaction.lag.ms"));
     }
     plan.workload.topics.push(topic);
     Ok(())
+}
+
+/// Checks the value of a known topic config.
+fn config(line: &Line, key: &str, value: &str) -> Result<String, TextError> {
+    if let Some(&(_, low, high)) = CONFIGS.iter().find(|it| it.0 == key) {
+        return Ok(line.parse(value, key, low, high)?.to_string());
+    }
+    let choices = CHOICES
+        .iter()
+        .find(|it| it.0 == key)
+        .map_or(&[][..], |it| it.1);
+    match choices.contains(&value) {
+        true => Ok(value.into()),
+        false => Err(line.unknown(value, key, choices)),
+    }
 }
 
 pub fn clients(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {

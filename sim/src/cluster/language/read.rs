@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use super::{declarations, faults, time};
 use crate::cluster::plan::{Plan, DURATION_MAX_MS, UNTIL_END};
+use crate::cluster::workload::RETENTION_MS;
 use crate::plan::line::{Line, TextError};
 
 /// The words that begin a line in `sim 3`, beside the header keys and `at`.
@@ -68,6 +69,7 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
         let why = "unclean does not go with a lost folder, which may hold its topic's only copy";
         refuse_above_zero(text, "unclean", why)?;
     }
+    set_clocks_for_retention(text, &mut plan)?;
     if is_open_ended {
         let fault_ends = plan.faults.iter().map(|it| match it.for_ms {
             UNTIL_END => it.at_ms,
@@ -152,6 +154,27 @@ fn check_header(text: &str, plan: &Plan) -> Result<(), TextError> {
             "sessions",
             "sessions needs mixed_clients, whose topics it reads",
         )?;
+    }
+    Ok(())
+}
+
+/// Clients can judge `retention.ms` only if every broker knows the right time.
+fn set_clocks_for_retention(text: &str, plan: &mut Plan) -> Result<(), TextError> {
+    let mut topics = plan.workload.topics.iter();
+    if topics.all(|it| it.number(RETENTION_MS).is_none()) {
+        return Ok(());
+    }
+    if lines_of(text, "exact_clocks").next().is_none() {
+        plan.exact_clocks = 1;
+    }
+    for mut line in lines_of(text, "topic").filter(|_| !plan.has_right_time()) {
+        while let Some(word) = line.next() {
+            if word.starts_with("retention.ms=") {
+                return Err(line.error(
+                    "retention.ms needs the right time: remove clock-jump and `exact_clocks 0`",
+                ));
+            }
+        }
     }
     Ok(())
 }

@@ -76,7 +76,7 @@ pub(super) fn committed(
                 outcome.index,
             );
             last = outcome.error;
-            if scene.is_away(last) {
+            if scene.is_away(group, last) {
                 continue;
             }
             let is_done = last == ErrorCode::None;

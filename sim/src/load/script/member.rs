@@ -224,7 +224,7 @@ impl Member {
         match error {
             None | MemberIdRequired => {}
             // Where those that wait hold too much the first is sent away.
-            _ if scene.is_away(error)
+            _ if scene.is_away(self.group, error)
                 || (error == CoordinatorNotAvailable && waits_us(request) > 0) =>
             {
                 self.next_us = scene.at.now_us + 60_000;

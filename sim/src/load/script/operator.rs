@@ -215,7 +215,7 @@ impl Operator {
         };
         if error == None || allowed.contains(&error) {
             self.removed(error == None, scene);
-        } else if scene.is_away(error) {
+        } else if scene.is_away(self.group, error) {
             self.next_us = scene.at.now_us + 60_000;
         } else {
             scene.unexpected(&format!("{request:?}"), error);

@@ -31,6 +31,8 @@ pub(super) const SESSION_MS: u64 = 1_000;
 pub(super) const SESSION_US: u64 = SESSION_MS * 1_000;
 pub(super) const REBALANCE_MS: u64 = 2_000;
 pub(super) const HEARTBEAT_MS: u64 = 150;
+/// A coordinator serves within this time after a trouble has ended.
+const LOADS_US: u64 = 2_000_000;
 /// What scripts wait for has happened so long after the last fault, microseconds.
 pub(super) const PATIENCE_US: u64 = 40_000_000;
 
@@ -120,8 +122,8 @@ impl Scene<'_> {
             && self.at.troubles.waited_us(sent_us, now_us) >= SLOW_US
     }
 
-    /// The coordinator is not there, or has given up: the request may count or not. Without faults only at first.
-    pub(super) fn is_away(&mut self, error: ErrorCode) -> bool {
+    /// The coordinator of this group is absent or has given up, and a trouble explains that. The request may count or not.
+    pub(super) fn is_away(&mut self, group: usize, error: ErrorCode) -> bool {
         use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
         let is_away = matches!(
             error,
@@ -130,7 +132,9 @@ impl Scene<'_> {
         if is_away {
             self.history.mark("coordinator-away");
         }
-        let is_explained = !self.is_quiet || self.at.sent_us < self.calm_us / 2;
+        let (since_us, now_us) = (self.at.sent_us.saturating_sub(LOADS_US), self.at.now_us);
+        let is_explained =
+            self.at.troubles.is_disturbed_since(since_us, now_us) || self.is_damaged(group);
         (is_away && is_explained) || self.has_timed_out(error)
     }
 
