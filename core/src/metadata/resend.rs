@@ -30,6 +30,13 @@ struct Subject {
     state: u64,
 }
 
+impl Subject {
+    /// The name now stands for another topic. The sender may have lagged, and so may have seen one that was deleted already.
+    fn is_replaced(&self, image: &Image, name: &str) -> bool {
+        self.topic != id_of(image, name)
+    }
+}
+
 /// The state of all that a request would change, in the order of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Subjects(Vec<Subject>);
@@ -248,18 +255,15 @@ impl Subjects {
         let mut response = decision.records.is_empty().then_some(decision.response)?;
         match (request, &mut response) {
             (Request::CreateTopics(asked), Response::CreateTopics(told)) => {
-                let absent = asked
-                    .topics
-                    .iter()
-                    .zip(&self.0)
-                    .filter(|it| it.1.topic.is_zero());
-                let absent = BTreeMap::from_iter(absent.map(|(it, _)| (&it.name, it)));
+                let each = asked.topics.iter().zip(&self.0);
+                let new = each.filter(|(it, was)| was.is_replaced(image, &it.name));
+                let new = BTreeMap::from_iter(new.map(|(it, _)| (&it.name, it)));
                 for told in told
                     .topics
                     .iter_mut()
                     .filter(|it| it.error == ErrorCode::TopicAlreadyExists)
                 {
-                    if let Some(asked) = absent.get(&told.name) {
+                    if let Some(asked) = new.get(&told.name) {
                         *told = already_created(image, config, asked)?;
                     }
                 }
@@ -284,7 +288,9 @@ impl Subjects {
             }
             (Request::CreatePartitions(asked), Response::CreatePartitions(told)) => {
                 let each = asked.topics.iter().zip(&self.0);
-                let smaller = each.filter(|(it, was)| (was.state as i64) < it.total.into());
+                let smaller = each.filter(|(it, was)| {
+                    (was.state as i64) < it.total.into() || was.is_replaced(image, &it.name)
+                });
                 let totals =
                     BTreeMap::from_iter(smaller.map(|(it, _)| (&it.name, it.total as u64)));
                 for told in told
@@ -397,6 +403,23 @@ mod tests {
             let (found, lost) = fate(&request, &request);
             assert_eq!(found, Fate::Applied(lost));
             assert_eq!(fate(&request, &create("c", 1)).0, Fate::NotApplied);
+        }
+    }
+
+    #[test]
+    fn a_request_that_took_effect_is_not_refused_because_its_sender_saw_a_deleted_topic() {
+        let (mut stale, config) = (Image::default(), Config::of_tests());
+        stale.add_topic(Uuid([1; 16]), "a", 5);
+        let mut image = Image::default();
+        for request in [create("a", 2), grow(3)] {
+            let before = Subjects::of(&stale, &request).expect("it shows in the metadata");
+            let lost =
+                decide(&image, SPACE, &config, &request, &mut || Uuid([2; 16])).expect("decided");
+            image.apply(&lost.records, image.offset() + 1);
+            assert_eq!(
+                before.fate(&image, &config, &request),
+                Fate::Applied(lost.response)
+            );
         }
     }
 
