@@ -39,6 +39,15 @@ impl WallClock {
         !self.set.is_empty() || self.tolerance_ms > 0
     }
 
+    /// The broker may distrust its clock at this time, because that has jumped shortly before.
+    pub(crate) fn is_in_doubt(&self, now_ms: i64) -> bool {
+        let has_jumped = self
+            .set
+            .last()
+            .is_some_and(|(set, _)| now_ms < set + BELIEVED_AFTER_MS);
+        has_jumped || self.tolerance_ms > 0
+    }
+
     /// By how much it is ahead now, ms.
     pub fn ahead_ms(&self) -> i64 {
         self.set.last().map_or(0, |(_, ahead)| *ahead)

@@ -79,6 +79,15 @@ impl World {
         Ok(())
     }
 
+    /// The members of the standard groups have ended, and their sessions are short.
+    pub fn groups_are_empty(&mut self) -> Verdict {
+        if !self.plan.has_members() {
+            return Ok(());
+        }
+        let verdict = self.stored_groups.check_empty(&self.monitor);
+        self.inside(verdict)
+    }
+
     /// Whatever it has been through, a replica knows each producer's last batch above its log start (P7).
     fn audit_producers(&self, log: &Log) -> Verdict {
         let heads = self.monitor.commits[&log.id()]

@@ -129,7 +129,7 @@ impl World {
     fn judge_step(&mut self) -> Verdict {
         self.history.judge_load(&mut self.findings)?;
         for promise in std::mem::take(&mut self.history.promises) {
-            let verdict = self.promises.check(promise, &self.monitor);
+            let verdict = self.promises.check(promise, &mut self.monitor);
             self.inside(verdict)?;
         }
         if let Some(blow) = self.history.take_blow() {

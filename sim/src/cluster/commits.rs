@@ -17,6 +17,7 @@ pub struct Marks {
     pub leads: Option<i32>,
     pub follows: bool,
     pub start: i64,
+    pub durable_start: i64,
     pub watermark: i64,
     pub durable: i64,
     pub end: i64,
@@ -31,6 +32,7 @@ impl Marks {
             leads: Some(replica.leader_epoch()).filter(|it| *it >= 0),
             follows: replica.is_follower(),
             start: log.pending_start().max(log.start()),
+            durable_start: log.start(),
             watermark: replica.high_watermark(),
             durable: log.durable_end(),
             end: log.end(),
@@ -73,6 +75,8 @@ pub struct Commits {
     pub end: i64,
     /// The epoch of the batch before it.
     pub last_epoch: Option<i32>,
+    /// The highest log start that a DeleteRecords has acknowledged while there was no ELR.
+    pub deleted_to: i64,
     /// Leaders from this epoch on must hold it.
     binds_from: i32,
     /// Committed batches by base offset, as they were before any compaction.
@@ -244,6 +248,13 @@ impl Commits {
                 "n{node} may be elected without all of {}: {}",
                 committed(),
                 held.map_or("it has no replica".into(), |it| it.marks.to_string())
+            );
+            let start = held.map_or(0, |it| it.marks.durable_start);
+            require!(
+                start >= self.deleted_to,
+                "undeleted",
+                "n{node} may be elected with the log start {start}, and {} was acknowledged",
+                self.deleted_to
             );
         }
         Ok(())

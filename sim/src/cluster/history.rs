@@ -51,6 +51,8 @@ pub enum Promise {
         sequence: i32,
         below: i64,
     },
+    /// Every replica that may lead the partition starts at this offset or later.
+    Trimmed(PartitionId, i64),
     Topic(TopicChange),
     /// The partition is moving to these replicas, or with `None` is not moving.
     Reassigned(PartitionId, Option<Vec<NodeId>>),
@@ -205,6 +207,12 @@ impl History {
 
     pub fn log(&mut self, id: PartitionId) -> &mut Known {
         self.logs.entry(id).or_default()
+    }
+
+    /// The timestamp of the record that was acknowledged or read at this offset.
+    pub fn timestamp_at(&self, id: PartitionId, offset: i64) -> Option<i64> {
+        let number = self.logs.get(&id)?.numbers.get(&offset)?;
+        Some(self.sent[*number].record.timestamp)
     }
 
     /// A record like no other, which is about to be sent.

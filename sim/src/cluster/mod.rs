@@ -6,7 +6,7 @@
 //! - `host.rs`: what `kernel/` needs to run its brokers; `driver.rs`: who steps it
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
 //! - `wounds.rs`, `atlas.rs`, `damage.rs`, `journals.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
-//! - `monitor.rs`, `commits.rs`, `voters.rs`, `promises.rs`, `audit.rs`: the white box
+//! - `monitor.rs`, `commits.rs`, `voters.rs`, `decisions.rs`, `coordinators.rs`, `promises.rs`, `audit.rs`: the white box
 //! - `clients/`, `history.rs`, `numbered.rs`, `groups.rs`, `ndjson.rs`: the black box; `troubles.rs`, `excuses.rs`: what explains an error
 //! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
@@ -16,7 +16,9 @@ mod calls;
 mod clients;
 mod commits;
 mod connections;
+mod coordinators;
 mod damage;
+mod decisions;
 mod driver;
 mod dump;
 mod excuses;

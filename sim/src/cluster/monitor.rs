@@ -77,7 +77,7 @@ pub fn min_isr(image: &Image, id: PartitionId) -> usize {
     })
 }
 
-fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+pub fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
     image.topics().iter().flat_map(|(&topic, it)| {
         it.states()
             .map(move |(index, state)| (PartitionId { topic, index }, state))
@@ -145,6 +145,13 @@ impl Monitor {
             "{id:?}: {end}, and {committed} is committed"
         );
         Ok(())
+    }
+
+    /// A client was told that the records below this offset are deleted.
+    pub fn trimmed(&mut self, id: PartitionId, start: i64) -> Verdict {
+        let commits = self.commits.entry(id).or_default();
+        commits.deleted_to = commits.deleted_to.max(start);
+        self.is_complete(id)
     }
 
     /// A leader may commit in the very turn in which it is reassigned away, where nobody sees its watermark. Then all that stay in

@@ -108,7 +108,8 @@ impl World {
             Phase::Resting | Phase::Over => (
                 self.is_calm()
                     .and_then(|()| self.has_converged())
-                    .and_then(|()| self.inside(self.leaks_nothing())),
+                    .and_then(|()| self.inside(self.leaks_nothing()))
+                    .and_then(|()| self.groups_are_empty()),
                 Phase::Over,
             ),
         };
@@ -310,7 +311,7 @@ impl World {
             let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
             let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
                 || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
-            let is_due = has_copies && can_lead;
+            let is_due = has_copies && can_lead && !self.may_lack_memory(state.leader);
             require!(
                 !is_due || self.history.done.contains(&id),
                 "no-writes",
@@ -318,6 +319,19 @@ impl World {
             );
         }
         Ok(())
+    }
+
+    /// Requests hold their memory while they wait for a commit. In a small pool, those of a partition below min ISR can
+    /// keep out all others.
+    fn may_lack_memory(&self, node: NodeId) -> bool {
+        let is_stuck = |(id, state): (PartitionId, &PartitionState)| {
+            state.leader == node
+                && state.isr.len() < min_isr(self.monitor.newest(), id)
+                && self
+                    .replica(node, id)
+                    .is_some_and(|it| it.high_watermark() < it.log().end())
+        };
+        self.plan.small_pools > 0 && node.0 >= 0 && self.monitor.partitions().any(is_stuck)
     }
 
     fn all_is_read(&self) -> Verdict {

@@ -25,9 +25,9 @@ pub struct Promises {
 }
 
 impl Promises {
-    pub fn check(&mut self, promise: Promise, monitor: &Monitor) -> Verdict {
-        let image = monitor.newest();
+    pub fn check(&mut self, promise: Promise, monitor: &mut Monitor) -> Verdict {
         match promise {
+            Promise::Trimmed(id, start) => monitor.trimmed(id, start),
             Promise::Committed(id, end) => monitor.acknowledged(id, end),
             Promise::Deleted {
                 id,
@@ -47,10 +47,10 @@ impl Promises {
                 Ok(())
             }
             Promise::Topic(change) => {
-                self.apply(change, image);
-                self.topics_are_as_told(image)
+                self.apply(change, monitor.newest());
+                self.topics_are_as_told(monitor.newest())
             }
-            Promise::Reassigned(id, target) => is_reassigned(id, target, image),
+            Promise::Reassigned(id, target) => is_reassigned(id, target, monitor.newest()),
             Promise::Voter(node, was) => {
                 let is = monitor.voters.newest() & 1 << node.0 != 0;
                 require!(is == was, "change-lost", "{node:?} is a voter: {is}");

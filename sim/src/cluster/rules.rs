@@ -34,6 +34,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("earlier-epoch", "A controller commits a batch of an earlier epoch only with one of its own."),
     ("early-ack", "A record is committed before it is acknowledged."),
     ("early-change", "The voters change only after the previous change is committed."),
+    ("elr-lacks", "A replica stays eligible to lead while its partition is below min ISR."),
     ("empty-epoch", "A log lists no leader epoch that starts beyond its records."),
     ("end-back", "A log end offset that clients were told never goes back."),
     ("epoch-end", "OffsetForLeaderEpoch returns the offset at which the epoch ends."),
@@ -41,6 +42,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("foreign-destroyed", "A broker neither removes nor overwrites a segment that its journal does not list."),
     ("garbled", "A fetch returns whole, valid batches in offset order."),
     ("generation", "A member is never told a generation below one that it has synced in."),
+    ("ghost-member", "The log of a group records that its members have left or expired."),
     ("halt", "A broker stops by itself only after a fault that justifies it."),
     ("hung-call", "A broker in a healthy cluster answers every request in time."),
     ("image", "All brokers derive the same metadata from the same committed offset."),
@@ -63,6 +65,8 @@ pub const RULES: &[(&str, &str)] = &[
     ("member-epoch", "A member's epoch never goes back."),
     ("member-lost", "A coordinator remembers each member until its session expires."),
     ("moved-too-soon", "A reassignment removes a copy only while enough others are in sync."),
+    ("needless-fence", "The controller fences a broker only after a fault of one of the two."),
+    ("needless-shrink", "An ISR shrinks only after a fault of a replica or of the controller."),
     ("never-sent", "Clients read only what some client has sent."),
     ("no-controller", "A majority of voters that can talk elects a controller within 5 s."),
     ("no-goodput", "After the faults end, nine writes of ten succeed under the same load."),
@@ -98,6 +102,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("topic-id", "A topic keeps its id."),
     ("two-leaders", "A leader epoch has one leader, and that leader never resumes it after a restart."),
     ("two-owners", "A partition has one owner in a group at a time."),
+    ("uncommitted-offset", "A coordinator returns an offset only once its record is committed."),
     ("undeleted", "Records whose deletion was acknowledged do not come back."),
     ("unexpected-answer", "Each error fits its request, or a fault explains it."),
     ("unexpected-error", "Each error that a group or a compacted topic returns has a cause."),
@@ -151,7 +156,16 @@ mod tests {
             all += &text.expect("text").replace("super::", "cluster::");
         }
         for module in [
-            "monitor", "commits", "voters", "promises", "node", "world", "shard", "kernel",
+            "monitor",
+            "commits",
+            "decisions",
+            "coordinators",
+            "voters",
+            "promises",
+            "node",
+            "world",
+            "shard",
+            "kernel",
         ] {
             for parent in ["cluster", "crate", "seedlog_core"] {
                 assert!(

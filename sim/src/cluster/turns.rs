@@ -21,15 +21,35 @@ const LEASE_MS: u64 = 1_500;
 
 impl World {
     pub fn look_at_turn(&mut self, place: Place, out: &Effects) -> Verdict {
+        self.note_decisions(place);
         let shard = &self.nodes[place.node].shards[place.shard];
-        let newest = self.monitor.newest().offset();
-        let verdict = self.monitor.look(place, shard, &mut self.findings);
+        let (newest, replaced) = (self.monitor.newest().offset(), self.monitor.unadmitted);
+        let mut verdict = self.monitor.look(place, shard, &mut self.findings);
         if self.monitor.newest().offset() > newest {
+            if let Some(old) = self.monitor.images.get(&newest) {
+                verdict = verdict.and(self.decisions.check(old, self.monitor.newest(), replaced));
+            }
             self.note_metadata();
+        }
+        for (_, _, response) in &out.replies {
+            verdict = verdict.and(self.stored_groups.check_response(response, &self.monitor));
         }
         self.observe_turn(place);
         let verdict = verdict.and(self.leases_are_earned(place, out));
         self.inside(verdict)
+    }
+
+    /// If this shard is the controller, records who has trouble while it decides.
+    fn note_decisions(&mut self, place: Place) {
+        let node = &self.nodes[place.node];
+        let replica = node.shards[place.shard].metadata_replica();
+        if let Some(replica) = replica.filter(|it| it.leader_epoch() >= 0) {
+            let unregistered = self.history.unregistered.iter();
+            let troubled = self.history.troubles.disturbed(self.now_us);
+            let troubled = unregistered.fold(troubled, |all, it| all | 1 << it.0);
+            let at = (replica.log().end(), replica.leader_epoch());
+            self.decisions.appended(node.id, at, troubled);
+        }
     }
 
     fn leases_are_earned(&mut self, place: Place, out: &Effects) -> Verdict {

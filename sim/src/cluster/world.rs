@@ -10,6 +10,8 @@ use seedlog_core::ids::{CallId, ConnId, NodeId};
 use seedlog_net::client;
 
 use super::clients::Client;
+use super::coordinators::StoredGroups;
+use super::decisions::Decisions;
 use super::findings::{readable, Findings, Verdict, Violation};
 use super::history::{History, Phase};
 use super::links::Links;
@@ -104,6 +106,8 @@ pub struct World {
     /// The controller and its epoch in the newest metadata.
     pub controller: Option<(NodeId, i32)>,
     pub monitor: Monitor,
+    pub decisions: Decisions,
+    pub stored_groups: StoredGroups,
     pub promises: Promises,
     pub history: History,
     pub findings: Findings,
@@ -143,6 +147,8 @@ impl World {
             damage: Damage::default(),
             connections: BTreeMap::new(),
             controller: None,
+            decisions: Decisions::default(),
+            stored_groups: StoredGroups::default(),
             promises: Promises::default(),
             history: History::of(plan),
             timeline: None,

@@ -25,6 +25,8 @@ pub struct Consumer {
     /// Of the last call: its partition, and its offset or one of the two ends.
     route: Route,
     asked: i64,
+    /// The known record whose timestamp the last call looks up: its offset, and that timestamp.
+    sought: Option<(i64, i64)>,
     /// The log start and end that its answer must reach.
     least_start: i64,
     least_end: i64,
@@ -111,6 +113,16 @@ impl Consumer {
         Request::Fetch(self.fetch.clone())
     }
 
+    /// Now and then it looks a record up by its timestamp, in a topic from which nothing is deleted.
+    fn choose_sought(&self, scene: &mut Scene) -> Option<(i64, i64)> {
+        let (workload, name) = (&scene.plan.workload, &self.route.name);
+        let is_whole = !workload.is_trimmed(name) && !workload.is_compacted(name);
+        let is_due = self.phase == Phase::Chaos && self.least_end > 0 && scene.draw.chance(1, 4);
+        let offset =
+            (is_whole && is_due).then(|| scene.draw.below(self.least_end as u64) as i64)?;
+        Some((offset, scene.history.timestamp_at(self.route.id, offset)?))
+    }
+
     fn starts_at(&self, start: i64, scene: &mut Scene) -> Verdict {
         let (id, least) = (self.route.id, self.least_start);
         require!(
@@ -135,6 +147,23 @@ impl Consumer {
 
     fn listed(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
         let (id, least) = (self.route.id, self.least_end);
+        if let Some((known, timestamp)) = self.sought {
+            scene.findings.count("looked-up");
+            let is_old = scene
+                .history
+                .timestamp_at(id, offset)
+                .is_some_and(|it| it < timestamp);
+            let is_right = (0..=known).contains(&offset) && !is_old;
+            require!(
+                scene
+                    .history
+                    .contradicted
+                    .unless(is_right, || Fact::record(id, known)),
+                "wrong-time",
+                "{id:?}: a lookup of the timestamp of offset {known} returns offset {offset}"
+            );
+            return Ok(());
+        }
         if self.asked == EARLIEST {
             self.positions.insert(id, offset);
             return self.starts_at(offset, scene);
@@ -181,11 +210,12 @@ impl Script for Consumer {
             _ => 0,
         };
         let current_leader_epoch = scene.draw.pick(&[-1, route.epoch]);
-        if self.asked < 0 {
+        self.sought = self.choose_sought(scene);
+        if self.asked < 0 || self.sought.is_some() {
             let partitions = vec![PartitionOffsetQuery {
                 index,
                 current_leader_epoch,
-                timestamp: self.asked,
+                timestamp: self.sought.map_or(self.asked, |it| it.1),
             }];
             let topics = vec![TopicOffsetQuery {
                 topic: route.by_name(),

@@ -227,9 +227,7 @@ impl Mixed {
                 epoch.told >= 0 && counts(scene, *part, told.topics[0].partitions[0].error)
             }
             (Op::Trim { part, .. }, Response::DeleteRecords(told)) => {
-                let error = told.topics[0].partitions[0].error;
-                let is_behind = scene.history.load.lagging.contains_key(part);
-                counts(scene, *part, error) && !(is_behind && error == ErrorCode::OffsetOutOfRange)
+                counts(scene, *part, told.topics[0].partitions[0].error)
             }
             (Op::InitProducerId(_), Response::InitProducerId(told)) => {
                 !scene.explains(Subject::Controller, told.error)

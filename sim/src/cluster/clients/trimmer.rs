@@ -7,7 +7,7 @@ use seedlog_core::ids::PartitionId;
 use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::findings::{require, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::history::{Phase, Promise};
 use crate::cluster::workload::TRIMMED;
 
 #[derive(Clone, Default)]
@@ -32,9 +32,8 @@ impl Script for Trimmer {
         };
         let (told, (id, offset)) = (told.topics[0].partitions[0], self.asked);
         if told.error != ErrorCode::None {
-            // A new leader's high watermark may be behind what was acknowledged.
-            let later =
-                Vec::from_iter((!scene.is_steady(id)).then_some(ErrorCode::OffsetOutOfRange));
+            // A former leader does not know what its successor has acknowledged.
+            let later = Vec::from_iter((!scene.has_led(id)).then_some(ErrorCode::OffsetOutOfRange));
             return scene
                 .allows("DeleteRecords", Subject::Partition(id), told.error, &later)
                 .map(|()| false);
@@ -49,6 +48,7 @@ impl Script for Trimmer {
         if scene.history.troubles.partitions[&id].elr_until_us < scene.call.sent_us {
             let log = scene.history.log(id);
             log.start_acked = log.start_acked.max(offset);
+            scene.history.promises.push(Promise::Trimmed(id, offset));
         }
         Ok(true)
     }

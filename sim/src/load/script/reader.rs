@@ -146,8 +146,8 @@ impl Reader {
             .keyed
             .done_us
             .is_some_and(|it| it < self.begun.0);
-        let is_excused =
-            scene.history.clock.was_set() || scene.at.troubles.is_damaged((KEYED, 0), -1);
+        let is_excused = scene.history.clock.is_in_doubt(scene.history.now_ms)
+            || scene.at.troubles.is_damaged((KEYED, 0), -1);
         let is_clean = !scan.is_dirty && scan.next >= scene.history.keyed.acked as i64;
         self.next_us = scene.at.now_us
             + if is_last {
