@@ -61,7 +61,13 @@ pub fn replay(which: &Which, plan: &Plan) -> Result<ExitCode, String> {
     let options = which.options()?;
     let found = run(plan, options, which.no_madsim);
     say(&format!("hash={:016x}\n", found.hash));
-    for (name, count) in &found.counters {
+    for (&name, count) in &found.counters {
+        // `expect acknowledged` counts records, and so does the last line.
+        let name = if name == "acknowledged" {
+            "acknowledged-batches"
+        } else {
+            name
+        };
         say(&format!("  {name:<22} {count}\n"));
     }
     if found.violation.is_some() {

@@ -9,7 +9,7 @@ use super::event::{seconds, Event, Lane, Timeline, METADATA_NAME};
 use crate::cluster::driver::run_until;
 use crate::cluster::facts::Fact;
 use crate::cluster::findings::Findings;
-use crate::cluster::plan::Plan;
+use crate::cluster::plan::{Plan, Target};
 use crate::cluster::workload::OFFSETS_PARTITIONS;
 use crate::cluster::world::{Options, World};
 
@@ -51,7 +51,7 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
         findings: world.findings,
         events,
         earlier,
-        subject: format!("{}/0", plan.workload.first_topic()),
+        subject: first_partition(plan),
     };
     let group = match fact {
         Some(Fact::GroupOffset(group, _) | Fact::Assignment(group, _)) => Some(group),
@@ -61,6 +61,18 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
         explanation.subject = subject;
     }
     explanation
+}
+
+/// The first partition that a fault names, or else that of the first topic.
+fn first_partition(plan: &Plan) -> String {
+    let named = plan.faults.iter().find_map(|it| match it.target {
+        Target::LeaderOf { topic, index } | Target::FollowerOf { topic, index } => {
+            Some((topic, index))
+        }
+        _ => None,
+    });
+    let (topic, index) = named.unwrap_or_default();
+    format!("{}/{index}", plan.workload.topic_names()[topic])
 }
 
 /// The event that established `fact`: the first, or the last before the failure if later ones replace it.

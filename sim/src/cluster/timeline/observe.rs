@@ -60,6 +60,11 @@ fn replica_text(name: &str, old: Option<Marks>, new: Marks) -> (String, bool) {
     if new.end < old.end {
         phrases.push(format!("truncates {name} from {} to {}", old.end, new.end));
     }
+    if new.start > old.end {
+        phrases.push(format!("discards {name}, which ended at {}", old.end));
+    } else if new.start > old.start && new.leads.is_some() {
+        phrases.push(format!("deletes old records of {name}"));
+    }
     let is_routine = phrases.is_empty() && new.watermark >= old.watermark;
     let changes = [
         (new.follows && !old.follows, "follows from offset", new.end),
@@ -71,6 +76,11 @@ fn replica_text(name: &str, old: Option<Marks>, new: Marks) -> (String, bool) {
             new.watermark,
         ),
         (new.start != old.start, "moves the log start to", new.start),
+        (
+            new.durable_start != old.durable_start,
+            "has synced the log start",
+            new.durable_start,
+        ),
     ];
     let changes = changes.iter().filter(|it| it.0);
     phrases.extend(changes.map(|(_, what, offset)| format!("{what} {offset}")));
