@@ -253,7 +253,7 @@ impl Commits {
             require!(
                 start >= self.deleted_to,
                 "undeleted",
-                "n{node} may be elected with the log start {start}, and {} was acknowledged",
+                "n{node} may be elected with the synced log start {start}, and {} was acknowledged",
                 self.deleted_to
             );
         }

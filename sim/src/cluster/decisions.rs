@@ -73,8 +73,81 @@ fn keeps_eligible(
         require!(
             is_gone || state.isr.contains(node) || state.elr.contains(node),
             "elr-lacks",
-            "{id:?}: {node:?} has every committed record, and is no longer eligible: {before:?}, then {state:?}"
+            "{id:?}: {node:?} has every committed record, and is no longer eligible: ISR {:?} and ELR {:?} have become {:?} and {:?}",
+            before.isr,
+            before.elr,
+            state.isr,
+            state.elr
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::metadata::{PartitionsRecord, Record};
+
+    use super::*;
+    use crate::cluster::workload::PLAIN;
+    use crate::cluster::world::{Options, World};
+    use crate::cluster::Plan;
+
+    /// The metadata of three healthy brokers, once a partition has all of them in its ISR.
+    fn healthy() -> (Image, PartitionId) {
+        let plan: Plan = format!("sim 3\ntopic {PLAIN}")
+            .parse()
+            .expect("it is valid");
+        let mut world = World::new(&plan, Options::default());
+        loop {
+            world.step().expect("all is well");
+            let image = world.monitor.newest();
+            if let Some((id, _)) = partitions_of(image).find(|it| it.1.isr.len() == 3) {
+                return (image.clone(), id);
+            }
+        }
+    }
+
+    fn after(image: &Image, record: Record) -> Image {
+        let mut next = image.clone();
+        next.apply(&[record], image.offset() + 1);
+        next
+    }
+
+    /// The rule that controller n0 breaks with this decision, while the nodes of the mask have trouble.
+    fn rule(old: &Image, new: &Image, troubled: u8) -> Option<&'static str> {
+        let mut decisions = Decisions::default();
+        decisions.appended(NodeId(0), (new.offset(), 1), troubled);
+        decisions.check(old, new, 0).err().map(|it| it.0)
+    }
+
+    #[test]
+    fn only_its_own_trouble_or_the_controllers_explains_a_fenced_broker() {
+        let (old, _) = healthy();
+        let mut member = old.members()[&NodeId(1)].clone();
+        member.fenced_at = old.offset();
+        let new = after(&old, Record::Member(member));
+        let rules = [0b001, 0b010, 0b100].map(|it| rule(&old, &new, it));
+        assert_eq!(rules, [None, None, Some("needless-fence")]);
+    }
+
+    #[test]
+    fn an_isr_shrinks_only_for_a_reason_and_below_min_isr_into_the_elr() {
+        let (old, id) = healthy();
+        let shrunk = |isr: usize, elr: usize| {
+            let mut state = old.partition(id).expect("it exists").clone();
+            state.elr = state.isr.split_off(isr)[..elr].to_vec();
+            state.partition_epoch += 1;
+            let range = PartitionsRecord {
+                topic: id.topic,
+                first: id.index,
+                count: 1,
+                state,
+            };
+            after(&old, Record::Partitions(range))
+        };
+        assert_eq!(rule(&old, &shrunk(2, 0), 0), Some("needless-shrink"));
+        assert_eq!(rule(&old, &shrunk(2, 0), 0b100), None);
+        assert_eq!(rule(&old, &shrunk(1, 2), 0b100), None);
+        assert_eq!(rule(&old, &shrunk(1, 1), 0b100), Some("elr-lacks"));
+    }
 }

@@ -151,7 +151,16 @@ impl Monitor {
     pub fn trimmed(&mut self, id: PartitionId, start: i64) -> Verdict {
         let commits = self.commits.entry(id).or_default();
         commits.deleted_to = commits.deleted_to.max(start);
-        self.is_complete(id)
+        self.check_complete(id)
+    }
+
+    /// Checks the eligible replicas of a partition, and keeps the fact that a failure contradicts.
+    fn check_complete(&mut self, id: PartitionId) -> Verdict {
+        let verdict = self.is_complete(id);
+        if verdict.is_err() {
+            self.note_contradiction(&verdict, id, None);
+        }
+        verdict
     }
 
     /// A leader may commit in the very turn in which it is reassigned away, where nobody sees its watermark. Then all that stay in
@@ -189,7 +198,7 @@ impl Monitor {
                 for change in &proposal.changes {
                     if self.may_be_granted(change) {
                         self.joining.insert(change.id, *change);
-                        self.is_complete(change.id)?;
+                        self.check_complete(change.id)?;
                     }
                 }
             }
@@ -345,8 +354,7 @@ impl Monitor {
                 .map(|it| it.0)
                 .find(|id| self.is_complete(*id).is_err());
             if let Some(id) = lacking {
-                verdict = verdict.and(self.is_complete(id));
-                self.note_contradiction(&verdict, id, None);
+                verdict = verdict.and_then(|()| self.check_complete(id));
             }
         }
         verdict
@@ -360,6 +368,7 @@ impl Monitor {
             Err(("leader-lacks" | "isr-lacks" | "diverged", _)) => {
                 Some(Fact::Committed(id, end - 1..end))
             }
+            Err(("undeleted", _)) => Some(Fact::LogStart(id)),
             _ => None,
         };
         self.contradicted.0 = self.contradicted.0.take().or(fact);

@@ -4,6 +4,7 @@ use seedlog_core::api::{ConsumerGroupHeartbeatResponse, Response};
 use seedlog_core::contract::{CloseReason, Input};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::ConnId;
+use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use super::history::Phase;
 use super::plan::Plan;
@@ -216,6 +217,31 @@ fn what_was_acknowledged_and_is_not_there_is_rejected() {
         }
     };
     assert_eq!(rule_of_answers(ONE, Phase::Writing, errs), "implausible");
+}
+
+#[test]
+fn a_coordinator_that_differs_from_its_committed_log_is_rejected() {
+    let hide_records = |world: &mut World| {
+        let offsets = world.monitor.newest().names()[OFFSETS_TOPIC];
+        for (_, commits) in world
+            .monitor
+            .commits
+            .iter_mut()
+            .filter(|it| it.0.topic == offsets)
+        {
+            commits.batches.clear();
+        }
+    };
+    let hide_all = |world: &mut World| {
+        world.stored_groups = Default::default();
+        hide_records(world);
+    };
+    assert_eq!(rule(ONE, Phase::Reading, hide_all), "uncommitted-offset");
+    // The members expire while the cluster comes to rest.
+    assert_eq!(
+        rule("brokers 1\nmembers 3", Phase::Resting, hide_records),
+        "ghost-member"
+    );
 }
 
 #[test]

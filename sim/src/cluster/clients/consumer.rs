@@ -140,7 +140,7 @@ impl Consumer {
                 .contradicted
                 .unless(start <= asked, || Fact::record(id, asked)),
             "lost",
-            "{id:?} starts at {start}, and nobody has asked to delete beyond {asked}"
+            "{id:?} starts at {start}, and neither a request nor retention allows a start beyond {asked}"
         );
         Ok(())
     }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use seedlog_core::api::table;
 use seedlog_core::contract::peer::{Continuation, IsrChange, PeerMessage, Pull, Pulled, Status};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::metadata::METADATA;
+use seedlog_net::records;
 
 use super::event::{name_of, Event, Kind};
 
@@ -17,9 +19,13 @@ fn status(it: &Status) -> String {
         ..0 => "no controller".into(),
         node => format!("controller n{node}"),
     };
+    let vote = match it.voted_for.0 {
+        node @ 0.. if it.leader.0 < 0 => format!(", vote for n{node}"),
+        _ => String::new(),
+    };
     let unfit = if it.is_unfit { ", unfit to lead" } else { "" };
     format!(
-        "heartbeat in epoch {}, {leader}, log end {}{unfit}",
+        "heartbeat in epoch {}, {leader}{vote}, log end {}{unfit}",
         it.epoch, it.end
     )
 }
@@ -27,20 +33,26 @@ fn status(it: &Status) -> String {
 fn pull(it: &Pull) -> Phrases {
     let positions = it.positions.iter().map(|it| {
         let (end, last, epoch) = (it.end, it.last_epoch, it.leader_epoch);
-        (
-            it.id,
-            format!("fetch from {end} in epoch {epoch}, last batch of epoch {last}"),
-        )
+        let text = match epoch {
+            ..0 => "stop sending".into(),
+            _ => format!("fetch from {end} in epoch {epoch}, last batch of epoch {last}"),
+        };
+        (it.id, text)
     });
     let progress = it
         .progress
         .iter()
-        .map(|it| (it.id, format!("synced up to {}", it.end)));
+        .map(|it| (it.id, format!("synced from {} up to {}", it.start, it.end)));
     positions.chain(progress).collect()
 }
 
+/// A batch may travel as several pieces.
+fn batch_count(pieces: &[Bytes]) -> usize {
+    records::batches(pieces.concat().into()).map_or(0, |it| it.len())
+}
+
 fn continuation(it: &Continuation) -> String {
-    match it.batches.len() {
+    match batch_count(&it.batches) {
         _ if it.restart_at >= 0 => format!("restart the log at {}", it.restart_at),
         _ if it.diverging_end >= 0 => format!(
             "the logs diverge, epoch {} ends at {}",
@@ -94,7 +106,7 @@ fn phrases(message: &PeerMessage) -> Phrases {
             vec![(it.id, format!("send a good copy from {}", it.offset))]
         }
         PeerMessage::Copied(it) => {
-            let (count, from) = (it.batches.len(), it.asked.offset);
+            let (count, from) = (batch_count(&it.batches), it.asked.offset);
             vec![(
                 it.asked.id,
                 format!("a copy of {count} batches from {from}"),
@@ -127,7 +139,7 @@ pub fn sent(message: &PeerMessage, names: &BTreeMap<Uuid, String>) -> Event {
         .map(|(name, it)| format!("{name}: {}", it.join(", ")));
     let is_heartbeat = by_partition.is_empty() || matches!(message, PeerMessage::Status(_));
     let text = match by_partition.is_empty() {
-        true => "nothing new".into(),
+        true => "keep the replication session alive".into(),
         false => Vec::from_iter(parts).join("; "),
     };
     Event {

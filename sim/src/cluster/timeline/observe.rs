@@ -110,6 +110,7 @@ fn note_text(note: &Note, shard: usize) -> (String, bool) {
         Note::CannotCompact { dir, why } => (format!("cannot compact {dir}: {why}"), false),
         Note::CannotLoad { why } => (format!("cannot load {why}"), false),
         Note::CannotReplicate { why } => (format!("cannot replicate {why}"), false),
+        Note::Unrepairable => ("cannot use a file that no peer can repair".into(), false),
         Note::HandedOver => ("has handed over its leaderships".into(), false),
         Note::Stalled(Some(shard)) => (format!("finds its shard {} stalled", shard.0), false),
         Note::Stalled(None) => ("finds no shard stalled any more".into(), false),
