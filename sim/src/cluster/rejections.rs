@@ -49,13 +49,25 @@ const ONE: &str = "brokers 1";
 #[test]
 fn wrong_answers_about_logs_are_rejected() {
     assert_eq!(rule_of_answers(ONE, Phase::Chaos, |_| {}), "none");
-    let goes_back = |it: &mut Response| {
-        if let Response::ListOffsets(it) = it {
-            if it.topics[0].topic.name == PLAIN {
-                it.topics[0].partitions[0].offset = 0;
+    // Only the answer to a lookup by time has a timestamp.
+    let tells = |by_time: bool, offset: i64| {
+        move |it: &mut Response| {
+            if let Response::ListOffsets(it) = it {
+                let (is_plain, row) = (
+                    it.topics[0].topic.name == PLAIN,
+                    &mut it.topics[0].partitions[0],
+                );
+                if is_plain && (row.timestamp >= 0) == by_time {
+                    row.offset = offset;
+                }
             }
         }
     };
+    let (goes_back, finds_nothing) = (tells(false, 0), tells(true, -1));
+    assert_eq!(
+        rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, finds_nothing),
+        "wrong-time"
+    );
     assert_eq!(
         rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, goes_back),
         "end-back"

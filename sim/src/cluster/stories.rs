@@ -412,6 +412,7 @@ fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps()
         for line in ["wait", "create n1 n0 n2 n3", "need-three n0", "produce n1"] {
             world.verb(line, 1_000);
         }
+        world.history.troubles.disturb(1, 1 << 50);
         world.links.troubles.push(Trouble {
             kind: Kind::CutBulk,
             near: 0b10,
@@ -590,6 +591,7 @@ fn a_batch_that_takes_seven_seconds_on_the_wire_is_replicated() {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n0 n1"], 2_000);
         world.links.us_per_byte = 900;
+        world.history.troubles.disturb(1, 1 << 50);
         world.verbs(&["need-one n0"], 500);
         world.verbs(&["produce-much n0"], 25_000);
         world.replica_at(1).log().end()
