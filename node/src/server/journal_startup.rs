@@ -1,11 +1,12 @@
 //! Prepares each journal for recovery: reserves its disk space, and limits how many journals are in memory at once.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{fallocate, FallocateFlags};
+use rustix::fs::{fallocate, fstatvfs, FallocateFlags};
 use rustix::io::Errno;
 use seedlog_core::config::Config;
 use seedlog_core::shard::LOCAL_STORE;
@@ -59,6 +60,10 @@ fn reserve(path: &Path) -> u64 {
         .map_or(0, |it| it.len());
     let allocate = || -> io::Result<()> {
         let file = OpenOptions::new().write(true).open(path)?;
+        // A failed `fallocate` keeps what it got, which is all the free space of the disk.
+        if !holes_fit(&file)? {
+            return Err(Errno::NOSPC.into());
+        }
         let unshared = fallocate(&file, FallocateFlags::UNSHARE_RANGE, 0, size);
         match unshared.or_else(|error| match error {
             Errno::OPNOTSUPP | Errno::INVAL => fallocate(&file, FallocateFlags::empty(), 0, size),
@@ -84,4 +89,11 @@ fn reserve(path: &Path) -> u64 {
         );
     }
     size
+}
+
+/// Whether the file system has room for the blocks that a sparse file lacks.
+fn holes_fit(file: &File) -> io::Result<bool> {
+    let (metadata, disk) = (file.metadata()?, fstatvfs(file)?);
+    let holes = metadata.len().saturating_sub(metadata.blocks() * 512);
+    Ok(holes <= disk.f_bavail.saturating_mul(disk.f_frsize))
 }

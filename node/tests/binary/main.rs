@@ -625,7 +625,9 @@ fn a_journal_larger_than_memory_stops_the_start() {
         let output = failed(&output_of(command));
         assert!(output.contains("shard-0.ring: cannot be read"), "{output}");
     }
+    let blocks = std::os::unix::fs::MetadataExt::blocks(&fs::metadata(&journal).expect("there"));
     fs::remove_dir_all(&data).expect("removed");
+    assert!(blocks * 512 < 1 << 30, "the start has filled the disk");
 }
 
 #[test]
