@@ -62,6 +62,8 @@ pub struct Group {
     pub claims: BTreeMap<(usize, usize), u64>,
     /// Slots that nobody takes for now.
     pub absent: BTreeSet<usize>,
+    /// The last generation that a classic leader has assigned, and the topics' partition counts that it knew.
+    pub(crate) assigned: (i32, Vec<i32>),
 }
 
 impl Group {

@@ -30,6 +30,8 @@ pub struct Troubles {
     /// The whole broker stood still, or did not serve yet, from the first until the second: none of them
     /// overlap for one reason.
     still: Vec<(u64, u64)>,
+    /// A process has started, and not all its shards serve yet.
+    is_starting: bool,
 }
 
 impl Troubles {
@@ -99,6 +101,13 @@ impl Troubles {
     /// A process starts: what it reads is as damaged as it is now.
     pub fn process_starts(&mut self) {
         self.under_process.clear();
+        self.is_starting = true;
+    }
+
+    /// All shards serve, after a start that has lasted since then.
+    pub(crate) fn process_serves(&mut self, since_us: u64, now_us: u64) {
+        self.is_starting = false;
+        self.stands_still(since_us, now_us);
     }
 
     /// Partitions with such a segment.
@@ -165,7 +174,8 @@ impl Troubles {
     /// Since then the broker has stood still or started, or its disk has failed it.
     pub(crate) fn is_disturbed_since(&self, since_us: u64, now_us: u64) -> bool {
         let overlaps = |(from, until): &(u64, u64)| *from <= now_us && *until >= since_us;
-        self.writes_since(since_us, now_us)
+        self.is_starting
+            || self.writes_since(since_us, now_us)
             || self.still.iter().any(overlaps)
             || self.reads.iter().any(|at| *at >= since_us)
     }

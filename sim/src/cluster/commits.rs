@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::batch::{header_alone, BatchHeader, ATTRIBUTE_DELETE_HORIZON};
+use seedlog_core::batch::{header_alone, BatchHeader};
 use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 
@@ -142,10 +142,12 @@ impl Commits {
             let known = self.batches.get(&head.base_offset).map(|it| it.0);
             // What compaction has left of a batch is compared record by record, in the audit.
             let is_thinned = |it: BatchHeader| {
-                // A batch that keeps all its records is still rewritten to give its tombstones a delete horizon.
-                let has_horizon = head.attributes & !it.attributes & ATTRIBUTE_DELETE_HORIZON != 0;
+                // A batch that keeps all its records is still rewritten for the delete horizon of its tombstones. The
+                // horizon replaces the base timestamp, which stays if a later pass clears the flag.
+                let had_horizon = head.base_timestamp != it.base_timestamp
+                    && head.max_timestamp == it.max_timestamp;
                 let is_smaller = head.record_count < it.record_count
-                    || (has_horizon && head.record_count == it.record_count);
+                    || (had_horizon && head.record_count == it.record_count);
                 is_smaller && head.leader_epoch == it.leader_epoch
             };
             let is_compacted =

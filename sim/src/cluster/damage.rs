@@ -10,7 +10,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
 use super::findings::{require, Verdict, Violation};
-use super::node::{replicas_of, Node, Place};
+use super::node::{replicas_of, Place};
 use super::plan::Kind;
 use super::voters::are_most;
 use super::workload::UNCLEAN;
@@ -21,8 +21,6 @@ use crate::disk::is_compacted;
 use crate::plan::FaultKind;
 
 const SIEGE_WITHIN_US: u64 = 30_000_000;
-/// A disk counts as full for 3 s after it has space again. The rest is for that news to reach the controller.
-const UNFIT_US: u64 = 3_500_000;
 /// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
 const READ_BYTES_MIN: u64 = 29_000;
 
@@ -245,17 +243,6 @@ impl World {
         Ok(false)
     }
 
-    /// A bit for each node that counts itself unfit for an ISR, because its disk is full or has just been.
-    pub fn unfit_nodes(&self) -> u8 {
-        let is_unfit = |node: &&Node| {
-            let mut full = self.damage.full.iter();
-            full.any(|it| (it.0, it.1) == (node.index, node.life))
-                || node.freed_us.is_some_and(|it| self.now_us < it + UNFIT_US)
-        };
-        let unfit = self.nodes.iter().filter(is_unfit);
-        unfit.fold(0, |all, it| all | 1 << it.index)
-    }
-
     /// No replica is damaged, or takes itself to be.
     pub fn is_whole(&self) -> Verdict {
         require!(
@@ -285,10 +272,7 @@ impl World {
         let key = (place.node, place.life, place.shard);
         match note {
             Note::DiskFull => drop(self.damage.full.insert(key)),
-            Note::DiskFullOver => {
-                self.damage.full.remove(&key);
-                self.nodes[place.node].freed_us = Some(self.now_us);
-            }
+            Note::DiskFullOver => drop(self.damage.full.remove(&key)),
             Note::CannotRepair { dir, .. } => {
                 self.damage.refused.insert((place.node, dir.clone()));
             }

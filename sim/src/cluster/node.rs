@@ -58,8 +58,6 @@ pub struct Node {
     pub answered_at: Instant,
     pub down_until: u64,
     pub full_until: u64,
-    /// When its process has last reported that its disk is no longer full.
-    pub freed_us: Option<u64>,
     /// When a siege has last kept it from writing a segment.
     pub blocked_us: u64,
 }

@@ -17,6 +17,8 @@ const RECOVERY_US: u64 = 3_000_000;
 pub const PROPAGATION_US: u64 = 1_000_000;
 /// A broker notices within this time that its disk works again.
 const NOTICED_US: u64 = 1_500_000;
+/// After that it counts itself unfit for 3 s, on the slowest clock.
+const UNFIT_US: u64 = 3_070_000;
 
 /// A partition, as the metadata log has it.
 #[derive(Clone, Debug, Default)]
@@ -122,6 +124,15 @@ impl Troubles {
         nodes.fold(0, |all, (node, until_us)| {
             all | u8::from(*until_us >= since_us) << node
         })
+    }
+
+    /// A bit for each node that has trouble now, or may still keep out of ISRs because of its disk.
+    pub fn may_be_unfit(&self, now_us: u64) -> u8 {
+        let failed = self
+            .disks_until_us
+            .iter()
+            .filter(|it| it.1 + UNFIT_US >= now_us);
+        failed.fold(self.disturbed(now_us), |all, it| all | 1 << it.0)
     }
 
     /// Since then, these nodes have had no trouble, and neither has the controller or half of its voters.

@@ -45,7 +45,7 @@ impl World {
         let replica = node.shards[place.shard].metadata_replica();
         if let Some(replica) = replica.filter(|it| it.leader_epoch() >= 0) {
             let unregistered = self.history.unregistered.iter();
-            let troubled = self.history.troubles.disturbed(self.now_us) | self.unfit_nodes();
+            let troubled = self.history.troubles.may_be_unfit(self.now_us);
             let troubled = unregistered.fold(troubled, |all, it| all | 1 << it.0);
             let at = (replica.log().end(), replica.leader_epoch());
             self.decisions.appended(node.id, at, troubled);

@@ -168,7 +168,7 @@ impl View<'_> {
             self.settle_damage();
             self.judge_start();
             let since = self.node.starts_since.take().unwrap_or(self.now_us);
-            self.node.troubles.stands_still(since, self.now_us);
+            self.node.troubles.process_serves(since, self.now_us);
         }
     }
 

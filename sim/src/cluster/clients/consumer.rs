@@ -116,7 +116,10 @@ impl Consumer {
     /// Now and then it looks a record up by its timestamp, in a topic from which nothing is deleted.
     fn choose_sought(&self, scene: &mut Scene) -> Option<(i64, i64)> {
         let (workload, name) = (&scene.plan.workload, &self.route.name);
-        let is_whole = !workload.is_trimmed(name) && !workload.is_compacted(name);
+        // ListOffsets names its topic, and another one may have taken the name of a deleted topic.
+        let is_whole = workload.topic_names().contains(&name.as_str())
+            && !workload.is_trimmed(name)
+            && !workload.is_compacted(name);
         let is_due = self.phase == Phase::Chaos && self.least_end > 0 && scene.draw.chance(1, 4);
         let offset =
             (is_whole && is_due).then(|| scene.draw.below(self.least_end as u64) as i64)?;

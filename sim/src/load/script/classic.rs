@@ -75,6 +75,27 @@ impl Member {
         Next::Send(Request::JoinGroup(request), Some((11, version as i16)))
     }
 
+    fn synced(&self, me: &mut Process, told: &SyncGroupResponse, scene: &mut Scene) {
+        scene.history.mark("member-synced");
+        self.takes_step(scene);
+        let is_first = me.synced.0.is_empty();
+        me.synced = (me.id.clone(), me.epoch);
+        let given = embedded::read::<Assignment>(&told.assignment).unwrap_or_default();
+        for row in given.topics {
+            let feeds = feed_named(&row.topic).into_iter();
+            let feeds = feeds.flat_map(|topic| row.partitions.iter().map(move |it| (topic, *it)));
+            me.held.extend(feeds.map(|feed| (feed, scene.at.now_us)));
+        }
+        (me.phase, me.subscribed_us) = (Phase::Works, Some(scene.at.now_us));
+        // A static member that returns gets its old assignment, even if its subscription or a topic has changed since.
+        let (generation, partitions) = &self.model(scene).assigned;
+        let has_grown = is_first && *generation == me.epoch && *partitions != me.partitions;
+        if me.instance.is_some() && (has_grown || (!me.is_as_before && !is_as_subscribed(me))) {
+            me.partitions.clear();
+        }
+        me.is_as_before = true;
+    }
+
     pub(super) fn classic_answered(
         &self,
         me: &mut Process,
@@ -90,6 +111,10 @@ impl Member {
                     judge_generation(me, told, scene);
                     // A generation counts once its leader has synced: until then a crash may forget the member.
                     (me.epoch, me.alive_us) = (told.generation_id, None);
+                    if !told.members.is_empty() && !told.skip_assignment {
+                        self.model(scene).assigned =
+                            (me.epoch, scene.history.groups.partitions.clone());
+                    }
                     me.phase = match self.does(Deed::SkipsSync, me, scene) {
                         true => Phase::Works,
                         false => Phase::Syncs(assign(told, &scene.history.groups.partitions)),
@@ -100,22 +125,7 @@ impl Member {
             }
             Response::SyncGroup(told) => {
                 if told.error == ErrorCode::None {
-                    scene.history.mark("member-synced");
-                    self.takes_step(scene);
-                    me.synced = (me.id.clone(), me.epoch);
-                    let given = embedded::read::<Assignment>(&told.assignment).unwrap_or_default();
-                    for row in given.topics {
-                        let feeds = feed_named(&row.topic).into_iter();
-                        let feeds = feeds
-                            .flat_map(|topic| row.partitions.iter().map(move |it| (topic, *it)));
-                        me.held.extend(feeds.map(|feed| (feed, scene.at.now_us)));
-                    }
-                    (me.phase, me.subscribed_us) = (Phase::Works, Some(scene.at.now_us));
-                    // A static member that comes back is given what it had, whatever it subscribes to now.
-                    if me.instance.is_some() && !me.is_as_before && !is_as_subscribed(me) {
-                        me.partitions.clear();
-                    }
-                    me.is_as_before = true;
+                    self.synced(me, told, scene);
                 }
                 told.error
             }
