@@ -115,6 +115,13 @@ impl World {
         }
     }
 
+    /// An operation of this shard has failed on the file that the reason for its halt names.
+    fn has_failed_on(&self, place: Place, reason: &str) -> bool {
+        let file = reason.split(": ").next().unwrap_or_default();
+        let failed = &self.nodes[place.node].threads[place.shard].failed;
+        failed.iter().any(|it| concerns(it, file))
+    }
+
     pub fn halted(&mut self, place: Place, halt: &Halt) -> Verdict {
         self.findings.tell(
             "life",
@@ -122,10 +129,13 @@ impl World {
         );
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
-            if self.nodes[place.node].damaged_journal.is_some() {
+            if self.nodes[place.node].damaged_journal.is_some()
+                && !self.has_failed_on(place, reason)
+            {
                 return self.refused_journal(place.node, reason);
             }
         }
+        let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         let node = &mut self.nodes[place.node];
         let refusal = match node.shards[place.shard].halt_cause() {
             Some(HaltCause::ShardCountFixed(stored)) => Some(*stored),
@@ -137,7 +147,6 @@ impl World {
             .topic_replicas()
             .any(|it| it.high_watermark() < it.log().end());
         node.threads[place.shard].has_halted = true;
-        let thread = &node.threads[place.shard];
         let (has_cause, counter, down_us) = match halt {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
             Halt::Again => (node.was_resharded, "resharded", 100),
@@ -147,14 +156,7 @@ impl World {
                 "halted-unregistered",
                 200_000,
             ),
-            Halt::Fatal(reason) => {
-                let file = reason.split(": ").next().unwrap_or_default();
-                (
-                    thread.failed.iter().any(|it| concerns(it, file)),
-                    "halted",
-                    200_000,
-                )
-            }
+            Halt::Fatal(_) => (has_failed, "halted", 200_000),
         };
         require!(has_cause, "halt", "{place:?}: {halt:?}");
         if matches!(halt, Halt::Fatal(_)) || node.threads.iter().all(|it| it.has_halted) {
