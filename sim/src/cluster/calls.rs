@@ -82,9 +82,15 @@ impl World {
             return self.end_call(index, None);
         };
         let is_cut = self.connections.get(&conn).is_none_or(|it| it.is_cut);
-        let is_slow = self.nodes[call.node.0 as usize].slow_clients_until > call.sent_us;
+        let node = &self.nodes[call.node.0 as usize];
+        let is_slow = node.slow_clients_until > call.sent_us;
+        let is_pool_held = self.plan.small_pools > 0 && node.forward_lost_until > call.sent_us;
         require!(
-            !call.is_patient || is_cut || is_slow || !troubles.is_calm(call.sent_us),
+            !call.is_patient
+                || is_cut
+                || is_slow
+                || is_pool_held
+                || !troubles.is_calm(call.sent_us),
             "hung-call",
             "{} has had no response from n{} since {} us",
             client.name,

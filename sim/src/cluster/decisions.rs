@@ -12,7 +12,17 @@ use super::monitor::{min_isr, partitions_of};
 #[derive(Clone, Debug, Default)]
 pub struct Decisions {
     /// A bit for each such node, by the end of the controller's log and its epoch.
-    troubled: BTreeMap<(i64, i32), u8>,
+    troubled: BTreeMap<(i64, i32), Troubled>,
+    /// A bit for each node that has had trouble since the quorum was last well.
+    undecided: u8,
+}
+
+/// Each field has a bit for each node.
+#[derive(Clone, Copy, Debug, Default)]
+struct Troubled {
+    now: u8,
+    /// While the quorum had trouble too. A leader's proposal from that time waits until a controller decides it.
+    earlier: u8,
 }
 
 fn has_any(mask: u8, nodes: &[NodeId]) -> bool {
@@ -20,19 +30,31 @@ fn has_any(mask: u8, nodes: &[NodeId]) -> bool {
 }
 
 impl Decisions {
+    /// Records who has trouble now, and whether the quorum can decide.
+    pub fn note_troubles(&mut self, troubled: u8, is_quorum_well: bool) {
+        self.undecided = match is_quorum_well {
+            true => 0,
+            false => self.undecided | troubled,
+        };
+    }
+
     /// Records the troubles at a controller's append. A controller that has trouble itself may misjudge any node.
     pub fn appended(&mut self, controller: NodeId, end_and_epoch: (i64, i32), troubled: u8) {
-        let troubled = match has_any(troubled, &[controller]) {
+        let now = match has_any(troubled, &[controller]) {
             true => u8::MAX,
             false => troubled,
         };
-        self.troubled.entry(end_and_epoch).or_insert(troubled);
+        let earlier = self.undecided;
+        self.troubled
+            .entry(end_and_epoch)
+            .or_insert(Troubled { now, earlier });
     }
 
     /// Judges the decisions between two images. `replaced` has a bit for each node that has lost its directory.
     pub fn check(&self, old: &Image, new: &Image, replaced: u8) -> Verdict {
         let since = self.troubled.range((old.offset() + 1, i32::MIN)..);
-        let troubled = since.fold(0, |all, it| all | it.1);
+        let troubled = since.clone().fold(0, |all, it| all | it.1.now);
+        let proposed = since.fold(troubled, |all, it| all | it.1.earlier);
         for node in new.members().keys().copied() {
             let is_fenced = old.unfenced(node).is_some() && new.unfenced(node).is_none();
             require!(
@@ -48,7 +70,7 @@ impl Decisions {
             let has_left = |it: &&NodeId| state.replicas.contains(it) && !state.isr.contains(it);
             let left = before.isr.iter().find(has_left);
             require!(
-                left.is_none() || has_any(troubled, &before.replicas),
+                left.is_none() || has_any(proposed, &before.replicas),
                 "needless-shrink",
                 "{id:?}: {left:?} leaves the ISR, and no replica has had trouble"
             );
@@ -147,6 +169,14 @@ mod tests {
         };
         assert_eq!(rule(&old, &shrunk(2, 0), 0), Some("needless-shrink"));
         assert_eq!(rule(&old, &shrunk(2, 0), 0b100), None);
+        let holds_after = |is_quorum_well| {
+            let (mut decisions, new) = (Decisions::default(), shrunk(2, 0));
+            decisions.note_troubles(0b100, false);
+            decisions.note_troubles(0, is_quorum_well);
+            decisions.appended(NodeId(0), (new.offset(), 1), 0);
+            decisions.check(&old, &new, 0).is_ok()
+        };
+        assert_eq!([false, true].map(holds_after), [true, false]);
         assert_eq!(rule(&old, &shrunk(1, 2), 0b100), None);
         assert_eq!(rule(&old, &shrunk(1, 1), 0b100), Some("elr-lacks"));
     }

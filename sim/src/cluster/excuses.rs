@@ -1,5 +1,6 @@
 //! Keeps the judge's [`Troubles`](super::troubles::Troubles) current, from the faults and from the metadata log.
 
+use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::ids::NodeId;
 
 use super::monitor::min_isr;
@@ -7,7 +8,20 @@ use super::troubles::Partition;
 use super::world::World;
 use super::wounds::Siege;
 
+/// A broker waits 10 s on its own clock for the response to a request that it has forwarded.
+const FORWARD_US: u64 = 10_250_000;
+
 impl World {
+    /// Records what a broker waits for in vain, because the network has lost this datagram.
+    pub fn note_lost(&mut self, datagram: &Datagram) {
+        let forwarder = match datagram.message {
+            PeerMessage::Request(_) => datagram.from.node,
+            PeerMessage::Response(_) => datagram.to.node,
+            _ => return,
+        };
+        self.nodes[forwarder.0 as usize].forward_lost_until = self.now_us + FORWARD_US;
+    }
+
     /// Records the troubles that last until something is mended. `until_us` is the next look.
     pub fn note_lasting_troubles(&mut self, until_us: u64) {
         let troubles = &mut self.history.troubles;
@@ -33,6 +47,9 @@ impl World {
             Some(Siege::Folder(node, id)) => troubles.damage(node, id, until_us),
             _ => {}
         }
+        let unfit = troubles.may_be_unfit(self.now_us);
+        self.decisions
+            .note_troubles(unfit, troubles.are_well(0, self.now_us));
         self.history.note_unrest(self.now_us, until_us);
     }
 
@@ -72,6 +89,10 @@ impl World {
             if (known.replicas == 0) != (replicas == 0) {
                 history.troubles.partitions_changed_us = now_us;
             }
+            known.former_replicas |= match state.is_some_and(|it| it.loss.is_some()) {
+                true => u8::MAX,
+                false => known.replicas & !replicas,
+            };
             if (known.replicas, known.is_under_min_isr) != (replicas, is_under_min_isr) {
                 known.changed_us = now_us;
             }

@@ -315,7 +315,7 @@ impl World {
                 .tell("fault", format_args!("n{index} is restored"));
             self.kill(index, until_us);
             let node = &mut self.nodes[index];
-            (node.is_restored, node.has_served) = (true, false);
+            (node.is_restored, node.was_restored, node.has_served) = (true, true, false);
             return self.monitor.wiped(index, node.directory());
         }
         // The copy of an only voter elects itself before it hears anybody.

@@ -80,15 +80,14 @@ impl World {
 
     /// No broker has destroyed a foreign segment of a replica that it still has.
     pub fn keeps_foreign_segments(&self) -> Verdict {
-        // A replica that is moved away and back begins with an empty directory, and a restored one with an older.
-        if self.plan.mover > 0 || self.plan.loses_folders() {
-            return Ok(());
-        }
         for ((index, path), bytes) in &self.damage.foreign {
             let node = &self.nodes[*index];
-            let is_hosted = node.replicas().any(|it| it.log().dir() == dir_of(path));
+            let replica = node.replicas().find(|it| it.log().dir() == dir_of(path));
+            let known = replica.and_then(|it| self.history.troubles.partitions.get(&it.log().id()));
+            // A replica that was moved away and back begins with an empty directory, and a restored one with an older.
+            let is_same = known.is_some_and(|it| it.former_replicas & 1 << index == 0);
             require!(
-                !is_hosted || is_kept(&node.disk, path, bytes),
+                !is_same || node.was_restored || is_kept(&node.disk, path, bytes),
                 "foreign-destroyed",
                 "n{index}: {path}"
             );

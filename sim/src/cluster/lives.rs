@@ -127,15 +127,13 @@ impl World {
             "life",
             format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
         );
+        let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
-            if self.nodes[place.node].damaged_journal.is_some()
-                && !self.has_failed_on(place, reason)
-            {
+            if self.nodes[place.node].damaged_journal.is_some() && !has_failed {
                 return self.refused_journal(place.node, reason);
             }
         }
-        let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         let node = &mut self.nodes[place.node];
         let refusal = match node.shards[place.shard].halt_cause() {
             Some(HaltCause::ShardCountFixed(stored)) => Some(*stored),

@@ -35,6 +35,8 @@ pub struct Node {
     /// An older copy of its folder, with the count of starts in it; and whether it was put back and has not served since.
     pub backup: Option<(SimDisk, i32)>,
     pub is_restored: bool,
+    /// Such a copy was put back at some time.
+    pub was_restored: bool,
     /// A process has served clients from this folder.
     pub has_served: bool,
     /// Its last process has ended on request, with everything synced.
@@ -52,6 +54,8 @@ pub struct Node {
     pub cut_clients: (u64, u64),
     /// Its clients read nothing before then.
     pub slow_clients_until: u64,
+    /// The network has lost an admin request that it forwarded, or the response. The request keeps its memory until then.
+    pub forward_lost_until: u64,
     /// It still takes clients.
     pub is_handing_over: bool,
     /// By its own clock: when it has sent the last heartbeat that was answered, or has last been the controller.
@@ -100,6 +104,11 @@ impl Node {
                 .saturating_add_signed(skew_s - self.clock.skew_ms / 1_000);
         }
         self.clock.skew_ms = skew_s * 1_000;
+    }
+
+    /// Takes the drift of such a long time out of its wall clock, as NTP does at a boot.
+    pub fn correct_drift(&mut self, span_us: u64) {
+        self.clock.skew_ms -= (self.clock.span_us(span_us) as i64 - span_us as i64) / 1_000;
     }
 
     pub fn directory(&self) -> Uuid {

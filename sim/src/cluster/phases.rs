@@ -234,6 +234,10 @@ impl World {
                 self.history.idle_until_us = self.now_us + self.plan.idle_s * 1_000_000;
                 if self.plan.idle_s > POWERED_FOR_S {
                     self.power_down(self.history.idle_until_us);
+                    // A day's drift on top of a jump would make a broker refuse clients' timestamps.
+                    for node in &mut self.nodes {
+                        node.correct_drift(self.plan.idle_s * 1_000_000);
+                    }
                 }
             }
             Phase::Writing => self.history.troubles.converged(self.now_us),

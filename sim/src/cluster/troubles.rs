@@ -17,8 +17,8 @@ const RECOVERY_US: u64 = 3_000_000;
 pub const PROPAGATION_US: u64 = 1_000_000;
 /// A broker notices within this time that its disk works again.
 const NOTICED_US: u64 = 1_500_000;
-/// After that it counts itself unfit for 3 s, on the slowest clock.
-const UNFIT_US: u64 = 3_070_000;
+/// After that it counts itself unfit for 3 s, on the slowest clock. A controller refuses moves for as long.
+pub const UNFIT_US: u64 = 3_070_000;
 
 /// A partition, as the metadata log has it.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub struct Partition {
     pub leader_epoch: i32,
     /// A bit for each replica.
     pub replicas: u8,
+    /// A bit for each node that has had to delete its replica: after a move, or after an unclean election.
+    pub former_replicas: u8,
     pub is_under_min_isr: bool,
     /// Until when it had eligible leader replicas outside its ISR.
     pub elr_until_us: u64,

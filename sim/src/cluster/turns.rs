@@ -115,6 +115,9 @@ impl World {
             self.links
                 .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
         self.observe_datagram(datagram, &times);
+        if times.is_empty() {
+            self.note_lost(datagram);
+        }
         self.inside(verdict)?;
         let kind = match message {
             PeerMessage::Status(_) => "status",

@@ -5,9 +5,7 @@ use seedlog_core::ids::PartitionId;
 
 use super::scene::Scene;
 use crate::cluster::findings::{require, Verdict};
-
-/// A controller refuses moves for 3 s on its own clock after its disk was last full.
-const REFUSES_MOVES_US: u64 = 3_070_000;
+use crate::cluster::troubles::UNFIT_US;
 
 /// What a request depends on.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +61,7 @@ impl Scene<'_> {
                 !is_asked_well || leader.is_none_or(|it| !troubles.is_steady(id, it, since_us))
             }
             (Subject::Reassignment, KafkaStorageError) => {
-                troubles.has_controller_failed(since_us.saturating_sub(REFUSES_MOVES_US))
+                troubles.has_controller_failed(since_us.saturating_sub(UNFIT_US))
             }
             (Subject::Reassignment, _) => self.explains(Subject::Controller, error),
             (Subject::Controller, KafkaStorageError) => troubles.has_controller_failed(since_us),
