@@ -4,11 +4,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::api::*;
+use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 
 use crate::client::topics::topic_ref;
 
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
+
+/// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
+pub fn append_time(header: &BatchHeader) -> Option<i64> {
+    (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
+}
 
 /// Builds a produce request for one batch, with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {

@@ -23,7 +23,7 @@ use crate::cli::position::Position;
 use crate::cli::record_text::{separator, Format, Printer};
 use crate::cli::target::Target;
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use crate::client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
+use crate::client::records::{append_time, fetch_request, DECOMPRESSED_BYTES_MAX};
 
 use crate::cli::interrupt::stop_signal;
 use crate::cli::output::print_line;
@@ -380,9 +380,12 @@ fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, C
                 "{what}: cannot decompress the batch at offset {at}"
             ))
         })?;
-        found.extend(
-            records::read(&header, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?,
-        );
+        let read =
+            records::read(&header, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?;
+        found.extend(read.into_iter().map(|record| Record {
+            timestamp: append_time(&header).unwrap_or(record.timestamp),
+            ..record
+        }));
     }
     Ok(Fetched {
         index: part.index,
