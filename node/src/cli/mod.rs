@@ -8,6 +8,7 @@ mod bench;
 mod cluster;
 mod consume;
 mod error;
+mod export;
 mod group;
 mod inspect;
 mod interrupt;
@@ -84,6 +85,9 @@ enum Command {
         #[arg(default_value = "./seedlog-data")]
         data: PathBuf,
     },
+    /// Write the records of a stopped broker as JSON lines for `produce --format json`, without changing its data
+    /// directory. Exits with 1 if some are unreadable.
+    Export(export::Export),
     /// List, create, alter, describe and delete topics.
     Topic {
         #[command(subcommand)]
@@ -171,6 +175,7 @@ pub fn run() -> ExitCode {
         Command::Group { command, printing } => group::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
+        Command::Export(options) => export::run(&options),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -2,12 +2,13 @@
 //!
 //! The parser accepts the output of `seedlog consume -o json` and `kcat -J`, and the forms that people write by hand.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use base64::engine::general_purpose::STANDARD;
 use base64::Engine;
 use bytes::Bytes;
-use seedlog_net::records::Record;
+use seedlog_net::records::{Borrowed, Record};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -52,8 +53,8 @@ enum Text<'a> {
 }
 
 impl Text<'_> {
-    fn of(bytes: &Option<Bytes>) -> Option<Text<'_>> {
-        let bytes = bytes.as_ref()?;
+    fn of(bytes: Option<&[u8]>) -> Option<Text<'_>> {
+        let bytes = bytes?;
         Some(std::str::from_utf8(bytes).map_or_else(
             |_| {
                 Text::Binary(Binary {
@@ -67,25 +68,43 @@ impl Text<'_> {
 
 #[derive(Debug, Serialize)]
 struct Printed<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<&'a str>,
     partition: i32,
     offset: i64,
     timestamp: i64,
     key: Option<Text<'a>>,
     value: Option<Text<'a>>,
-    headers: Vec<(&'a str, Option<Text<'a>>)>,
+    headers: Vec<(Cow<'a, str>, Option<Text<'a>>)>,
 }
 
 /// Formats a record as a line, without the line ending.
 pub fn line(partition: i32, record: &Record) -> String {
     let headers = record.headers.iter();
+    let borrowed = Borrowed {
+        offset: record.offset,
+        timestamp: record.timestamp,
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: headers
+            .map(|(name, value)| (name.as_bytes(), value.as_deref()))
+            .collect(),
+    };
+    line_with_topic(None, partition, &borrowed)
+}
+
+/// Like [`line`], with a field for the topic if one is given. Bytes of a header name that are not UTF-8 become U+FFFD.
+pub fn line_with_topic(topic: Option<&str>, partition: i32, record: &Borrowed) -> String {
+    let headers = record.headers.iter();
     let printed = Printed {
+        topic,
         partition,
         offset: record.offset,
         timestamp: record.timestamp,
-        key: Text::of(&record.key),
-        value: Text::of(&record.value),
+        key: Text::of(record.key),
+        value: Text::of(record.value),
         headers: headers
-            .map(|(name, value)| (&name[..], Text::of(value)))
+            .map(|(name, value)| (String::from_utf8_lossy(name), Text::of(*value)))
             .collect(),
     };
     serde_json::to_string(&printed).expect("it holds only strings and numbers")

@@ -1,7 +1,8 @@
-//! Code that works on a data directory without a running broker: `seedlog check`, `seedlog inspect`, and the migration
-//! from format 2.
+//! Code that works on a data directory without a running broker: `seedlog check`, `export` and `inspect`, and the
+//! migration from format 2.
 
 pub mod check;
+pub mod export;
 pub mod format2;
 pub mod inspect;
 pub mod migration;

@@ -16,7 +16,7 @@ fn printed(out: &Output) -> String {
 
 /// Creates a data directory with 20,000 lines in small segments. The journal holds less than half of them, so the first
 /// segment is the only copy of its records.
-fn filled(name: &str) -> PathBuf {
+pub fn filled(name: &str) -> PathBuf {
     let data = scratch_dir(name);
     let mut broker = started(dev(&data).args(["--journal-max-bytes", "8MiB"]));
     let small = ["--config", "segment.bytes=1048576"];

@@ -4,35 +4,29 @@
 //! (`overlay.rs`), so the check truncates and refuses exactly what a start would. It then reads every partition, which
 //! verifies batch checksums, identity checksums and the batch index. `partitions.rs` fetches the logs of a single node 0,
 //! `replicas.rs` walks any other node's, and `old_format.rs` those of format 2.
+//!
+//! Other offline commands read a stopped directory through the same modules. `metadata.rs` gives them its metadata.
 
 mod error;
-mod offline_broker;
-mod old_format;
-mod overlay;
+pub mod metadata;
+pub mod offline_broker;
+pub mod old_format;
+pub mod overlay;
 mod partitions;
-mod replicas;
+pub mod replicas;
 
 use std::io::{self, Write};
 use std::path::Path;
 
 use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
-use seedlog_core::config::Config;
 
 use crate::disk::data_dir::{DataDir, Format};
 use crate::logging::escape;
 use crate::offline::format2;
-use crate::server::options::{shard_config, JournalSize};
-pub use error::CheckError;
-use error::Refusal;
+pub use error::{CheckError, Refusal};
 use offline_broker::OfflineBroker;
-use overlay::Overlay;
-use partitions::{Contents, Fault, Partition};
-
-/// The widest limits that a broker accepts, because the existing journals may have any of these sizes.
-const JOURNAL_BYTES: JournalSize = JournalSize {
-    initial: 128 << 10,
-    max: 64 << 30,
-};
+pub use partitions::Fault;
+use partitions::{Contents, Partition};
 
 /// The totals over all partitions that were read.
 #[derive(Default)]
@@ -90,12 +84,7 @@ pub fn check(data: &Path) -> Result<(), CheckError> {
 
 /// Reads every partition. Returns further remarks for the operator.
 fn read_current(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
-    let shards = data_dir.shards_to_run(1)?;
-    let config = |shard: seedlog_core::ids::ShardId, running| Config {
-        voters: vec![data_dir.stamp.node],
-        ..shard_config(data_dir, shard.0, shards, running, JOURNAL_BYTES)
-    };
-    let mut broker = OfflineBroker::start(Overlay::new(&data_dir.path), shards, config)?;
+    let mut broker = OfflineBroker::start(data_dir)?;
     if data_dir.stamp.owner().is_some() || !broker.serve_without_peers()? {
         let shards = broker.shards.iter();
         for replica in shards.flat_map(|it| it.replicas().chain(it.metadata_replica())) {
@@ -108,8 +97,7 @@ fn read_current(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, 
             totals.report(&format!("{}/{}", it.topic.name, it.index), &found)?;
         }
     }
-    let lines = broker.disk.errors.iter().chain(&broker.log_lines).cloned();
-    Ok(lines.chain(broker.unlisted()).collect())
+    Ok(broker.remarks())
 }
 
 /// Like [`read_current`], for a data directory that has not been migrated yet.

@@ -1,6 +1,6 @@
 //! Runs a broker's shards on one thread, with a simulated clock and a disk that keeps changes in memory.
 //!
-//! `seedlog check` uses it so that recovery has only one implementation: the core's.
+//! The offline commands use it, so that recovery has only one implementation: the core's.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
@@ -14,10 +14,17 @@ use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
 
-use super::error::Refusal;
+use super::error::{CheckError, Refusal};
 use super::overlay::Overlay;
+use crate::disk::data_dir::DataDir;
 use crate::logging::events;
+use crate::server::options::{shard_config, JournalSize};
 
+/// The widest limits that a broker accepts, because the existing journals may have any of these sizes.
+const JOURNAL_BYTES: JournalSize = JournalSize {
+    initial: 128 << 10,
+    max: 64 << 30,
+};
 /// An operation that takes this long on the simulated clock is stuck. The clock skips ahead whenever the shards are
 /// idle.
 const STUCK_AFTER_MS: u64 = 600_000;
@@ -30,7 +37,7 @@ pub struct OfflineBroker {
     /// The data directory, with the changes that recovery makes.
     pub disk: Overlay,
     /// The lines that a real broker would log.
-    pub log_lines: BTreeSet<String>,
+    log_lines: BTreeSet<String>,
     /// The data shards, followed by the metadata shard.
     pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
@@ -43,15 +50,37 @@ pub struct OfflineBroker {
 }
 
 impl OfflineBroker {
-    /// Starts the broker and waits until it has recovered. `config` builds a
-    /// shard's config from its id and the number of running shards.
-    pub fn start(
-        disk: Overlay,
-        wanted: u16,
-        config: impl Fn(ShardId, u16) -> Config,
-    ) -> Result<OfflineBroker, Refusal> {
-        let mut this = OfflineBroker {
-            disk,
+    /// Recovers a data directory of the current format. Fails where a real start would.
+    pub fn start(data_dir: &DataDir) -> Result<OfflineBroker, CheckError> {
+        let mut this = OfflineBroker::new(data_dir);
+        this.recover(data_dir, data_dir.shards_to_run(1)?)?;
+        Ok(this)
+    }
+
+    /// Recovers as many shards as possible, and returns the reasons why a real start would fail. If there are any, the
+    /// broker has only the shards that have recovered, and cannot run any further.
+    pub fn salvage(data_dir: &DataDir) -> Result<(OfflineBroker, Vec<Refusal>), CheckError> {
+        let mut this = OfflineBroker::new(data_dir);
+        let Err(first) = this.recover(data_dir, data_dir.shards_to_run(1)?) else {
+            return Ok((this, Vec::new()));
+        };
+        let deadline = this.now.mono.plus_millis(STUCK_AFTER_MS);
+        while this.recovering().next().is_some() && this.now.mono <= deadline {
+            this.turn();
+        }
+        let mut refusals = Vec::from_iter(this.halt_causes().map(Refusal::from));
+        if refusals.is_empty() {
+            refusals.push(first);
+        } else if this.recovering().next().is_some() {
+            refusals.push(this.stuck());
+        }
+        this.shards.retain(Shard::has_recovered);
+        Ok((this, refusals))
+    }
+
+    fn new(data_dir: &DataDir) -> OfflineBroker {
+        OfflineBroker {
+            disk: Overlay::new(&data_dir.path),
             log_lines: BTreeSet::new(),
             shards: Vec::new(),
             inputs: VecDeque::new(),
@@ -61,28 +90,55 @@ impl OfflineBroker {
             calls: 0,
             response: None,
             halts: Vec::new(),
-        };
+        }
+    }
+
+    fn recover(&mut self, data_dir: &DataDir, wanted: u16) -> Result<(), Refusal> {
         loop {
-            let journals = this.disk.list("journal").map_err(Refusal::ListJournals)?;
+            let journals = self.disk.list("journal").map_err(Refusal::ListJournals)?;
             let names = journals.iter().map(|(name, _)| name.as_str());
             let running = shards_to_run(wanted, names);
-            this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
+            self.boot((0..=running).map(|shard| Config {
+                voters: vec![data_dir.stamp.node],
+                ..shard_config(data_dir, shard, wanted, running, JOURNAL_BYTES)
+            }));
             let has_ended = |it: &OfflineBroker| {
                 let ended = it.halts.iter().filter(|it| it.1 == Halt::Again);
                 ended.count() == it.shards.len()
             };
-            match this.run_until(|it| it.voters().is_some() || has_ended(it)) {
+            match self.run_until(|it| it.voters().is_some() || has_ended(it)) {
                 // The broker had stopped while resharding. That has now finished, so boot again.
-                Ok(()) if has_ended(&this) => {}
+                Ok(()) if has_ended(self) => {}
                 // The voters and the shard count are not known here. The start compares them last, after it has found
                 // that nothing is lost.
                 Ok(())
                 | Err(Refusal::Halted(HaltCause::OtherVoters | HaltCause::ShardCountFixed(_))) => {
-                    return Ok(this)
+                    return Ok(())
                 }
                 Err(refusal) => return Err(refusal),
             }
         }
+    }
+
+    /// The shards that have neither recovered nor halted.
+    fn recovering(&self) -> impl Iterator<Item = &Shard> {
+        let has_halted = |shard: &Shard| self.halts.iter().any(|it| it.0 == shard.config().shard);
+        (self.shards.iter()).filter(move |it| !it.has_recovered() && !has_halted(it))
+    }
+
+    fn halt_causes(&self) -> impl Iterator<Item = HaltCause> + '_ {
+        self.halts.iter().filter_map(|(shard, halt)| match halt {
+            Halt::Fatal(reason) => {
+                let cause = self.shards[usize::from(shard.0)].halt_cause().cloned();
+                Some(cause.unwrap_or_else(|| HaltCause::Other(reason.clone())))
+            }
+            Halt::Clean | Halt::Again => None,
+        })
+    }
+
+    fn stuck(&self) -> Refusal {
+        let stages = Vec::from_iter(self.shards.iter().map(Shard::stage_name)).join("; ");
+        Refusal::Stuck { stages }
     }
 
     fn voters(&self) -> Option<&VoterSet> {
@@ -137,8 +193,14 @@ impl OfflineBroker {
         Ok(response)
     }
 
+    /// Returns lines for the operator: failed disk operations, what a real start would log, and unlisted files.
+    pub fn remarks(&self) -> Vec<String> {
+        let lines = self.disk.errors.iter().chain(&self.log_lines).cloned();
+        lines.chain(self.unlisted()).collect()
+    }
+
     /// Returns a line for each partition directory that has files which the journal does not list.
-    pub fn unlisted(&self) -> Vec<String> {
+    fn unlisted(&self) -> Vec<String> {
         let replicas = self.shards.iter().flat_map(Shard::replicas);
         let lines = replicas.filter_map(|replica| {
             let names = replica
@@ -179,20 +241,11 @@ impl OfflineBroker {
     fn run_until(&mut self, done: impl Fn(&OfflineBroker) -> bool) -> Result<(), Refusal> {
         let deadline = self.now.mono.plus_millis(STUCK_AFTER_MS);
         while !done(self) {
-            let stopped = self.halts.iter().find_map(|(shard, halt)| match halt {
-                Halt::Fatal(reason) => {
-                    let cause = self.shards[usize::from(shard.0)].halt_cause().cloned();
-                    Some(cause.unwrap_or_else(|| HaltCause::Other(reason.clone())))
-                }
-                Halt::Clean | Halt::Again => None,
-            });
-            if let Some(cause) = stopped {
+            if let Some(cause) = self.halt_causes().next() {
                 return Err(cause.into());
             }
             if self.now.mono > deadline {
-                let stages = self.shards.iter().map(Shard::stage_name);
-                let stages = stages.collect::<Vec<_>>().join("; ");
-                return Err(Refusal::Stuck { stages });
+                return Err(self.stuck());
             }
             self.turn();
         }

@@ -38,6 +38,20 @@ pub struct Fault {
     pub reason: String,
 }
 
+impl Fault {
+    /// Appends a range. It extends the last one if that ends at `from` and has the same reason.
+    pub fn add(faults: &mut Vec<Fault>, from: i64, to: i64, reason: &str) {
+        match faults.last_mut() {
+            Some(last) if last.to == from && last.reason == reason => last.to = to,
+            _ => faults.push(Fault {
+                from,
+                to,
+                reason: reason.into(),
+            }),
+        }
+    }
+}
+
 /// The result of one fetch.
 enum Read {
     Batches { next: i64, records: u64, bytes: u64 },

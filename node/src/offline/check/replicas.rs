@@ -1,50 +1,53 @@
-//! Verifies the replicas of a cluster node.
+//! Reads the batches of a recovered log.
 //!
-//! Without its peers such a node serves no fetches, so this walks the segments as the scrubber does. Recovery has
+//! Without its peers a cluster node serves no fetches, so this walks the segments as the scrubber does. Recovery has
 //! already verified the batches in the journals.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
-use seedlog_core::batch::parse_bare_header;
+use seedlog_core::batch::{parse_bare_header, BatchHeader};
 use seedlog_core::log::{Log, SegmentVerifier, Verified};
 
 use super::overlay::Overlay;
 use super::partitions::{Contents, Fault, READ_BYTES};
 
-/// Reads a whole log, including uncommitted batches.
-pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
-    let (mut records, mut bytes) = (0, 0);
-    let mut count = |batch: &Bytes| {
-        if let Ok(header) = parse_bare_header(batch) {
-            records += header.record_count as u64;
-            bytes += header.size as u64;
-        }
+/// Passes each intact batch of a log to `take`, in order, including the uncommitted ones. The first batch may begin below
+/// the log start. Returns the ranges that cannot be read.
+pub fn each_batch<E>(
+    log: &Log,
+    disk: &mut Overlay,
+    mut take: impl FnMut(&BatchHeader, Bytes) -> Result<(), E>,
+) -> Result<Vec<Fault>, E> {
+    let mut take = |batch: Bytes| {
+        let header = parse_bare_header(&batch).expect("the core has verified the batch");
+        take(&header, batch)
     };
     let mut faults: Vec<Fault> = Vec::new();
     let mut walk = SegmentVerifier::new(log.start(), READ_BYTES as u64);
     while let Some(read) = walk.next_read(log) {
         match walk.read_done(log, &read, disk.execute(&read.request())) {
             Verified::Nothing => {}
-            Verified::Whole(_, batches) => batches.iter().for_each(&mut count),
+            Verified::Whole(_, batches) => batches.into_iter().try_for_each(&mut take)?,
             Verified::Faulty(range) => {
                 walk.skip_to(range.to);
-                match faults.last_mut() {
-                    Some(last) if last.to == range.from && *last.reason == **read.file() => {
-                        last.to = range.to
-                    }
-                    _ => faults.push(Fault {
-                        from: range.from,
-                        to: range.to,
-                        reason: read.file().to_string(),
-                    }),
-                }
+                Fault::add(&mut faults, range.from, range.to, read.file());
             }
         }
     }
-    log.tail()
-        .iter()
-        .skip(log.batches_below_start())
-        .filter(|it| !log.is_cold(it))
-        .for_each(|it| count(&it.pieces[0]));
+    let mut tail = log.tail().iter().filter(|it| it.row.next > walk.offset());
+    tail.try_for_each(|it| take(it.pieces.concat().into()))?;
+    Ok(faults)
+}
+
+/// Verifies a whole log.
+pub(super) fn read(log: &Log, disk: &mut Overlay) -> Contents {
+    let (mut records, mut bytes) = (0, 0);
+    let Ok(faults) = each_batch(log, disk, |header, _| {
+        records += header.record_count as u64;
+        bytes += header.size as u64;
+        Ok::<(), Infallible>(())
+    });
     Contents {
         range: (log.start(), log.end()),
         records,

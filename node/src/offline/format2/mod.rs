@@ -1,4 +1,4 @@
-//! Reads a data directory of format 2, and never writes to it. Only the migration and `seedlog check` use this module.
+//! Reads a data directory of format 2, and never writes to it. Only the migration and the offline commands use it.
 //!
 //! In format 2 each shard has one journal ring and no checkpoint log. The ring holds batches, the manifests that list
 //! segments and, in shard 0, the metadata. Two versions of the ring are supported: see [`journal::Version`].

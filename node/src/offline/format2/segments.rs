@@ -172,6 +172,11 @@ impl<'a> SegmentReader<'a> {
         }))
     }
 
+    /// The bytes of the batch that [`SegmentReader::next_batch`] has returned last.
+    pub fn bytes(&self) -> &[u8] {
+        &self.buffer
+    }
+
     fn bad_entry(&self) -> ReadError {
         ReadError::IndexDamaged {
             path: self.index.name.clone(),

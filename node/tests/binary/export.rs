@@ -1,0 +1,285 @@
+//! Tests of `seedlog export`: it writes every readable record, names the rest, and changes nothing.
+
+use std::fs;
+use std::path::Path;
+use std::process::Output;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records::{self, Record};
+use serde_json::{json, Value};
+
+use crate::check::filled;
+use crate::cluster::{member, produce};
+use crate::formats::copy_of;
+use crate::operate::wait_for_output;
+use crate::process::*;
+
+fn export(data: &Path, flags: &str) -> Output {
+    let before = contents(data);
+    let out = output_of(
+        seedlog()
+            .arg("export")
+            .arg(data)
+            .args(flags.split_whitespace()),
+    );
+    assert!(contents(data) == before, "something was written");
+    out
+}
+
+fn parsed(lines: &[u8]) -> Vec<Value> {
+    let values = serde_json::Deserializer::from_slice(lines).into_iter();
+    values.map(|it| it.expect("JSON")).collect()
+}
+
+/// The records and the notes of an export that must succeed.
+fn exported(data: &Path, flags: &str) -> (Vec<Value>, String) {
+    let out = export(data, flags);
+    let notes = String::from_utf8_lossy(&out.stderr).into_owned();
+    assert!(out.status.success(), "{notes}");
+    (parsed(&out.stdout), notes)
+}
+
+/// The values, which must be numbers.
+fn numbers(records: &[Value]) -> Vec<i64> {
+    let texts = records.iter().map(|it| it["value"].as_str().expect("text"));
+    texts.map(|it| it.parse().expect(it)).collect()
+}
+
+/// What a consumer finds in a topic, in the order and the form of an export.
+fn consumed(broker: &Broker, topic: &str) -> Vec<Value> {
+    let lines = client(broker, &["consume", topic, "--until-end", "-o", "json"]);
+    let mut records = parsed(lines.as_bytes());
+    records.sort_by_key(|it| it["partition"].as_i64());
+    records.iter_mut().for_each(|it| it["topic"] = topic.into());
+    records
+}
+
+fn odd_records() -> Vec<Record> {
+    let parts: [Option<&'static [u8]>; 6] = [
+        None,
+        Some(b""),
+        Some(b"\xff\x00\xfe"),
+        Some("\u{feff}é\r\n\u{1b}[2J\"\\".as_bytes()),
+        Some(br#"{"base64": "YQ=="}"#),
+        Some(b"null"),
+    ];
+    let part = |at: usize| parts[at % parts.len()].map(bytes::Bytes::from_static);
+    let records = (0..36).map(|at| Record {
+        offset: 0,
+        timestamp: [1_700_000_000_000, 0, -1, 5][at % 4],
+        key: part(at),
+        value: part(at / 6),
+        headers: (0..at % 3).map(|n| ("h\n".into(), part(at + n))).collect(),
+    });
+    records.collect()
+}
+
+fn send_batch(broker: &Broker, topic: &str, index: i32, batch: bytes::Bytes) {
+    let request = Request::Produce(ProduceRequest {
+        acks: -1,
+        timeout_ms: 30_000,
+        zstd_allowed: true,
+        topics: vec![TopicProduce {
+            topic: TopicRef {
+                name: topic.into(),
+                ..TopicRef::default()
+            },
+            partitions: vec![PartitionProduce {
+                index,
+                records: Some(batch),
+            }],
+        }],
+        ..Default::default()
+    });
+    let Response::Produce(response) = call(broker, &request) else {
+        panic!("another response");
+    };
+    assert_eq!(response.topics[0].partitions[0].error, ErrorCode::None);
+}
+
+#[test]
+fn exported_records_come_back_unchanged_through_produce() {
+    let dir = scratch_dir("export-round-trip");
+    let (data, files) = (dir.join("old"), dir.join("files"));
+    let mut old = start(&data);
+    let new = start(&dir.join("new"));
+    let topics = ["gzip", "lz4", "snappy", "stamped", "uncompressed", "zstd"];
+    for topic in topics {
+        let config = match topic {
+            "stamped" => "message.timestamp.type=LogAppendTime".into(),
+            codec => format!("compression.type={codec}"),
+        };
+        client(&old, &["topic", "create", topic, "-p", "3", "-c", &config]);
+        client(&new, &["topic", "create", topic, "-p", "3"]);
+        for index in [0, 2, 2] {
+            send_batch(&old, topic, index, records::build(&odd_records(), None));
+        }
+    }
+    let wanted = topics.map(|topic| consumed(&old, topic));
+    assert!(wanted[3]
+        .iter()
+        .all(|it| it["timestamp"].as_i64() > Some(1_700_000_000_000)));
+    assert_eq!(wanted[0][2]["key"], json!({"base64": "/wD+"}));
+    assert!(refused(&output_of(seedlog().arg("export").arg(&data))).contains("is in use"));
+    assert_eq!(stop(&mut old, "-KILL"), None);
+
+    let (all, notes) = exported(&data, "");
+    assert_eq!(all, wanted.concat());
+    assert!(
+        notes.contains("zstd: 108 records from 3 of 3 partitions"),
+        "{notes}"
+    );
+    assert!(!notes.contains("high watermark"), "{notes}");
+    assert_eq!(exported(&data, "-t lz4 -p 0").0, wanted[1][..36]);
+    let to_files = format!("--to {}", files.display());
+    assert!(exported(&data, &to_files).0.is_empty());
+    for (topic, wanted) in topics.into_iter().zip(wanted) {
+        let lines = fs::read(files.join(format!("{topic}.jsonl"))).expect("a file");
+        client_with(&new, &["produce", topic, "-o", "json"], &lines);
+        assert_eq!(consumed(&new, topic), wanted);
+    }
+    for (flags, why) in [
+        (&to_files[..], "gzip.jsonl exists already"),
+        (
+            &format!("--to {}/a/b", data.display()),
+            "outside the data directory",
+        ),
+        ("-t snapy", "did you mean snappy?"),
+        ("-t lz4 -p 3", "no replica of lz4/3"),
+    ] {
+        assert!(failed(&export(&data, flags)).contains(why), "{flags}");
+    }
+    drop(new);
+    fs::remove_dir_all(&dir).expect("removed");
+}
+
+#[test]
+fn every_saved_directory_is_exported() {
+    let kept = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/folders"));
+    for entry in kept
+        .expect("folders")
+        .flatten()
+        .filter(|it| it.path().is_dir())
+    {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let data = copy_of(&name, "exported");
+        let (records, notes) = exported(&data, "");
+        let wanted = match &name[..] {
+            // `migration.rs` lists the contents.
+            "2-killed" => vec![13..20, 35..210, 0..200, 0..10],
+            _ => vec![0..200, 200..201],
+        };
+        assert_eq!(
+            numbers(&records),
+            Vec::from_iter(wanted.into_iter().flatten()),
+            "{name}: {notes}"
+        );
+        fs::remove_dir_all(&data).expect("removed");
+    }
+}
+
+/// Damages the first segment of a topic whose values are its offsets. Exactly the named range must be missing.
+fn assert_only_the_named_range_is_lost(data: &Path, topic: &str, end: i64, harm: fn(&Path)) {
+    let is_segment = |path: &&std::path::PathBuf| {
+        path.starts_with(data.join("topics")) && path.extension().is_some_and(|it| it == "log")
+    };
+    harm(contents(data).keys().find(is_segment).expect("a segment"));
+    let out = export(data, "");
+    let notes = failed(&out);
+    let range = notes.split_once(&format!("DAMAGED: {topic}/0, offsets "));
+    let range = range.and_then(|it| it.1.split_once(':')?.0.split_once(" to "));
+    let [first, last] = <[&str; 2]>::from(range.expect(&notes)).map(|it| it.parse().expect(it));
+    let rest = Vec::from_iter((0..first).chain(last + 1..end));
+    assert!(
+        !rest.is_empty() && numbers(&parsed(&out.stdout)) == rest,
+        "{notes}"
+    );
+    assert!(notes.contains("the export is incomplete"), "{notes}");
+}
+
+fn flip_a_bit(path: &Path) {
+    let mut bytes = fs::read(path).expect("readable");
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(path, bytes).expect("written");
+}
+
+#[test]
+fn damage_is_named_and_the_rest_is_exported() {
+    let remove = |path: &Path| fs::remove_file(path).expect("removed");
+    for (data, topic, end) in [
+        (filled("export-damaged"), "lines", 20_000),
+        (copy_of("2", "export-damaged"), "kept", 201),
+    ] {
+        assert_only_the_named_range_is_lost(&data, topic, end, flip_a_bit);
+        assert_only_the_named_range_is_lost(&data, topic, end, remove);
+        fs::remove_dir_all(&data).expect("removed");
+    }
+}
+
+#[test]
+fn a_directory_that_no_broker_starts_on_gives_up_its_intact_shards() {
+    let data = scratch_dir("export-refused");
+    let mut broker = started(dev(&data).args(["--shards", "2"]));
+    client(&broker, &words("topic create t -p 8"));
+    produce(&broker, 0..200);
+    assert_eq!(stop(&mut broker, "-KILL"), None);
+    let all = exported(&data, "").0;
+    let without = |name: &str| {
+        let (path, bytes) = (data.join(name), fs::read(data.join(name)).expect(name));
+        fs::write(&path, vec![0xff; bytes.len()]).expect("written");
+        let out = export(&data, "");
+        fs::write(&path, bytes).expect("written");
+        let notes = failed(&out);
+        assert!(
+            notes
+                .lines()
+                .any(|it| it.contains("DAMAGED") && it.contains(name)),
+            "{notes}"
+        );
+        parsed(&out.stdout)
+    };
+    assert_eq!(without("local-store"), all);
+    assert_eq!(without("journal/metadata.ring"), all);
+    let halves = ["journal/shard-0.ring", "journal/shard-1.ring"].map(without);
+    assert!(halves.iter().all(|it| !it.is_empty()));
+    let mut joined = halves.concat();
+    joined.sort_by_key(|it| it["partition"].as_i64());
+    assert_eq!(joined, all);
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn one_node_of_a_lost_cluster_exports_its_replicas_and_says_what_is_doubtful() {
+    let data = scratch_dir("export-cluster");
+    let dir = |id: usize| data.join(id.to_string());
+    let flags = "--cluster-id test --format-if-empty --shards 1";
+    let each = [1, 2, 3].map(|id| spawned(&mut member(&dir(id), 8640, id, flags)));
+    let mut brokers = each.map(ready);
+    client(&brokers[0], &words("topic create t -p 2 -r 3"));
+    client(&brokers[0], &words("topic create single -p 3 -r 1"));
+    wait_for_output(&brokers[0], "cluster status", "5 of 5");
+    produce(&brokers[0], 0..50);
+    client(&brokers[0], &words("consume t --until-end -g g"));
+    produce(&brokers[0], 50..100);
+    let wanted = consumed(&brokers[0], "t");
+    for broker in &mut brokers {
+        broker.process.kill().expect("killed");
+    }
+    drop(brokers);
+    for id in [1, 2, 3] {
+        let (records, notes) = exported(&dir(id), "");
+        assert_eq!(records, wanted, "{notes}");
+        for note in [
+            "single: 0 records from 1 of 3 partitions",
+            "__consumer_offsets: left out",
+        ] {
+            assert!(notes.contains(note), "{notes}");
+        }
+    }
+    // The high watermark is stored lazily, so a crash leaves the last batches above it.
+    let notes = String::from_iter([1, 2, 3].map(|id| exported(&dir(id), "").1));
+    assert!(notes.contains("above the stored high watermark"), "{notes}");
+    fs::remove_dir_all(&data).expect("removed");
+}
