@@ -48,6 +48,11 @@ impl Pool {
         }
     }
 
+    /// The bound, in bytes.
+    pub fn max(&self) -> u64 {
+        self.max
+    }
+
     /// Bytes held.
     pub fn held(&self) -> u64 {
         self.held

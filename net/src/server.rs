@@ -72,6 +72,9 @@ const FRAME_BYTES: usize = 1 << 10;
 /// announcing them costs nobody memory.
 const RESERVE_AT_ONCE: usize = 8 << 20;
 
+/// A connection remembers so much of a client id, which may have 32 KiB and is charged to no pool.
+const CLIENT_ID_CHARS: usize = 128;
+
 /// A whole request that waits to be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Waiting {
@@ -120,6 +123,8 @@ pub struct Connection {
     produce_bytes: u64,
     output: Vec<Bytes>,
     next_call: u64,
+    /// See [`Connection::last_header`].
+    last_header: (i16, String),
 }
 
 /// Up to four bytes of a length.
@@ -151,6 +156,7 @@ impl Connection {
             slots: VecDeque::new(),
             output: Vec::new(),
             next_call: 0,
+            last_header: (API_VERSIONS, String::new()),
         }
     }
 
@@ -346,6 +352,7 @@ impl Connection {
             reason: format!("API {key} version {version} is not served"),
         };
         let api = find(key).ok_or_else(unknown)?;
+        self.last_header.0 = key;
         let call = RequestId(self.next_call);
         self.next_call += 1;
         let mut slot = Slot {
@@ -369,7 +376,10 @@ impl Connection {
         // The client id keeps its old form in every header version.
         let mut reader =
             Reader::new(frame, version, Form::Classic).with_items(self.limits.items_in(key));
-        let client_id = Option::<String>::read(&mut reader)?;
+        let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
+        if client_id != self.last_header.1 {
+            self.last_header.1 = client_id.chars().take(CLIENT_ID_CHARS).collect();
+        }
         reader.switch(version, api.form(version));
         reader.skip_tagged()?;
         if let Some(handler) = handshake::handler(key) {
@@ -381,7 +391,7 @@ impl Connection {
         let mut request = Request::read(key, &mut reader)?;
         compat::request_read(&mut request, version);
         if let Some(client) = compat::client_of(&mut request) {
-            (client.id, client.host) = (client_id.unwrap_or_default(), self.peer.clone());
+            (client.id, client.host) = (client_id, self.peer.clone());
         }
         // What follows the message is ignored, as Kafka does: librdkafka 2.16 leaves three bytes of a
         // longer array count behind in a Metadata request for all topics.
@@ -462,6 +472,11 @@ impl Connection {
     /// Bytes for the socket, in order.
     pub fn take_output(&mut self) -> Vec<Bytes> {
         std::mem::take(&mut self.output)
+    }
+
+    /// The API key of the request that was decoded last, and the first 128 characters of its client id.
+    pub fn last_header(&self) -> (i16, &str) {
+        (self.last_header.0, &self.last_header.1)
     }
 
     /// Calls not answered yet.

@@ -156,6 +156,39 @@ pub enum ShardEvent {
     /// The shard halts in this turn because a journal, a checkpoint log or the local store is damaged, missing or
     /// cannot be written. No peer can repair those. A sound file of a newer build or another owner gives no such note.
     Unrepairable,
+    /// A classic group has begun a rebalance, or a consumer group has raised its epoch.
+    Rebalance {
+        /// The group's id.
+        group: String,
+        /// The generation or group epoch that the rebalance leads to.
+        epoch: i32,
+        /// What has started it.
+        cause: RebalanceCause,
+        /// The id of the member that `cause` is about, or the first of several. Empty if it is about none.
+        member: String,
+    },
+}
+
+/// Why a group rebalances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum RebalanceCause {
+    /// A member has joined.
+    Joined,
+    /// A member has left.
+    Left,
+    /// A member has changed its subscription or its assignor. A cooperative one does so after it revokes partitions.
+    Resubscribed,
+    /// The leader of a classic group has joined again, as it does when a topic has changed.
+    LeaderRejoined,
+    /// A member has sent no heartbeat for its session timeout.
+    SessionTimeout,
+    /// A member has not synced, or not revoked its partitions, within its rebalance timeout.
+    RebalanceTimeout,
+    /// A subscribed topic was created, deleted or given more partitions.
+    TopicsChanged,
+    /// The coordinator has loaded a classic group that has no valid assignment.
+    Loaded,
 }
 
 /// The orphan files that are set aside in a directory.

@@ -6,12 +6,14 @@
 mod event;
 mod halt;
 pub mod peer;
+mod report;
 mod shard_message;
 
 #[doc(hidden)]
 pub use crate::legacy::contract::*;
-pub use event::{Aside, ShardEvent};
+pub use event::{Aside, RebalanceCause, ShardEvent};
 pub use halt::{DiskAction, HaltCause, LOCAL_STORE, OTHER_VOTERS};
+pub use report::{JournalReport, PeerReport, QuorumReport};
 pub use shard_message::{
     PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
 };

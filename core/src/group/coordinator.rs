@@ -14,6 +14,7 @@ use super::routing::{group_of, refusal, unfetched};
 use super::state::Groups;
 use super::step::Step;
 use crate::api::*;
+use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
 use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, POLL_MS};
 use crate::seed::Stream;
@@ -54,9 +55,15 @@ pub struct Sessions {
     /// The partition has a group: without one nothing is swept, and an idle broker sleeps.
     has_groups: bool,
     draws: Stream,
+    events: Vec<ShardEvent>,
 }
 
 impl Sessions {
+    /// Takes the events of the decisions so far.
+    pub fn take_events(&mut self) -> Vec<ShardEvent> {
+        std::mem::take(&mut self.events)
+    }
+
     /// Move rows to their timers' times, until the first is at its own or behind the next reading of the clock. No turn
     /// is then taken for a timer that was put off.
     fn reschedule(&mut self, now: Instant) {
@@ -132,6 +139,8 @@ impl<'a> Deciding<'a> {
             draws: &mut self.soft.draws,
             records: &mut self.records,
             replies: &mut self.replies,
+            events: &mut self.soft.events,
+            cause: None,
         };
         let outcome = act(&mut GroupView { hard, live }, &mut step);
         self.reads.extend(
@@ -335,6 +344,7 @@ impl Ledger for GroupCoordinator {
             },
             has_groups: !hard.all().is_empty(),
             draws,
+            events: Vec::new(),
         };
         let context = Context {
             turn,

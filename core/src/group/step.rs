@@ -6,6 +6,7 @@ use super::deadlines::{Deadlines, Due, Schedule};
 use super::record::{Change, Record};
 use crate::api::Response;
 use crate::config::Settings;
+use crate::contract::{RebalanceCause, ShardEvent};
 use crate::image::Image;
 use crate::ledger::{Context, Ticket};
 use crate::planted::Knobs;
@@ -22,6 +23,9 @@ pub struct Step<'a> {
     pub(super) draws: &'a mut Stream,
     pub(super) records: &'a mut Vec<Record>,
     pub(super) replies: &'a mut Vec<(Ticket, Response)>,
+    pub(super) events: &'a mut Vec<ShardEvent>,
+    /// The first change of this decision that can start a rebalance, and its member.
+    pub(super) cause: Option<(RebalanceCause, String)>,
 }
 
 impl<'a> Step<'a> {
@@ -53,6 +57,23 @@ impl<'a> Step<'a> {
     pub fn write(&mut self, change: Change) {
         let group = self.group.clone();
         self.records.push(Record { group, change });
+    }
+
+    /// Names the cause for [`Step::report_rebalance`], unless this decision has one already.
+    pub fn note_cause(&mut self, cause: RebalanceCause, member: &str) {
+        self.cause.get_or_insert_with(|| (cause, member.into()));
+    }
+
+    /// Reports a rebalance towards this epoch. If no member has caused it, the subscribed topics have.
+    pub fn report_rebalance(&mut self, epoch: i32) {
+        let by_topics = (RebalanceCause::TopicsChanged, String::new());
+        let (cause, member) = self.cause.take().unwrap_or(by_topics);
+        self.events.push(ShardEvent::Rebalance {
+            group: self.group.to_string(),
+            epoch,
+            cause,
+            member,
+        });
     }
 
     /// Answer the request that is being decided.

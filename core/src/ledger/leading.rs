@@ -95,6 +95,10 @@ impl<L: Ledger> Leading<L> {
         &self.fold
     }
 
+    pub fn soft_mut(&mut self) -> &mut L::Soft {
+        &mut self.soft
+    }
+
     /// See [`Ledger::bytes`].
     pub fn memory(&self) -> u64 {
         L::bytes(self.fold.hard(), &self.soft)

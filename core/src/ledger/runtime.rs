@@ -323,6 +323,14 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             .is_some_and(|coordinator| coordinator.fold().awaited(&Reads::All).is_none())
     }
 
+    /// The soft state of a loaded ledger, so that its owner can collect what decisions have left there.
+    pub(crate) fn soft_mut(&mut self, id: PartitionId) -> Option<&mut L::Soft> {
+        match &mut self.coordinators.get_mut(&id)?.state {
+            State::Leading(leading) => Some(leading.soft_mut()),
+            State::Loading(..) | State::Failed(_) => None,
+        }
+    }
+
     /// A request is to be decided, behind those before it: see [`Ledgers::next_proposal`].
     pub fn submit(&mut self, id: PartitionId, request: L::Request, caller: C) {
         self.asked.push_back((id, request, caller));

@@ -12,7 +12,7 @@ use crate::api::{Listener, Request, Response};
 use crate::broker::NodeState;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
-use crate::contract::{HaltCause, ShardEvent};
+use crate::contract::{HaltCause, PeerReport, QuorumReport, ShardEvent};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::image::{Image, Record, LEVEL};
 use crate::metadata::{Command, Space};
@@ -171,6 +171,29 @@ impl Member {
     /// The voters, as they are durable here.
     pub fn voters(&self) -> &VoterSet {
         &self.durable.voters
+    }
+
+    /// The quorum as this node sees it, for the operator.
+    pub fn report(&self) -> QuorumReport {
+        let peers = self
+            .election
+            .statuses()
+            .map(|(node, it, heard_at)| PeerReport {
+                node,
+                heard_at,
+                epoch: it.epoch,
+                leader: it.leader,
+                has_vote: it.is_voter,
+                is_unhealthy: it.is_unfit,
+                wants_fence: it.registration.wants_fence,
+            });
+        QuorumReport {
+            leader: self.state.leader.map(|it| it.node),
+            epoch: self.election.vote().epoch,
+            voters: self.election.vote().voters.nodes.clone(),
+            is_unhealthy: self.is_unhealthy || self.lease.is_stalled(),
+            peers: peers.collect(),
+        }
     }
 
     fn is_registered(&self) -> bool {

@@ -28,7 +28,7 @@ use server::Server;
 use crate::contract::peer::{Address, Copied, Datagram, PeerMessage};
 use crate::contract::PartitionResult;
 use crate::disk::DiskResult;
-use crate::ids::{OpId, PartId, PartitionId};
+use crate::ids::{NodeId, OpId, PartId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
@@ -70,6 +70,17 @@ impl Replication {
     pub fn stop(&mut self) {
         (self.fetcher, self.server, self.is_stopped) =
             (Fetcher::default(), Server::default(), true);
+    }
+
+    /// The durable end of a follower of a partition that is led here, while that follower has a session.
+    pub fn follower_end(
+        &self,
+        turn: &Turn,
+        storage: &Storage,
+        node: NodeId,
+        id: PartitionId,
+    ) -> Option<i64> {
+        Some(self.server.progress(turn, storage, node, id)?.end)
     }
 
     /// This shard, once it takes part.

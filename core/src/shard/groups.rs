@@ -35,6 +35,9 @@ impl Shard {
         let Some((id, proposal)) = self.groups.next_proposal(turn, timers) else {
             return self.groups.has_events();
         };
+        if let Some(sessions) = self.groups.soft_mut(id) {
+            turn.out.notes.extend(sessions.take_events());
+        }
         let bytes = proposal.bytes();
         if bytes > 0 && self.storage.must_wait(turn.config, bytes, false) {
             self.groups.hold(id, proposal);

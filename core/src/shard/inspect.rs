@@ -1,13 +1,15 @@
 //! Read-only views of a shard for drivers, metrics and the simulator's checkers.
 
 use super::Shard;
-use crate::contract::ReadBudget;
+use crate::contract::{Effects, JournalReport, QuorumReport, ReadBudget};
 use crate::group::Groups;
-use crate::ids::PartitionId;
+use crate::ids::{NodeId, PartitionId};
 use crate::image::Image;
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::pools::Pools;
+use crate::time::Now;
+use crate::turn::Turn;
 
 impl Shard {
     /// How many more bytes of requests the shard accepts now.
@@ -48,6 +50,36 @@ impl Shard {
     /// The durable voter set. Only the metadata shard has one.
     pub fn voters(&self) -> Option<&crate::contract::peer::VoterSet> {
         self.member.as_ref().map(|it| it.voters())
+    }
+
+    /// The quorum as this node sees it. Only the metadata shard knows it, once it has joined.
+    pub fn quorum(&self) -> Option<QuorumReport> {
+        self.member.as_ref().map(|it| it.report())
+    }
+
+    /// How full the shard's journal is.
+    pub fn journal(&self) -> JournalReport {
+        self.storage.journal_report()
+    }
+
+    /// Whether the shard cannot write its segments for lack of space.
+    pub fn is_out_of_space(&self) -> bool {
+        self.storage.is_out_of_space()
+    }
+
+    /// The durable end of a follower of a partition that this shard leads; `None` while that follower does not fetch.
+    pub fn follower_end(&self, now: Now, id: PartitionId, follower: NodeId) -> Option<i64> {
+        let turn = Turn {
+            now,
+            config: &self.config,
+            image: self.image.as_ref()?,
+            lease: self.lease,
+            out: &mut Effects::default(),
+            mailbox: &mut Default::default(),
+            next_op: &mut 0,
+        };
+        self.replication
+            .follower_end(&turn, &self.storage, follower, id)
     }
 
     /// The committed metadata that this shard acts on, once it has been published.

@@ -60,8 +60,9 @@ use reshard::Reshard;
 use write_behind::WriteBehind;
 
 use crate::config::Config;
-use crate::contract::{DiskAction, HaltCause};
+use crate::contract::{DiskAction, HaltCause, JournalReport};
 use crate::disk::{DiskDone, DiskError, DiskResult};
+use crate::format::ring::PAGE;
 use crate::ids::{OpId, PartitionId};
 use crate::log::Log;
 use crate::partition::Replica;
@@ -275,6 +276,14 @@ impl Storage {
         let checkpoints = self.checkpoints.log();
         let is_checkpointed = checkpoints.is_idle() || checkpoints.is_refused() || !self.is_ready();
         self.journal.is_at_rest() && self.write_behind.jobs() == 0 && is_checkpointed
+    }
+
+    /// How full the journal is.
+    pub fn journal_report(&self) -> JournalReport {
+        JournalReport {
+            used_bytes: self.journal.used() * PAGE,
+            size_bytes: self.journal.ring().capacity() * PAGE,
+        }
     }
 
     /// The stage and the free journal space, for reports.

@@ -58,6 +58,7 @@ pub fn level(note: &ShardEvent) -> Level {
         | ShardEvent::PeerAddress { .. }
         | ShardEvent::Voters(_)
         | ShardEvent::HandedOver
+        | ShardEvent::Rebalance { .. }
         | ShardEvent::Stalled(None)
         | ShardEvent::TornTail { .. }
         | ShardEvent::DiskFullOver => Level::INFO,

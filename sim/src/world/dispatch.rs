@@ -101,6 +101,7 @@ impl View<'_> {
             | Note::Foreign(_)
             | Note::ListenersUnregistered
             | Note::Unrepairable
+            | Note::Rebalance { .. }
             | Note::Stalled(_)
             | Note::HandedOver => {}
             // A broker without peers has no reason for these.

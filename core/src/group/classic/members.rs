@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::api::*;
 use crate::codec::Wire;
 use crate::config::Settings;
+use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
 use crate::group::deadlines::Due;
 use crate::group::record::{Change, ClassicMember, ClassicValue};
@@ -123,7 +124,8 @@ impl ClassicGroup {
             group.phase = Phase::Stable;
         }
         if group.phase == Phase::Stable && group.leader.is_none() {
-            group.begin_waiting(step, Phase::PreparingRebalance);
+            step.note_cause(RebalanceCause::Loaded, "");
+            group.prepare_rebalance(step);
         }
         group
     }
@@ -143,6 +145,12 @@ impl ClassicGroup {
             members: members.collect(),
         }))));
         self.has_unsaved_id = false;
+    }
+
+    /// Begins a rebalance, and reports it.
+    pub(super) fn prepare_rebalance(&mut self, step: &mut Step) {
+        step.report_rebalance(self.generation.checked_add(1).unwrap_or(1));
+        self.begin_waiting(step, Phase::PreparingRebalance);
     }
 
     /// It waits for its members to join or to sync, for as long as the slowest has asked for.

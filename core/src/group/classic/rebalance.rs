@@ -2,6 +2,7 @@
 
 use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
+use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
 use crate::group::deadlines::Due;
 use crate::group::step::Step;
@@ -12,7 +13,7 @@ impl ClassicGroup {
         match self.phase {
             Phase::Empty if self.members.is_empty() => return,
             Phase::Empty => {
-                self.begin_waiting(step, Phase::PreparingRebalance);
+                self.prepare_rebalance(step);
                 let delay_ms = step.settings().initial_rebalance_delay_ms;
                 if delay_ms > 0 {
                     self.gathers = Some(false);
@@ -23,7 +24,7 @@ impl ClassicGroup {
             Phase::CompletingRebalance | Phase::Stable => {
                 self.answer_syncs(step, |_, _| synced_with(ErrorCode::RebalanceInProgress));
                 self.unsynced.clear();
-                self.begin_waiting(step, Phase::PreparingRebalance);
+                self.prepare_rebalance(step);
             }
         }
         self.complete_if_joined(step);
@@ -159,12 +160,14 @@ impl ClassicGroup {
                 if self.members.get(&id).is_some_and(waits) {
                     self.refresh(step, &id);
                 } else if self.remove(step, &id, ErrorCode::UnknownMemberId).is_some() {
+                    step.note_cause(RebalanceCause::SessionTimeout, &id);
                     self.rebalance(step);
                 }
             }
             Due::Rebalance if self.phase == Phase::PreparingRebalance => self.stop_waiting(step),
             Due::Rebalance if !self.unsynced.is_empty() && !planted!(step, NoSyncGroupTimeout) => {
                 for id in std::mem::take(&mut self.unsynced) {
+                    step.note_cause(RebalanceCause::RebalanceTimeout, &id);
                     self.remove(step, &id, ErrorCode::UnknownMemberId);
                 }
                 self.rebalance(step);

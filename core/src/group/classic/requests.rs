@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
+use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
 use crate::group::deadlines::Due;
 use crate::group::record::ClassicMember;
@@ -94,6 +95,7 @@ impl ClassicGroup {
         }
         self.insert(member);
         self.refresh(step, &id);
+        step.note_cause(RebalanceCause::Joined, &id);
         self.rebalance(step);
     }
 
@@ -114,6 +116,11 @@ impl ClassicGroup {
             self.refresh(step, &id);
             return step.answer(Response::JoinGroup(self.generation_for(&id)));
         }
+        let cause = match is_same {
+            true => RebalanceCause::LeaderRejoined,
+            false => RebalanceCause::Resubscribed,
+        };
+        step.note_cause(cause, &id);
         if let Some(before) = self.take(&id) {
             (member.joining, member.syncing) = (before.joining, before.syncing);
             (member.saved.assignment, member.saved.instance_id) =
@@ -290,6 +297,7 @@ impl ClassicGroup {
         };
         if !self.forget_pending(step, &id) {
             self.check_member(&id, instance)?;
+            step.note_cause(RebalanceCause::Left, &id);
             self.remove(step, &id, ErrorCode::UnknownMemberId);
         }
         Ok(())

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::assignor::{range, uniform, Topics, ASSIGNORS};
 use super::topics::Subscribed;
 use crate::codec::Wire;
+use crate::contract::RebalanceCause;
 use crate::group::assignment::{by_topic, Current, Held, Partitions, Progress};
 use crate::group::deadlines::Due;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
@@ -122,6 +123,11 @@ impl<'a> Draft<'a> {
             (same_topics(it) || planted!(step, SubscriptionKeepsGroupEpoch))
                 && it.assignor == member.assignor
         });
+        match before {
+            None => step.note_cause(RebalanceCause::Joined, id),
+            Some(_) if !is_same => step.note_cause(RebalanceCause::Resubscribed, id),
+            Some(_) => {}
+        }
         self.changed |= !is_same;
         self.write(step, Change::Member(id.into(), Some(Arc::new(member))));
     }
@@ -137,6 +143,7 @@ impl<'a> Draft<'a> {
 
     /// A member has left, or is fenced.
     pub(super) fn remove(&mut self, step: &mut Step, id: &str) {
+        step.note_cause(RebalanceCause::Left, id);
         self.forget(step, id);
         self.changed = true;
     }
@@ -173,8 +180,13 @@ impl<'a> Draft<'a> {
 
     /// One of its timers is due.
     pub fn due(&mut self, step: &mut Step, due: Due) {
+        let cause = match due {
+            Due::Session(_) => RebalanceCause::SessionTimeout,
+            _ => RebalanceCause::RebalanceTimeout,
+        };
         match due {
             Due::Session(id) | Due::Revocation(id) if self.group.members.contains_key(&id) => {
+                step.note_cause(cause, &id);
                 self.remove(step, &id)
             }
             Due::Session(_) | Due::Revocation(_) | Due::Rebalance | Due::Patterns => {}
@@ -195,6 +207,7 @@ impl<'a> Draft<'a> {
             if changed || topics_hash != before.topics_hash {
                 let epoch = before.epoch.max(FIRST_EPOCH).saturating_add(1);
                 self.write(step, Change::Epoch(Some(EpochValue { epoch, topics_hash })));
+                step.report_rebalance(epoch);
             }
             self.subscribed.checked = Some((image.offset(), self.group.epoch()));
         }

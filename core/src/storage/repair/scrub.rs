@@ -27,6 +27,11 @@ impl Storage {
         is_damaged || self.scrubber.full_until.is_some()
     }
 
+    /// Whether the disk is full, or was a moment ago. Unlike the events, this does not flap while the shard retries.
+    pub fn is_out_of_space(&self) -> bool {
+        self.scrubber.full_until.is_some()
+    }
+
     /// Whether this replica is known to have unreadable records.
     pub fn is_faulty(&self, id: PartitionId) -> bool {
         self.scrubber.unmarked.contains(&id)

@@ -119,6 +119,7 @@ fn note_text(note: &Note, shard: usize) -> (String, bool) {
         | Note::Compacted
         | Note::FaultyLogs(_)
         | Note::PeerAddress { .. }
+        | Note::Rebalance { .. }
         | Note::Retained { .. }
         | Note::Scrubbed { .. }
         | Note::SegmentRolled
