@@ -6,6 +6,7 @@ pub mod cluster_id;
 pub mod cluster_key;
 pub mod encoding;
 pub mod listeners;
+pub mod node_id;
 pub mod settings;
 pub mod suggest;
 pub mod units;

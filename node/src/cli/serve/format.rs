@@ -6,6 +6,7 @@ use clap::Args;
 use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::config::cluster_id::cluster_id;
+use crate::config::node_id::node_id;
 use crate::disk::data_dir::{self, stamp_of, DataDir, DataDirError};
 
 // A doc comment here would be taken for that of the command.
@@ -14,8 +15,8 @@ pub struct Format {
     /// Data directory. It must be empty or not exist.
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
-    /// This node's id.
-    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    /// This node's id, or a pod's name that ends in it, such as seedlog-2.
+    #[arg(long, value_parser = node_id)]
     node_id: i32,
     /// Cluster id, the same on all nodes: an id in Kafka's format, or a name from which the id is derived.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]

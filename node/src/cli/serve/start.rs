@@ -11,6 +11,7 @@ use crate::cli::error::CommandError;
 use crate::config::cluster_id::cluster_id;
 use crate::config::cluster_key::read_key;
 use crate::config::listeners::{self, HostPort, Listener};
+use crate::config::node_id::node_id;
 use crate::disk::data_dir::stamp_of;
 use crate::random;
 use crate::server::options::{Membership, Options};
@@ -37,8 +38,9 @@ pub fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), Comma
 
 #[derive(Args, Debug)]
 pub struct ClusterFlags {
-    /// This node's id. Without --voters it defaults to the id in the data directory, or to 0 in a new one.
-    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    /// This node's id, or a pod's name that ends in it, such as seedlog-2. Without --voters it defaults to the id in
+    /// the data directory, or to 0 in a new one.
+    #[arg(long, value_parser = node_id)]
     node_id: Option<i32>,
     /// Address to listen on for clients. The default is 127.0.0.1:9092, unless --listener is given.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
