@@ -41,6 +41,7 @@ use crate::server::options::{shard_config, Options};
 use crate::server::peers::{self, Peers};
 use crate::server::shard_loop::{self, ShardContext};
 use crate::server::signals::{survive_file_size_limit, Signals};
+use crate::server::systemd;
 
 /// The memory for one shard's threads, write buffers and journal, apart from its share of the broker's pools.
 const SHARD_MEMORY: u64 = 64 << 20;
@@ -61,6 +62,7 @@ pub fn run(
     all: Vec<Options>,
     on_ready: impl Fn(&[SocketAddr]) + 'static,
 ) -> Result<(), ServerError> {
+    systemd::status("recovering the data directory");
     // The locks are released only when the process exits. After a failure a write may still be in flight, and another
     // broker must not start before it has completed.
     let data_dirs = all
@@ -82,7 +84,8 @@ pub fn run(
                 let (addresses, on_ready) = &*shared;
                 addresses.borrow_mut()[index] = Some(address);
                 let all: Option<Vec<_>> = addresses.borrow().iter().copied().collect();
-                all.inspect(|all| on_ready(all));
+                all.inspect(|all| on_ready(all))
+                    .inspect(|all| systemd::ready(all));
             };
             brokers.spawn_local(async move {
                 let result = serve(&options, &data_dir, signals, ready).await;
@@ -267,6 +270,7 @@ impl Shards {
         if again {
             std::process::exit(130);
         }
+        systemd::stopping();
         log(
             Level::INFO,
             "stopping; send the signal again to exit immediately",
@@ -329,6 +333,7 @@ impl Shards {
                     memory::purge_if_due();
                     crate::disk::read_ahead::BUFFERS.trim();
                     if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
+                        systemd::status(&describe_wait(peers));
                         waits.log(Level::INFO, describe_wait(peers));
                     }
                 }

@@ -16,3 +16,4 @@ pub mod peers;
 pub mod shard_loop;
 pub mod signals;
 pub mod sockets;
+mod systemd;

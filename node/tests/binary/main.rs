@@ -23,6 +23,7 @@ mod process;
 mod refusals;
 mod repair;
 mod sole_voter;
+mod systemd;
 mod write_through;
 
 use std::fs;

@@ -68,7 +68,7 @@ pub fn seedlog() -> Command {
     let mut command = Command::new(SEEDLOG);
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        if text.starts_with("SEEDLOG_") || text.starts_with("KAFKA_") {
+        if text.starts_with("SEEDLOG_") || text.starts_with("KAFKA_") || text == "NOTIFY_SOCKET" {
             command.env_remove(name);
         }
     }
