@@ -7,6 +7,7 @@ mod arguments;
 mod bench;
 mod cluster;
 mod consume;
+mod doctor;
 mod error;
 mod export;
 mod group;
@@ -85,6 +86,9 @@ enum Command {
         #[arg(default_value = "./seedlog-data")]
         data: PathBuf,
     },
+    /// Measure a directory's sync latency, and name the settings of this host that will hurt a broker. A broker may be
+    /// running on the directory. Exits with 1 for a problem, but not for a warning.
+    Doctor(doctor::Doctor),
     /// Write the records of a stopped broker as JSON lines for `produce --format json`, without changing its data
     /// directory. Exits with 1 if some are unreadable.
     Export(export::Export),
@@ -175,6 +179,7 @@ pub fn run() -> ExitCode {
         Command::Group { command, printing } => group::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
+        Command::Doctor(options) => doctor::run(&options),
         Command::Export(options) => export::run(&options),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => {

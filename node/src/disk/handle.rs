@@ -114,6 +114,11 @@ impl Handle {
         &self.file
     }
 
+    /// False once the file system has refused direct I/O.
+    pub fn may_be_direct(&self) -> bool {
+        self.may_be_direct
+    }
+
     /// The file, for reads and writes through the page cache.
     pub fn buffered(&mut self) -> io::Result<&File> {
         if self.is_direct {

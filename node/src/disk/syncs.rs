@@ -22,7 +22,7 @@ const SYNC_ALL_FROM: usize = 32;
 
 /// Whether `syncfs` reports all errors on this kernel, which it does from Linux 5.17 on. From 5.8 on it reports failed
 /// page writes, but not failures of the file system itself.
-fn reports_errors(release: &str) -> bool {
+pub fn reports_errors(release: &str) -> bool {
     let mut numbers = release.split(|it: char| !it.is_ascii_digit());
     let mut next = || numbers.next().and_then(|it| it.parse::<u32>().ok());
     (next(), next()) >= (Some(5), Some(17))

@@ -106,7 +106,7 @@ pub fn run(
 }
 
 /// One shard per core, limited by the available memory.
-fn default_shards(cores: usize, memory: u64) -> u16 {
+pub fn default_shards(cores: usize, memory: u64) -> u16 {
     (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
 

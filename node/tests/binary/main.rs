@@ -6,6 +6,7 @@ mod bench;
 mod check;
 mod cluster;
 mod commands;
+mod doctor;
 mod export;
 mod formats;
 mod groups;
