@@ -41,6 +41,9 @@ pub struct OfflineBroker {
     /// The data shards, followed by the metadata shard.
     pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
+    /// The shard that may read its journal now. Later ones get no inputs, because a shard holds its whole journal in
+    /// memory while it recovers.
+    admitted: usize,
     now: Now,
     /// The broker has sent a datagram to another node.
     has_peers: bool,
@@ -84,6 +87,7 @@ impl OfflineBroker {
             log_lines: BTreeSet::new(),
             shards: Vec::new(),
             inputs: VecDeque::new(),
+            admitted: 0,
             // The clock starts long before any record, so that retention removes nothing before it is checked.
             now: Now::default(),
             has_peers: false,
@@ -122,8 +126,11 @@ impl OfflineBroker {
 
     /// The shards that have neither recovered nor halted.
     fn recovering(&self) -> impl Iterator<Item = &Shard> {
-        let has_halted = |shard: &Shard| self.halts.iter().any(|it| it.0 == shard.config().shard);
-        (self.shards.iter()).filter(move |it| !it.has_recovered() && !has_halted(it))
+        self.shards.iter().filter(|it| self.is_recovering(it))
+    }
+
+    fn is_recovering(&self, shard: &Shard) -> bool {
+        !shard.has_recovered() && self.halts.iter().all(|it| it.0 != shard.config().shard)
     }
 
     fn halt_causes(&self) -> impl Iterator<Item = HaltCause> + '_ {
@@ -158,6 +165,7 @@ impl OfflineBroker {
         self.shards.clear();
         self.inputs.clear();
         self.halts.clear();
+        self.admitted = 0;
         for config in configs {
             let (me, mut out) = (config.shard, Effects::default());
             // A fixed seed is safe, because no client can observe this broker.
@@ -254,14 +262,26 @@ impl OfflineBroker {
 
     /// Runs one turn of every shard. If none has work, the clock first skips to the next deadline.
     fn turn(&mut self) {
+        while self
+            .shards
+            .get(self.admitted)
+            .is_some_and(|it| !self.is_recovering(it))
+        {
+            self.admitted += 1;
+        }
+        let is_admitted = |(to, _): &(ShardId, Input)| usize::from(to.0) <= self.admitted;
+        let inputs: VecDeque<_>;
+        (inputs, self.inputs) = mem::take(&mut self.inputs)
+            .into_iter()
+            .partition(is_admitted);
         let due = |shard: &Shard, now: Now| shard.next_deadline().is_some_and(|at| at <= now.mono);
-        if self.inputs.is_empty() && !self.shards.iter().any(|shard| due(shard, self.now)) {
+        if inputs.is_empty() && !self.shards.iter().any(|shard| due(shard, self.now)) {
             let next = self.shards.iter().filter_map(Shard::next_deadline).min();
             self.now.mono = next.unwrap_or(Instant(u64::MAX));
         }
         let mut outs: Vec<Effects> = Vec::new();
         outs.resize_with(self.shards.len(), Effects::default);
-        for (to, input) in mem::take(&mut self.inputs) {
+        for (to, input) in inputs {
             let at = usize::from(to.0);
             self.shards[at].handle(self.now, input, &mut outs[at]);
         }
