@@ -2,6 +2,9 @@
 #   a client on this host:        127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094
 #   a client in another service:  broker-1:9092,broker-2:9092,broker-3:9092
 #   metrics:                      http://127.0.0.1:19192/metrics, and the ports 19193 and 19194
+# `docker compose --profile monitoring up -d --wait` adds:
+#   Grafana:                      http://127.0.0.1:3000
+#   Prometheus and its alerts:    http://127.0.0.1:9090/alerts
 name: seedlog
 
 x-broker: &broker
@@ -48,5 +51,28 @@ services:
       --listener inside://0.0.0.0:9092?advertise=broker-3:9092
     ports: ["127.0.0.1:19094:19092", "127.0.0.1:19194:9094"]
     volumes: ["data-3:/data", "keys:/keys:ro"]
+  prometheus:
+    profiles: [monitoring]
+    image: prom/prometheus:v3.5.0
+    restart: unless-stopped
+    command: --config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/prometheus
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - prometheus:/prometheus
+      - ./docs/deploy/compose/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./docs/deploy/monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
+  grafana:
+    profiles: [monitoring]
+    image: grafana/grafana:12.1.0
+    restart: unless-stopped
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/seedlog.json
+    ports: ["127.0.0.1:3000:3000"]
+    volumes:
+      - ./docs/deploy/compose/grafana-datasource.yml:/etc/grafana/provisioning/datasources/seedlog.yml:ro
+      - ./docs/deploy/compose/grafana-dashboards.yml:/etc/grafana/provisioning/dashboards/seedlog.yml:ro
+      - ./docs/deploy/monitoring/dashboard.json:/etc/grafana/dashboards/seedlog.json:ro
 
-volumes: {keys: {}, data-1: {}, data-2: {}, data-3: {}}
+volumes: {keys: {}, data-1: {}, data-2: {}, data-3: {}, prometheus: {}}

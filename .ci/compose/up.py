@@ -2,53 +2,40 @@
 volumes, the image's user and published ports. This machine's /usr stands for the base image, and the release build for the
 first stage: pulling and building images is not tried."""
 import json
-import os
 import shlex
 import signal
 import subprocess
-import sys
 import urllib.request
 
 import yaml
 
+import containers
+import monitoring
 from broker import wait_until
+from containers import BINARY, IMAGE, ROOT, inside, sh
+from containers import output_of as in_container
 
-BINARY, ROOT = map(os.path.abspath, sys.argv[1:])
 SERVICES = yaml.safe_load(open("compose.yaml"))["services"]
 # Beside them: an application's container, and `docker run -p 9092:9092` of the image.
 SERVICES["application"] = {"volumes": []}
 SERVICES["alone"] = {"volumes": ["anonymous:/data"], "ports": ["127.0.0.1:9092:9092"]}
-IMAGE = dict(it.split(" ", 1) for it in open("Dockerfile").read().split("\nFROM ")[-1].splitlines()[1:] if it[:1].isupper())
 ADDRESS = {name: f"10.9.0.{at}" for at, name in enumerate(SERVICES, 2)}
 BROKERS = [name for name, it in SERVICES.items() if "depends_on" in it]
 
 
-def sh(script):
-    subprocess.run(["bash", "-ec", script], check=True, cwd=ROOT)
-
-
 def create(name):
-    service, installed = SERVICES[name], IMAGE["COPY"].split()[-1]
-    sh(f"""ip netns add {name}; ip link add name {name} type veth peer name eth0 netns {name}
-        ip link set dev {name} master bridge0 up; ip -n {name} address add {ADDRESS[name]}/24 dev eth0
-        ip -n {name} link set dev eth0 up; ip -n {name} link set dev lo up
-        mkdir -p volumes {name}; mount --bind {name} {name}; cd {name}; mkdir etc
-        for it in usr bin lib lib64 dev proc; do [ ! -e /$it ] || {{ mkdir $it; mount -o bind,ro /$it $it; }}; done
-        printf '%s %s\\n' {' '.join(f'{at} {it}' for it, at in ADDRESS.items())} > etc/hosts
-        mount -t tmpfs none .{os.path.dirname(installed)}; install {BINARY} .{installed}; chroot . {IMAGE['RUN']}""")
+    service = SERVICES[name]
+    containers.create(name, ADDRESS[name])
     for volume, path, *mode in (it.split(":") for it in service["volumes"]):
+        if volume.startswith("./"):
+            containers.mount_file(name, volume, path)
+            continue
+        sh(f"[ -d {name}{path} ] || install -d -o {IMAGE['USER'].split(':')[0]} {name}{path}")
         sh(f"[ -d volumes/{volume} ] || cp -a {name}{path} volumes/{volume}; mount -o {','.join(['bind', *mode])} volumes/{volume} {name}{path}")
     if service.get("read_only"):
         sh(f"mount -o remount,bind,ro {name}")
     for host, outer, inner in (it.split(":") for it in service.get("ports", [])):
         subprocess.Popen(["socat", f"TCP-LISTEN:{outer},bind={host},fork", f"TCP:{ADDRESS[name]}:{inner}"], stderr=subprocess.DEVNULL)
-
-
-def inside(name, command, **streams):
-    with open(f"{ROOT}/{name}.log", "a") as log:
-        return subprocess.Popen(["nsenter", f"--net=/run/netns/{name}", "chroot", f"--userspec={IMAGE['USER']}", f"{ROOT}/{name}",
-                                 "env", f"--chdir={IMAGE['WORKDIR']}", *command],
-                                env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/bin"}, **{"stdout": log, "stderr": log, **streams})
 
 
 def start(name):
@@ -78,13 +65,6 @@ def serves(name, sent, what):
     read = client(name, "consume t --until-end")
     assert sorted(read.stdout.split()) == sorted(sent), (what, done, read)
     print(f"   {what} | {len(sent)} records | held", flush=True)
-
-
-def in_container(name, command, text=""):
-    process = inside(name, command.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    printed = process.communicate(text, timeout=60)[0]
-    assert process.returncode == 0, command
-    return printed
 
 
 def serves_containers(sent):
@@ -132,7 +112,7 @@ def down_with_volumes():
 
 
 def main():
-    sh("mount -t tmpfs none /run; ip link set dev lo up; ip link add name bridge0 up type bridge; ip address add 10.9.0.1/24 dev bridge0")
+    containers.publish(ADDRESS)
     for name in SERVICES:
         create(name)
     sent = []
@@ -148,6 +128,8 @@ def main():
         serves(BROKERS[0], sent, life)
         serves_containers(sent)
         shows_lag(len(sent))
+        if life == "up":
+            monitoring.check(SERVICES, BROKERS)
         sh(f"ip link set dev {BROKERS[0]} nomaster")
         in_sync(BROKERS[1], 2)
         serves(BROKERS[1], sent, "a broker's packets are lost")
@@ -160,8 +142,4 @@ def main():
     image_alone()
 
 
-try:
-    main()
-except BaseException:
-    sh("tail -n 20 *.log")
-    raise
+containers.run_with_network(main)

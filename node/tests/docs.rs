@@ -109,7 +109,9 @@ fn broken_links(page: &Path, text: &str) -> Vec<String> {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let entries = fs::read_dir(root().join("docs")).expect("the manual");
+    let entries =
+        ["docs", "docs/deploy"].map(|it| fs::read_dir(root().join(it)).expect("the manual"));
+    let entries = entries.into_iter().flatten();
     let paths = entries.map(|entry| entry.expect("a page").path());
     Vec::from_iter(paths.filter(|path| path.extension().is_some_and(|it| it == "md")))
 }
@@ -129,7 +131,7 @@ fn every_link_leads_to_a_page_and_a_heading() {
 fn the_readme_lists_every_page() {
     let readme = read(&root().join("README.md"));
     for page in pages() {
-        let name = page.file_name().expect("a name").to_string_lossy();
-        assert!(readme.contains(&format!("](docs/{name}) |")), "{name}");
+        let name = page.strip_prefix(root()).expect("a page").display();
+        assert!(readme.contains(&format!("]({name}) |")), "{name}");
     }
 }
