@@ -1,0 +1,97 @@
+"""Camel copies a topic to SeaweedFS's S3 server. A broker dies, and then Camel."""
+
+import json
+from urllib.parse import urlencode
+from urllib.request import urlopen
+from xml.etree import ElementTree
+
+from broker import free_port
+from testbed import PARTITIONS, SESSION_MS, TOOLS, Offsets, Testbed, Writer, repeating
+
+TOPIC, GROUP = "invoices", "s3-sink"
+KEYS = {"S3_ACCESS_KEY": "camel", "S3_SECRET_KEY": "only-for-this-test"}
+CREDENTIALS = {"accessKey": KEYS["S3_ACCESS_KEY"], "secretKey": KEYS["S3_SECRET_KEY"]}
+IDENTITIES = [
+    {"name": "camel", "credentials": [CREDENTIALS], "actions": ["Admin"]},
+    # The story reads the bucket without signing its requests.
+    {"name": "anonymous", "actions": ["Read", "List"]},
+]
+
+
+def start_server(bed: Testbed) -> str:
+    """Returns the S3 endpoint."""
+    ports: set[int] = set()
+    while len(ports) < 8:
+        ports.add(free_port())
+    servers = ("master", "volume", "filer", "s3")
+    options = {f"{server}.{kind}": ports.pop() for server in servers for kind in ("port", "port.grpc")}
+    (bed.folder / "weed").mkdir()
+    (bed.folder / "s3.json").write_text(json.dumps({"identities": IDENTITIES}))
+    argv = [str(TOOLS / "seaweedfs/bin/weed"), "server", "-dir=weed", "-ip=127.0.0.1", "-master.telemetry=false"]
+    argv += ["-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer"]
+    argv += ["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3"]
+    bed.start("seaweedfs", argv + [f"-{name}={port}" for name, port in options.items()])
+    endpoint = f"http://127.0.0.1:{options['s3.port']}"
+
+    def answers() -> bool:
+        try:
+            get(f"{endpoint}/status")
+        except OSError:
+            return False
+        return True
+
+    bed.wait("the S3 server", answers)
+    return endpoint
+
+
+def get(url: str) -> bytes:
+    with urlopen(url, timeout=30) as response:
+        return bytes(response.read())
+
+
+def objects(bucket: str) -> dict[str, bytes]:
+    names: list[str] = []
+    while True:
+        page = ElementTree.fromstring(get(f"{bucket}?{urlencode({'marker': names[-1] if names else ''})}"))
+        names += [it.text or "" for it in page.iterfind("{*}Contents/{*}Key")]
+        if page.findtext("{*}IsTruncated") != "true":
+            return {name: get(f"{bucket}/{name}") for name in names}
+
+
+def run(bed: Testbed) -> str:
+    endpoint = start_server(bed)
+    bed.create(TOPIC)
+    route = bed.write_config("s3-sink.yaml", {"http://s3-1:8333": endpoint}, {})
+    writer, offsets = Writer(bed.address, TOPIC), Offsets(bed.address, GROUP)
+
+    def start_camel() -> None:
+        options = [f"-Dcamel.main.routesIncludePattern=file:{route}"]
+        options += [f"-Dcamel.component.kafka.sessionTimeoutMs={SESSION_MS}"]
+        bed.start_java("camel", "camel", *options, "org.apache.camel.main.Main", **KEYS)
+
+    def write_invoice() -> None:
+        is_tombstone = writer.sent % 50 == 49
+        value = None if is_tombstone else f"invoice {writer.sent}: 12 €"
+        writer.send(key=str(writer.sent), value=value, partition=writer.sent % len(PARTITIONS))
+
+    def await_commits(when: str) -> None:
+        """Waits until Camel has committed, in each partition, a record that is not yet written."""
+        end = writer.sent // len(PARTITIONS) + 1
+        bed.wait(f"commits {when}", lambda: min(offsets.committed(TOPIC) or [0]) > end)
+
+    start_camel()
+    with repeating(write_invoice, 10):
+        await_commits("at first")
+        bed.kill_coordinator(GROUP, TOPIC)
+        await_commits("after the broker's death")
+        bed.kill("camel")
+        start_camel()
+        await_commits("after Camel's restart")
+    writer.flush()
+    bed.wait("commits at the topic's end", lambda: offsets.has_no_lag(TOPIC))
+
+    written = {f"{TOPIC}/{it.partition()}/{it.offset()}": it.value() for it in writer.acknowledged if it.value()}
+    stored = objects(f"{endpoint}/archive")
+    wrong = sorted(name for name in written | stored if written.get(name) != stored.get(name))
+    assert not wrong, f"{len(wrong)} objects are missing, unexpected or different, such as {wrong[:5]}"
+    return f"{len(stored)} objects for {len(written)} records with a value"
