@@ -14,6 +14,7 @@ mod config;
 mod disk;
 mod http;
 mod logging;
+mod metrics;
 mod offline;
 mod random;
 mod server;

@@ -48,6 +48,15 @@ pub enum CommandError {
         first: Box<CommandError>,
         then: Box<CommandError>,
     },
+    /// `cluster health` has found the problems that it has printed. This text sums them up.
+    #[error("unhealthy: {0}")]
+    Unhealthy(String),
+    /// A connection has failed, and this advice suits the command better than the usual one.
+    #[error("{source}; {advice}")]
+    Unreachable {
+        source: ClientError,
+        advice: &'static str,
+    },
     #[error("stopped before the end of the input")]
     Interrupted,
     /// The reader of the output has seen enough, as in `seedlog consume clicks | head`. This counts as success.
@@ -79,7 +88,7 @@ impl CommandError {
 
     /// Whether no broker could be reached, or the connection was lost.
     pub fn is_unreachable(&self) -> bool {
-        matches!(self, CommandError::Client(error) if error.is_unreachable())
+        matches!(self, CommandError::Client(source) | CommandError::Unreachable { source, .. } if source.is_unreachable())
     }
 
     /// The exit code of the process. `seedlog --help` lists the codes.

@@ -13,6 +13,7 @@ mod export;
 mod group;
 mod inspect;
 mod interrupt;
+mod outage;
 mod output;
 mod position;
 mod produce;
@@ -158,15 +159,13 @@ pub fn run() -> ExitCode {
             command: ConfigFile::Default,
         } => print_line(&arguments::documented(Cli::command())),
         Command::Dev(options) => {
-            return serve(options.flags.log_format, &arguments, || {
-                dev(options, &arguments)
-            })
+            return serve(options.flags.log(), &arguments, || dev(options, &arguments))
         }
         Command::Start {
             cluster_flags,
             flags,
         } => {
-            return serve(flags.log_format, &arguments, || {
+            return serve(flags.log(), &arguments, || {
                 let is_default_dir = flags.data.is_none();
                 run_broker(
                     cluster_flags.take(flags.options(&arguments, true), is_default_dir)?,
@@ -194,7 +193,7 @@ pub fn run() -> ExitCode {
     match outcome {
         Ok(()) | Err(CommandError::OutputClosed) => ExitCode::SUCCESS,
         Err(error) => {
-            report_error(&error.to_string());
+            report_error(&outage::explain(&error, &matches));
             ExitCode::from(error.exit_code())
         }
     }

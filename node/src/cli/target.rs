@@ -2,7 +2,11 @@
 
 use clap::Args;
 
+use crate::client::cluster::problems;
 use crate::client::connection::with_port;
+use crate::client::error::ClientError;
+use crate::client::routing::Client;
+use crate::logging::writer::report_error;
 
 // A doc comment here would become the help text of each command.
 #[derive(Args, Clone, Debug)]
@@ -10,6 +14,17 @@ pub struct Target {
     /// Broker address, or a comma-separated list of them. SEEDLOG_BOOTSTRAP also sets it.
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = "127.0.0.1:9092", value_parser = addresses)]
     pub bootstrap: String,
+}
+
+impl Target {
+    /// Connects, and warns at once if the broker has no controller: the command may wait long, or show stale metadata.
+    pub fn connect(&self) -> Result<Client, ClientError> {
+        let mut client = Client::connect(&self.bootstrap)?;
+        if let Some(outage) = problems(|it| client.call(it))?.outage {
+            report_error(&format!("warning: {outage}"));
+        }
+        Ok(client)
+    }
 }
 
 fn addresses(text: &str) -> Result<String, &'static str> {

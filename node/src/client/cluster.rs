@@ -17,6 +17,10 @@ pub const TIMEOUT_MS: i32 = 15_000;
 /// The maximum number of topics or partitions in one request.
 pub const CHUNK_SIZE: usize = 200;
 
+/// How the lines begin in which a broker reports its own problems, in the error message of a successful DescribeCluster.
+pub const NO_CONTROLLER: &str = "no controller is available";
+pub const DISK_FULL: &str = "the disk is full";
+
 /// Sends a request of the API `$api`, and unwraps the response of the same API.
 macro_rules! call {
     ($client:expr, $api:ident, $request:expr) => {
@@ -134,6 +138,31 @@ pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, ClientErr
         response.error_message.as_deref(),
     )?;
     Ok(response)
+}
+
+/// What one broker says of itself. Kafka and older builds say nothing.
+#[derive(Debug, Default)]
+pub struct BrokerProblems {
+    /// While the broker has no controller: a sentence that names the missing voters.
+    pub outage: Option<String>,
+    pub is_disk_full: bool,
+}
+
+/// Asks for the problems of the broker that `call` reaches. The broker responds at once, also without a controller.
+pub fn problems(
+    call: impl FnOnce(&Request) -> Result<Response, ClientError>,
+) -> Result<BrokerProblems, ClientError> {
+    let message = match call(&Request::DescribeCluster(DescribeClusterRequest::default())) {
+        Ok(Response::DescribeCluster(it)) => it.error_message.unwrap_or_default(),
+        Err(error) if error.is_unreachable() => return Err(error),
+        // An old Kafka broker lacks the API.
+        _ => String::new(),
+    };
+    let line = |start| message.lines().find(|it| it.starts_with(start));
+    Ok(BrokerProblems {
+        outage: line(NO_CONTROLLER).map(String::from),
+        is_disk_full: line(DISK_FULL).is_some(),
+    })
 }
 
 fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {

@@ -12,6 +12,9 @@ use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::Client;
 use crate::client::topics::{check_topic_id, describe_topic, offsets, topic_ref, LATEST};
 
+/// From this many records on, the log and `cluster health` mention the lag of a group.
+pub const LARGE_LAG: i64 = 10_000;
+
 /// An offset for each of some partitions, by topic and index.
 pub type Offsets = BTreeMap<(String, i32), i64>;
 

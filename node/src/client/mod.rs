@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod connection;
 pub mod error;
 pub mod groups;
+pub mod http;
 pub mod records;
 pub mod routing;
 pub mod topics;

@@ -63,18 +63,27 @@ fn has_error(response: &Response) -> bool {
 impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
     pub fn connect(addresses: &str) -> Result<Client, ClientError> {
-        Ok(Client {
-            bootstrap: match addresses.contains(',') {
-                true => first_reachable(addresses.split(','))?,
-                false => BrokerConnection::connect(addresses, REQUEST_TIMEOUT)?,
-            },
+        match addresses.contains(',') {
+            true => Client::connect_quickly(addresses),
+            false => BrokerConnection::connect(addresses, REQUEST_TIMEOUT).map(Client::new),
+        }
+    }
+
+    /// Like [`Client::connect`], but gives up on a stalled broker soon, even if it is the only one.
+    pub fn connect_quickly(addresses: &str) -> Result<Client, ClientError> {
+        first_reachable(addresses.split(',')).map(Client::new)
+    }
+
+    fn new(bootstrap: BrokerConnection) -> Client {
+        Client {
+            bootstrap,
             connections: BTreeMap::new(),
             brokers: BTreeMap::new(),
             leaders: BTreeMap::new(),
             group: None,
             coordinator: None,
             is_busy: true,
-        })
+        }
     }
 
     /// See [`BrokerConnection::version_of`].

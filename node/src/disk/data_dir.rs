@@ -16,6 +16,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
 use tracing::Level;
 
+use crate::disk::last_run::{self, RunState};
 use crate::logging::writer::log;
 use crate::random::{self, RandomError};
 
@@ -235,6 +236,20 @@ impl DataDir {
         Ok(())
     }
 
+    /// How the last broker on this directory has ended, until this one records its own run.
+    pub fn last_run(&self) -> Option<RunState> {
+        last_run::read(&self.lock)
+    }
+
+    /// Records how far this run has come.
+    pub fn record_run(&self, state: &RunState) {
+        last_run::write(&self.lock, Some(state));
+        // After a power cut, an earlier clean stop must not be taken for this run's.
+        if *state == RunState::Running {
+            let _ = self.lock.sync_data();
+        }
+    }
+
     fn check_lock_present(&self) -> Result<(), DataDirError> {
         match leads_to(&self.path.join(LOCK), &self.lock) {
             true => Ok(()),
@@ -382,10 +397,8 @@ fn lock(path: &Path) -> Result<File, DataDirError> {
         .open(&file);
     let mut lock = open.map_err(|e| error_at(&file, e))?;
     try_lock(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
-    // The pid is only informational. Writing it may fail on a full disk, and the broker may be needed to free space.
-    let _ = lock
-        .set_len(0)
-        .and_then(|()| writeln!(lock, "{}", std::process::id()));
+    // `seedlog format` may run before every start, and must keep the record of the last run.
+    last_run::write(&lock, last_run::read(&lock).as_ref());
     Ok(lock)
 }
 
@@ -394,9 +407,7 @@ fn try_lock(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(
     match flock(&*lock, operation) {
         Ok(()) => Ok(()),
         Err(Errno::WOULDBLOCK) => {
-            let mut owner = String::new();
-            let _ = lock.read_to_string(&mut owner);
-            let pid = owner.trim().into();
+            let pid = last_run::pid(lock);
             // `seedlog check` does not write its pid, so this is the pid of the last broker.
             Err(error_at(path, Problem::InUse { pid }))
         }

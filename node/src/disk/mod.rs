@@ -7,6 +7,7 @@ pub mod executor;
 pub mod handle;
 pub mod huge_pages;
 pub mod journal_zeroing;
+pub mod last_run;
 pub mod open_files;
 pub mod pacing;
 pub mod planted;

@@ -1,11 +1,5 @@
 //! The HTTP server for `/metrics`, `/livez`, `/readyz` and `/readyz/in-sync`. It runs on its own thread.
 
-mod cluster_metrics;
-mod group_metrics;
-mod shard_queries;
-
-pub use shard_queries::PendingQueries;
-
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
@@ -14,6 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, CONTENT_TYPE};
 use hyper::server::conn::http1;
@@ -21,13 +16,14 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc::UnboundedSender;
-use tokio::sync::{watch, Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore};
 use tracing::Level;
 
+use crate::logging::escape;
 use crate::logging::writer::log;
-use crate::server::event::Event;
-use group_metrics::ScrapeError;
+use crate::metrics::options::{Detail, SeriesLimits};
+use crate::metrics::scrape::scrape;
+use crate::server::health::Health;
 
 /// The maximum number of open connections. Further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16;
@@ -42,33 +38,18 @@ const EVICT_AFTER: Duration = Duration::from_millis(100);
 const HEADER_BYTES_MAX: usize = 16 << 10;
 /// The pause after a failed accept.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// How long a scrape waits for the group metrics. Prometheus gives up after 10 s.
-const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// The broker's state, as the HTTP server sees it.
-#[derive(Debug, Default)]
-pub struct Health {
-    /// Whether all shards have recovered and clients are accepted.
-    pub serves: AtomicBool,
-    /// The broker is shutting down.
-    pub stops: AtomicBool,
-    /// The broker has a metrics port. Only then do its shards update `cluster`.
-    pub is_scraped: bool,
-    /// The metrics of the cluster, as this node sees it.
-    pub cluster: cluster_metrics::ClusterMetrics,
-    /// The shard that handles a scrape's queries.
-    pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
-}
-
+#[derive(Default)]
 struct HttpServer {
     health: Arc<Health>,
+    series: SeriesLimits,
     /// Allows one scrape at a time, which bounds the load on the shards.
-    scraping: Arc<Mutex<()>>,
+    scraping: Mutex<()>,
 }
 
 /// Serves the broker's metrics and health at `listen`, until the process ends.
-pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
+pub fn start(listen: SocketAddr, series: SeriesLimits, health: Arc<Health>) -> io::Result<()> {
     let listener = std::net::TcpListener::bind(listen)?;
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -81,7 +62,8 @@ pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
     let local = listener.local_addr()?;
     let port = Arc::new(HttpServer {
         health,
-        scraping: Arc::default(),
+        series,
+        scraping: Mutex::default(),
     });
     let run = move || runtime.block_on(accept(listener, port, REQUEST_TIMEOUT, CONNECTION_TIMEOUT));
     thread::Builder::new().name("metrics".into()).spawn(run)?;
@@ -147,16 +129,16 @@ fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
     response
 }
 
-/// A check's name, whether it passes, and what its failure means.
-type Check = (&'static str, bool, &'static str);
+/// A check's name, and why it fails if it does.
+type Check = (&'static str, Option<String>);
 
 /// Formats the checks as the Kubernetes API server does. A failure always lists them.
 fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
-    let lines = String::from_iter(checks.iter().map(|(name, passes, why)| match passes {
-        true => format!("[+]{name} ok\n"),
-        false => format!("[-]{name} failed: {why}\n"),
+    let lines = String::from_iter(checks.iter().map(|(name, failure)| match failure {
+        None => format!("[+]{name} ok\n"),
+        Some(why) => format!("[-]{name} failed: {}\n", escape::line(why)),
     }));
-    match (checks.iter().all(|(_, passes, _)| *passes), verbose) {
+    match (checks.iter().all(|it| it.1.is_none()), verbose) {
         (true, false) => text(StatusCode::OK, "ok\n"),
         (true, true) => text(StatusCode::OK, lines + "readyz check passed\n"),
         (false, _) => text(
@@ -174,8 +156,8 @@ impl HttpServer {
                 "only GET and HEAD are supported\n",
             );
         }
-        let mut words = request.uri().query().unwrap_or_default().split(['&', '=']);
-        let verbose = words.any(|word| word == "verbose");
+        let query = request.uri().query().unwrap_or_default();
+        let verbose = query.split(['&', '=']).any(|word| word == "verbose");
         match request.uri().path() {
             "/livez" => text(StatusCode::OK, "ok\n"),
             "/readyz" => verdict(&self.readiness(), verbose),
@@ -183,7 +165,7 @@ impl HttpServer {
                 &[&self.readiness()[..], &[self.in_sync()]].concat(),
                 verbose,
             ),
-            "/metrics" => self.scrape().await,
+            "/metrics" => self.scrape(query).await,
             _ => text(
                 StatusCode::NOT_FOUND,
                 "not found; the routes are /metrics, /livez, /readyz/in-sync and /readyz?verbose\n",
@@ -192,57 +174,49 @@ impl HttpServer {
     }
 
     fn readiness(&self) -> [Check; 2] {
+        let (serves, stops) = (
+            self.health.serves.load(Relaxed),
+            self.health.stops.load(Relaxed),
+        );
         [
-            (
-                "shards",
-                self.health.serves.load(Relaxed),
-                "the broker is recovering, resharding or waiting for its cluster",
-            ),
+            ("shards", (!serves).then(|| self.health.describe_wait())),
             (
                 "shutdown",
-                !self.health.stops.load(Relaxed),
-                "the broker is shutting down",
+                stops.then(|| "the broker is shutting down".into()),
             ),
         ]
     }
 
     /// A rollout may stop the next broker once this passes.
     fn in_sync(&self) -> Check {
-        (
-            "in-sync",
-            self.health.cluster.is_in_sync(),
-            "a replica of this broker is not in its ISR, or the broker has no contact with a controller",
-        )
+        let cluster = &self.health.cluster;
+        let why = || match self.health.outage.borrow().clone() {
+            Some(outage) => outage,
+            None if cluster.has_controller() => {
+                "the broker is fenced, or one of its replicas is not in its ISR".into()
+            }
+            None => "the broker has no contact with a controller".into(),
+        };
+        ("in-sync", (!cluster.is_in_sync()).then(why))
     }
 
-    async fn groups(&self) -> Result<group_metrics::Scraped, ScrapeError> {
-        let turn = self.scraping.clone().lock_owned().await;
-        let shard = self
-            .health
-            .shard
-            .borrow()
-            .clone()
-            .ok_or(ScrapeError::NoShard)?;
-        let scraped = tokio::task::spawn_blocking(move || {
-            // Hold the lock until the scrape ends, even if the HTTP client has disconnected.
-            let _turn = turn;
-            group_metrics::scrape(&shard)
-        });
-        scraped.await?
-    }
-
-    async fn scrape(&self) -> Response<String> {
+    async fn scrape(&self, query: &str) -> Response<String> {
+        let mut series = self.series;
+        if let Some(name) = query.split('&').find_map(|it| it.strip_prefix("detail=")) {
+            let Ok(detail) = Detail::from_str(name, false) else {
+                return text(
+                    StatusCode::BAD_REQUEST,
+                    "detail must be broker, topic or partition\n",
+                );
+            };
+            series.detail = series.detail.min(detail);
+        }
         let ready = verdict(&self.readiness(), false);
         if ready.status() != StatusCode::OK {
             return ready;
         }
-        // Serve the cluster metrics even without the groups: they matter most when no leader responds.
-        let cluster = &self.health.cluster;
-        let body = match tokio::time::timeout(GROUPS_TIMEOUT, self.groups()).await {
-            Ok(Ok(groups)) => cluster.text(groups.is_complete) + &groups.text,
-            _ => cluster.text(false) + "# EOF\n",
-        };
-        let mut response = text(StatusCode::OK, body);
+        let _turn = self.scraping.lock().await;
+        let mut response = text(StatusCode::OK, scrape(&self.health, series).await);
         let kind = HeaderValue::from_static(OPEN_METRICS);
         response.headers_mut().insert(CONTENT_TYPE, kind);
         response
@@ -261,10 +235,7 @@ mod tests {
     async fn a_probe_is_served_while_silent_connections_exceed_the_limit() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let port = Arc::new(HttpServer {
-            health: Arc::default(),
-            scraping: Arc::default(),
-        });
+        let port = Arc::<HttpServer>::default();
         let day = Duration::from_secs(86_400);
         tokio::spawn(accept(listener, port, day, day));
         let probe = tokio::task::spawn_blocking(move || {

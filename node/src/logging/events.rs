@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Aside, HaltCause, ShardEvent};
+use seedlog_core::contract::{Aside, HaltCause, RebalanceCause, ShardEvent};
 use seedlog_core::ids::NodeId;
 use tokio::task::JoinHandle;
 use tracing::Level;
 
 use crate::config::settings::overridden;
-use crate::logging::writer::log;
+use crate::logging::line::{shortened, Line};
 
 /// A shard retries a full disk twice a second, and assumes free space until a write fails again. So free space counts
 /// only after this time.
@@ -24,24 +24,24 @@ pub struct FullDisk {
 
 impl FullDisk {
     /// Handles [`ShardEvent::DiskFull`].
-    pub fn began(&mut self, level: Level, text: &str) {
+    pub fn began(&mut self, line: Line) {
         match self.recovery.take().filter(|it| !it.is_finished()) {
             Some(pending) => pending.abort(),
-            None => log(level, text),
+            None => line.log(),
         }
     }
 
     /// Handles [`ShardEvent::DiskFullOver`].
-    pub fn ended(&mut self, level: Level, text: String) {
+    pub fn ended(&mut self, line: Line) {
         self.recovery = Some(tokio::task::spawn_local(async move {
             tokio::time::sleep(FREE_FOR).await;
-            log(level, &text);
+            line.log();
         }));
     }
 }
 
-/// The log level of an event. This match is exhaustive on purpose: a new event also needs a line in [`text`].
-pub fn level(note: &ShardEvent) -> Level {
+/// The log level of an event. This match is exhaustive on purpose: a new event also needs a text in [`line`].
+fn level(note: &ShardEvent) -> Level {
     match note {
         ShardEvent::Ready
         | ShardEvent::DuplicateSequence
@@ -148,9 +148,93 @@ fn cannot_repair(dir: &str, why: &str) -> String {
     )
 }
 
-/// The log line for an event, or `None` for a routine event.
-pub fn text(config: &Config, note: &ShardEvent) -> Option<String> {
-    storage_text(&config.shard_name(), note).or_else(|| cluster_text(note))
+/// The log line for an event, or `None` for a routine event. `quorum.rs` words a change of the controller.
+pub fn line(config: &Config, note: &ShardEvent) -> Option<Line> {
+    if let ShardEvent::Rebalance {
+        group,
+        epoch,
+        cause,
+        member,
+    } = note
+    {
+        return Some(rebalance(
+            &shortened(group),
+            *epoch,
+            *cause,
+            &shortened(member),
+        ));
+    }
+    let text = storage_text(&config.shard_name(), note).or_else(|| cluster_text(note))?;
+    let line = Line::event(level(note), &event_name(note), text);
+    Some(match note {
+        ShardEvent::CannotWrite { dir }
+        | ShardEvent::CannotRemove { dir }
+        | ShardEvent::CannotCompact { dir, .. }
+        | ShardEvent::CannotRepair { dir, .. }
+        | ShardEvent::Quarantined { dir }
+        | ShardEvent::SetAside { dir, .. }
+        | ShardEvent::DataLoss { dir, .. } => line.with("dir", dir.as_str()),
+        ShardEvent::FaultyRange { file } | ShardEvent::Repaired { file } => {
+            line.with("file", file.as_str())
+        }
+        ShardEvent::Voters(nodes) => {
+            line.with("voters", Vec::from_iter(nodes.iter().map(|it| it.0)))
+        }
+        ShardEvent::Foreign(node) => line.with("node", node.0),
+        ShardEvent::Stalled(shard) => line.with("shard", shard.map(|it| it.0)),
+        _ => line,
+    })
+}
+
+/// The variant's name in snake case. The variants are public, so these names stay.
+fn event_name(note: &ShardEvent) -> String {
+    let mut name = String::new();
+    for letter in format!("{note:?}")
+        .chars()
+        .take_while(char::is_ascii_alphabetic)
+    {
+        name.extend((letter.is_ascii_uppercase() && !name.is_empty()).then_some('_'));
+        name.push(letter.to_ascii_lowercase());
+    }
+    name
+}
+
+fn rebalance(group: &str, epoch: i32, cause: RebalanceCause, member: &str) -> Line {
+    let (name, text) = match cause {
+        RebalanceCause::Joined => ("joined", "a member has joined"),
+        RebalanceCause::Left => ("left", "a member has left"),
+        RebalanceCause::Resubscribed => (
+            "resubscribed",
+            "a member has changed its subscription, or has revoked partitions",
+        ),
+        RebalanceCause::LeaderRejoined => (
+            "leader_rejoined",
+            "its leader has rejoined, for example because a topic has changed",
+        ),
+        RebalanceCause::SessionTimeout => (
+            "session_timeout",
+            "a member has sent no heartbeat for its session timeout",
+        ),
+        RebalanceCause::RebalanceTimeout => (
+            "rebalance_timeout",
+            "a member has not synced or revoked within its rebalance timeout",
+        ),
+        RebalanceCause::TopicsChanged => ("topics_changed", "a subscribed topic has changed"),
+        RebalanceCause::Loaded => (
+            "loaded",
+            "the coordinator has loaded it without an assignment",
+        ),
+        _ => ("other", "its members have changed"),
+    };
+    Line::event(
+        Level::INFO,
+        "rebalance",
+        format!("group {group} rebalances: {text}"),
+    )
+    .with("group", group)
+    .with("epoch", epoch)
+    .with("cause", name)
+    .with("member", Some(member).filter(|it| !it.is_empty()))
 }
 
 /// The log line for an event that concerns this broker's own files.
@@ -231,13 +315,6 @@ fn cluster_text(note: &ShardEvent) -> Option<String> {
             shard.0
         ),
         ShardEvent::Stalled(None) => "no shard is stalled any more".into(),
-        ShardEvent::Controller {
-            leader: Some(node),
-            epoch,
-        } => format!("broker {} is the controller, in epoch {epoch}", node.0),
-        ShardEvent::Controller { leader: None, .. } => String::from(
-            "no contact with a controller; one is elected once a majority of the voters can reach each other",
-        ),
         ShardEvent::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
         ShardEvent::DataLoss { dir, end } => format!(
             "{dir}: after an unclean election, this log (end offset {end}) is deleted and fetched again from the \
@@ -255,9 +332,9 @@ mod tests {
     async fn free_space_that_does_not_last_is_not_logged() {
         let story = async {
             let mut disk = FullDisk::default();
-            disk.ended(Level::INFO, String::new());
+            disk.ended(Line::plain(Level::INFO, ""));
             let pending = disk.recovery.as_ref().expect("planned").abort_handle();
-            disk.began(Level::ERROR, "");
+            disk.began(Line::plain(Level::ERROR, ""));
             // Local tasks take their turns in order.
             tokio::task::spawn_local(async {}).await.expect("ended");
             assert!(pending.is_finished());

@@ -25,6 +25,8 @@ struct Backlog {
     bytes: Vec<u8>,
     /// Lines dropped after `bytes`.
     dropped: u64,
+    /// Dropped lines for which a notice was queued.
+    noticed: u64,
     has_thread: bool,
     /// Set when the process is about to exit. Its last lines may exceed the backlog's limit.
     is_ending: bool,
@@ -75,7 +77,10 @@ impl<S: AsFd + Sync> NonBlocking<S> {
         match self.write_now(&backlog.bytes) {
             Ok(taken) => drop(backlog.bytes.drain(..taken)),
             // A file on a full disk may take lines again later.
-            Err(_) => (backlog.bytes, backlog.dropped) = (Vec::new(), dropped + 1),
+            Err(_) => {
+                (backlog.bytes, backlog.dropped) = (Vec::new(), dropped + 1);
+                backlog.noticed -= dropped;
+            }
         }
         if !backlog.bytes.is_empty() {
             let thread = thread::Builder::new().name("log".into());
@@ -83,9 +88,16 @@ impl<S: AsFd + Sync> NonBlocking<S> {
         }
     }
 
+    /// The number of lines that were dropped so far.
+    pub fn dropped(&self) -> u64 {
+        let backlog = self.lock();
+        backlog.noticed + backlog.dropped
+    }
+
     /// Returns the number of lines that the notice stands for.
     fn queue_notice(&self, backlog: &mut Backlog) -> u64 {
         let dropped = mem::take(&mut backlog.dropped);
+        backlog.noticed += dropped;
         if dropped > 0 {
             backlog.bytes.extend((self.notice)(dropped).bytes());
         }
@@ -170,18 +182,20 @@ mod tests {
             if is_ending {
                 writer.finish(|| writer.write(b"the reason\n"));
             }
-            let (mut lines, mut next, mut notices) = (lines.map(|it| it.expect("text")), 0, 0);
+            let (mut lines, mut next, mut dropped) = (lines.map(|it| it.expect("text")), 0, 0);
             while next < 200 {
                 let line = lines.next().expect("a line");
                 if let Some(count) = line.strip_prefix("dropped ") {
-                    next += count.parse::<u64>().expect("a number");
-                    notices += 1;
+                    let count: u64 = count.parse().expect("a number");
+                    next += count;
+                    dropped += count;
                 } else {
                     assert!(line == numbered(next), "line {next}");
                     next += 1;
                 }
             }
-            assert_eq!((next, notices > 0), (200, true));
+            assert_eq!((next, dropped > 0), (200, true));
+            assert_eq!(writer.dropped(), dropped);
             if is_ending {
                 assert_eq!(lines.next().as_deref(), Some("the reason"));
             }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::{Halt, Input, ShardEvent};
@@ -21,21 +21,21 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
-use tracing::Level;
 
 use crate::disk::data_dir::{DataDir, WatchedFiles};
 use crate::disk::executor::Executor;
+use crate::disk::last_run::RunState;
 use crate::disk::slow_disk::SlowDisk;
-use crate::disk::space::DiskSpace;
 use crate::disk::worker::Device;
-use crate::http::{self, Health};
-use crate::logging::rate_limit::LogOnce;
-use crate::logging::writer::log;
+use crate::http;
+use crate::metrics::lag_watch;
 use crate::random;
 use crate::server::acceptor::{Acceptor, ConnectionPermit};
 use crate::server::error::ServerError;
 use crate::server::event::Event;
+use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
+use crate::server::lifecycle::Run;
 use crate::server::memory;
 use crate::server::options::{shard_config, Options};
 use crate::server::peers::{self, Peers};
@@ -110,6 +110,22 @@ pub fn default_shards(cores: usize, memory: u64) -> u16 {
     (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
 
+/// Creates a broker's shared state, and serves it on the metrics port if there is one.
+fn start_health(options: &Options, data_dir: &DataDir) -> Result<Arc<Health>, ServerError> {
+    let health = Arc::new(Health {
+        node: data_dir.stamp.node,
+        cluster_id: data_dir.stamp.cluster,
+        started_at: UNIX_EPOCH.elapsed().unwrap_or_default(),
+        is_scraped: options.metrics.is_some(),
+        ..Health::default()
+    });
+    if let Some(address) = options.metrics {
+        let started = http::start(address, options.series, health.clone());
+        started.map_err(|source| ServerError::Metrics { address, source })?;
+    }
+    Ok(health)
+}
+
 /// Runs one broker. It restarts the shards after resharding, and returns after a clean shutdown.
 async fn serve(
     options: &Options,
@@ -128,14 +144,7 @@ async fn serve(
     };
     let mut acceptor = Acceptor::bind(&options.listeners)?;
     survive_file_size_limit().map_err(ServerError::cannot("install signal handlers"))?;
-    let health = Arc::new(Health {
-        is_scraped: options.metrics.is_some(),
-        ..Health::default()
-    });
-    if let Some(address) = options.metrics {
-        let started = http::start(address, health.clone());
-        started.map_err(|source| ServerError::Metrics { address, source })?;
-    }
+    let health = start_health(options, data_dir)?;
     let peers = options.cluster.as_ref().and_then(|it| {
         let config = shard_config(data_dir, 0, wanted, wanted, options.journal_bytes);
         Some(peers::start(
@@ -147,30 +156,41 @@ async fn serve(
     let peers = peers
         .transpose()
         .map_err(ServerError::cannot("start the peer connections"))?;
-    loop {
-        let listeners = acceptor.listeners();
-        let shards = Shards::start(
-            options,
-            data_dir,
-            wanted,
-            &listeners,
-            health.clone(),
-            peers.clone(),
-        )?;
-        let supervised = shards.supervise(
-            data_dir,
-            &mut acceptor,
-            &mut signals,
-            options.stop_max,
-            &on_ready,
-        );
-        if supervised.await? == Halt::Clean {
-            if let Some(peers) = peers {
-                peers.flush().await;
+    peers
+        .iter()
+        .for_each(|it| drop(health.peers.set(it.clone())));
+    let mut run = Run::begin(options, data_dir, &acceptor.listeners(), wanted);
+    let incarnations = async {
+        loop {
+            let shards = Shards::start(
+                options,
+                data_dir,
+                wanted,
+                &acceptor.listeners(),
+                health.clone(),
+                peers.clone(),
+            )?;
+            // This waits for a sync, which the shards' recovery hides.
+            data_dir.record_run(&RunState::Running);
+            let supervised = shards.supervise(
+                options,
+                data_dir,
+                &mut acceptor,
+                &mut signals,
+                &mut run,
+                &on_ready,
+            );
+            if supervised.await? == Halt::Clean {
+                return Ok(());
             }
-            return Ok(());
         }
+    };
+    let outcome = incarnations.await;
+    if let (Ok(()), Some(peers)) = (&outcome, peers) {
+        peers.flush().await;
     }
+    run.end(&outcome);
+    outcome
 }
 
 /// One incarnation of a broker's shards, each on its own thread. Resharding ends it and starts another.
@@ -179,9 +199,6 @@ struct Shards {
     senders: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
     stages: UnboundedReceiver<ShardEvent>,
-    /// `max.connections`, or fewer if file descriptors are short.
-    sockets: usize,
-    space: Arc<DiskSpace>,
     health: Arc<Health>,
     peers: Option<Arc<Peers>>,
 }
@@ -195,8 +212,7 @@ impl Shards {
         health: Arc<Health>,
         peers: Option<Arc<Peers>>,
     ) -> Result<Shards, ServerError> {
-        let space = Arc::<DiskSpace>::default();
-        space.refresh(&data_dir.path);
+        health.space.refresh(&data_dir.path);
         let running = data_dir.shards_to_run(wanted)?;
         let (halted, halts) = unbounded_channel();
         let (stage, stages) = unbounded_channel();
@@ -212,7 +228,9 @@ impl Shards {
             ..Device::default()
         };
         let journal_admission = JournalAdmission::within(memory::limit());
-        health.shard.send_replace(Some(sends[0].clone()));
+        health.shards.send_replace(sends.clone());
+        let sockets = files.sockets.min(options.settings.max_connections());
+        health.sockets.store(sockets as usize, Relaxed);
         let work = crate::server::cpu_pool::start(&sends)
             .map_err(ServerError::cannot("start a thread"))?;
         for (shard, events) in receives.into_iter().enumerate() {
@@ -232,15 +250,12 @@ impl Shards {
                 events,
                 shards: sends.clone(),
                 peers: peers.clone(),
-                label: options
-                    .label()
-                    .map_or(String::new(), |it| format!("broker {}: ", it.0)),
+                label: options.label(),
                 disk,
                 work: work.clone(),
                 halted: halted.clone(),
                 stages: stage.clone(),
                 started,
-                space: space.clone(),
                 health: health.clone(),
                 journal_admission: journal_admission.clone(),
             };
@@ -251,8 +266,6 @@ impl Shards {
             senders: sends,
             halts,
             stages,
-            sockets: files.sockets.min(options.settings.max_connections()) as usize,
-            space,
             health,
             peers,
         })
@@ -266,36 +279,46 @@ impl Shards {
     }
 
     /// The first signal starts a clean shutdown. The second exits immediately.
-    fn stop(&self, again: bool) {
+    fn stop(&self, again: bool, run: &Run) {
         if again {
             std::process::exit(130);
         }
         systemd::stopping();
-        log(
-            Level::INFO,
-            "stopping; send the signal again to exit immediately",
-        );
+        run.stopping();
         match self.senders.last().filter(|_| self.peers.is_some()) {
             Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
             None => shut_down(&self.senders),
         }
     }
 
+    /// The main thread's periodic work.
+    fn poll(&self, data_dir: &DataDir, run: &mut Run, is_starting: bool) {
+        self.health.space.refresh(&data_dir.path);
+        memory::purge_if_due();
+        crate::disk::read_ahead::BUFFERS.trim();
+        if is_starting && self.peers.is_some() {
+            let wait = self.health.describe_wait();
+            systemd::status(&wait);
+            run.waits(wait);
+        }
+    }
+
     /// Serves until every shard has halted, either cleanly or to be restarted.
     async fn supervise(
         mut self,
+        options: &Options,
         data_dir: &DataDir,
         acceptor: &mut Acceptor,
         signals: &mut Signals,
-        stop_max: Duration,
+        run: &mut Run<'_>,
         on_ready: &impl Fn(SocketAddr),
     ) -> Result<Halt, ServerError> {
-        let wanted = usize::from(self.wanted);
+        let (wanted, stop_max) = (usize::from(self.wanted), options.stop_max);
         let (mut stopping, mut shutdown_at) = (None, None);
         let mut last = Halt::Clean;
         let (mut halted, mut serving, mut next) = (0, 0, 0);
         let mut poll = tokio::time::interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
-        let (mut watched, mut waits) = (WatchedFiles::default(), LogOnce::default());
+        let mut watched = WatchedFiles::default();
         while halted < self.senders.len() {
             tokio::select! {
                 biased;
@@ -310,9 +333,12 @@ impl Shards {
                     serving += 1;
                     if serving == wanted {
                         data_dir.check_present(&mut watched, self.wanted)?;
-                        acceptor.open(self.sockets)?;
+                        acceptor.open(self.health.sockets.load(Relaxed))?;
                         self.health.serves.store(true, Relaxed);
+                        run.ready(acceptor.address());
                         on_ready(acceptor.address());
+                        lag_watch::start(self.health.clone(), options.lag_warning, options.label())
+                            .map_err(ServerError::cannot("start a thread"))?;
                     }
                 },
                 () = sleep_until_some(shutdown_at) => {
@@ -322,20 +348,14 @@ impl Shards {
                 () = signals.recv() => {
                     self.health.stops.store(true, Relaxed);
                     acceptor.close();
-                    self.stop(stopping.is_some());
+                    self.stop(stopping.is_some(), run);
                     stopping = Some(Instant::now() + stop_max);
                 }
                 _ = poll.tick() => {
                     // Until all shards serve, recovery may still create and remove journals.
                     let journals = if serving == wanted { self.wanted } else { 0 };
                     data_dir.check_present(&mut watched, journals)?;
-                    self.space.refresh(&data_dir.path);
-                    memory::purge_if_due();
-                    crate::disk::read_ahead::BUFFERS.trim();
-                    if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
-                        systemd::status(&describe_wait(peers));
-                        waits.log(Level::INFO, describe_wait(peers));
-                    }
+                    self.poll(data_dir, run, serving < wanted);
                 }
                 () = sleep_until_some(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
                 (stream, permit) = acceptor.accept() => {
@@ -349,22 +369,6 @@ impl Shards {
             Some(_) => Ok(Halt::Clean),
             None => Ok(last),
         }
-    }
-}
-
-/// Describes what a cluster node that is not ready yet is waiting for.
-fn describe_wait(peers: &Peers) -> String {
-    let me = peers.me.node.0;
-    match peers.unreachable().join(", ").as_str() {
-        "" => format!(
-            "broker {me} can reach all known nodes, and is recovering or waiting to be \
-             registered. Registration needs a majority of the voters, not counting those with \
-             empty data directories, and they must be able to reach this broker: see their logs"
-        ),
-        others => format!(
-            "broker {me} waits for {others}: a new cluster needs all voters, and an existing one \
-             needs a majority"
-        ),
     }
 }
 

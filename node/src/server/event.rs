@@ -6,8 +6,10 @@ use std::sync::mpsc::Sender;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{oneshot, OwnedSemaphorePermit};
 
+use crate::metrics::options::SeriesLimits;
+use crate::metrics::report::ShardReport;
 use crate::server::acceptor::ConnectionPermit;
 
 /// Everything that reaches a shard's thread, except for bytes from its clients.
@@ -37,4 +39,6 @@ pub enum MetricsQuery {
     Call(Box<Request>, Sender<Response>),
     /// The high watermarks of these partitions, from any broker. The shard drops the sender after the last.
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),
+    /// The shard's state and counters. A shard that does not serve drops the sender.
+    Report(SeriesLimits, oneshot::Sender<ShardReport>),
 }

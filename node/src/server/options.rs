@@ -13,6 +13,7 @@ use crate::config::listeners::Listener;
 use crate::config::settings::BrokerSettings;
 use crate::disk::data_dir::DataDir;
 use crate::http;
+use crate::metrics::options::SeriesLimits;
 use crate::server::descriptors::{raise_open_files, Descriptors};
 use crate::server::error::ServerError;
 use crate::server::peers::{self, Identity};
@@ -24,6 +25,10 @@ pub struct Options {
     pub listeners: Vec<Listener>,
     /// Where to serve metrics and health, if anywhere.
     pub metrics: Option<SocketAddr>,
+    /// Which series the metrics have.
+    pub series: SeriesLimits,
+    /// How far a group may fall behind before the broker logs it; zero for no limit.
+    pub lag_warning: Duration,
     /// The data directory.
     pub data: PathBuf,
     /// Whether the data directory must already hold a broker's data.

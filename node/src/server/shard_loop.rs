@@ -13,7 +13,7 @@ use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, ShardEvent};
-use seedlog_core::ids::{ConnId, PartitionId, RequestId, ShardId};
+use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
@@ -23,15 +23,17 @@ use tokio::time::Sleep;
 use tracing::Level;
 
 use crate::disk::executor::Executor;
-use crate::disk::space::DiskSpace;
-use crate::http::PendingQueries;
 use crate::logging::events;
-use crate::logging::rate_limit::{RateLimited, RateLimitedByText};
-use crate::logging::writer::log;
+use crate::logging::line::Line;
+use crate::logging::rate_limit::RateLimited;
+use crate::metrics::report::ShardReport;
+use crate::metrics::shard_queries::PendingQueries;
 use crate::server::acceptor::ConnectionPermit;
 use crate::server::event::{Event, MetricsQuery};
+use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
 use crate::server::peers::Peers;
+use crate::server::reporter::Reporter;
 use crate::server::sockets::{self, ClientSocket, ShardSockets, Tasks};
 
 /// The fairness limits of one turn: connections polled, and request bytes decoded per connection.
@@ -60,8 +62,8 @@ pub struct ShardContext {
     pub shards: Vec<UnboundedSender<Event>>,
     /// The peer links, if the node has a peer port.
     pub peers: Option<Arc<Peers>>,
-    /// The prefix of this shard's log lines.
-    pub label: String,
+    /// The broker's id, if the process runs several. Its log lines then start with that id.
+    pub label: Option<NodeId>,
     /// Disk operations.
     pub disk: Executor,
     /// CPU jobs.
@@ -72,10 +74,8 @@ pub struct ShardContext {
     pub stages: UnboundedSender<ShardEvent>,
     /// The origin of the monotonic clock of all shards.
     pub started: StdInstant,
-    /// The size and free space of the data directory's file system.
-    pub space: Arc<DiskSpace>,
-    /// The state that the HTTP server reports.
-    pub health: Arc<crate::http::Health>,
+    /// The state that the broker's threads share.
+    pub health: Arc<Health>,
     /// Admits the shard to read its journal.
     pub journal_admission: JournalAdmission,
 }
@@ -119,9 +119,12 @@ struct ShardLoop {
     /// The last partition whose invariants were checked.
     checked: Option<PartitionId>,
     closing: RateLimited,
-    damage: RateLimitedByText,
-    full_disk: events::FullDisk,
+    reporter: Reporter,
     queries: PendingQueries,
+}
+
+fn mono(started: StdInstant) -> Instant {
+    Instant(started.elapsed().as_nanos() as u64)
 }
 
 fn now(started: StdInstant) -> Now {
@@ -129,7 +132,7 @@ fn now(started: StdInstant) -> Now {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     Now {
-        mono: Instant(started.elapsed().as_nanos() as u64),
+        mono: mono(started),
         wall_ms: wall.as_millis() as i64,
     }
 }
@@ -166,6 +169,7 @@ pub async fn run(
         config,
         started,
         shard,
+        reporter: Reporter::new(context.label, context.health.clone()),
         context,
         events: Vec::new(),
         timer: Box::pin(tokio::time::sleep_until(started.into())),
@@ -176,12 +180,10 @@ pub async fn run(
         next_conn: u64::from(me.0) << 48,
         turns: 0,
         checked: None,
-        damage: RateLimitedByText::default(),
-        full_disk: events::FullDisk::default(),
         queries: PendingQueries::default(),
         closing: RateLimited::every(Duration::from_secs(5)),
     };
-    let mut halted = this.dispatch_effects(&mut out);
+    let mut halted = this.dispatch_effects(now(started), &mut out);
     let halt = loop {
         match halted {
             Some(halt) => break halt,
@@ -241,7 +243,14 @@ impl ShardLoop {
         for event in events.drain(..) {
             match event {
                 Event::Input(Input::Peer(datagram)) => self.handle_datagram(now, datagram, out),
-                Event::Input(input) => self.shard.handle(now, input, out),
+                Event::Input(input) => {
+                    if let (Input::Disk { op, .. }, Some(counters)) =
+                        (&input, &mut self.reporter.counters)
+                    {
+                        counters.syncs.finish(*op, now.mono);
+                    }
+                    self.shard.handle(now, input, out)
+                }
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
                 Event::MetricsQuery(query) => self.handle_query(now, query, out),
                 Event::Accepted(stream, permit) => self.accept(now, stream, permit, out),
@@ -258,7 +267,7 @@ impl ShardLoop {
         if self.turns.is_multiple_of(CHECK_EVERY) {
             self.checked = self.shard.check_sample(self.checked);
         }
-        let halted = self.dispatch_effects(out);
+        let halted = self.dispatch_effects(now, out);
         self.sockets
             .set_budget(self.shard.read_budget().frame_bytes);
         if (0..KINDS.len()).any(|kind| !self.blocked[kind].is_empty() && self.has_budget(kind)) {
@@ -298,6 +307,19 @@ impl ShardLoop {
                 self.queries
                     .request_high_watermarks(&self.shard, partitions, responses),
             ),
+            MetricsQuery::Report(limits, scrape) => {
+                // The scrape may have timed out while the shard stalled.
+                let counters = self
+                    .reporter
+                    .counters
+                    .as_ref()
+                    .filter(|_| !scrape.is_closed());
+                if let Some(report) =
+                    counters.and_then(|it| ShardReport::new(&self.shard, it, limits, now))
+                {
+                    let _ = scrape.send(report);
+                }
+            }
         }
     }
 
@@ -329,6 +351,9 @@ impl ShardLoop {
         let _ = stream.set_nodelay(true);
         let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
         let (conn, listener) = (self.new_conn(), permit.listener);
+        if let Some(counters) = &mut self.reporter.counters {
+            counters.requests.counts.accepted_connections += 1;
+        }
         let host = local.ip().to_string();
         let codec = Connection::new(host, local.port(), self.config.limits)
             .with_peer(&peer.ip().to_string());
@@ -381,14 +406,18 @@ impl ShardLoop {
     }
 
     fn poll_client(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
-        let Some(socket) = self.clients.get(&conn).map(|client| client.socket.clone()) else {
+        let Some((socket, peer)) = self
+            .clients
+            .get(&conn)
+            .map(|it| (it.socket.clone(), it.peer))
+        else {
             return;
         };
         socket.clear_ready();
         if let Some(close) = socket.take_broken() {
             return self.close_invalid(now, &socket, conn, &close.reason, out);
         }
-        let decoded = self.decode(now, &socket, conn, out);
+        let decoded = self.decode(now, &socket, (conn, peer), out);
         if socket.unsent_untracked() > 0 {
             socket.flush();
         }
@@ -407,7 +436,7 @@ impl ShardLoop {
         socket.mark_reported();
         // A client that has closed its sending side (`nc -N`) still gets its responses, as with Kafka.
         if socket.is_lost() || (!whole && socket.has_ended() && socket.all_responses_sent()) {
-            self.clients.remove(&conn);
+            self.remove_client(conn);
             return self.shard.handle(now, Input::Hangup { conn }, out);
         }
         if socket.is_leaving() && !socket.reported_leaving.replace(true) {
@@ -423,7 +452,7 @@ impl ShardLoop {
         &mut self,
         now: Now,
         socket: &ClientSocket,
-        conn: ConnId,
+        (conn, peer): (ConnId, SocketAddr),
         out: &mut Effects,
     ) -> Result<(), seedlog_net::server::Close> {
         let mut taken = 0;
@@ -462,6 +491,14 @@ impl ShardLoop {
             match codec.decode()? {
                 Some(call) => {
                     taken += call.held;
+                    let client = (codec.last_header().1, peer);
+                    self.reporter.request(
+                        &self.shard,
+                        now.mono,
+                        (conn, call.call),
+                        &call.request,
+                        client,
+                    );
                     let input = Input::Client {
                         conn,
                         call: call.call,
@@ -472,6 +509,9 @@ impl ShardLoop {
                 }
                 None => {
                     taken += LOCAL_REQUEST_COST;
+                    if let Some(counters) = &mut self.reporter.counters {
+                        counters.requests.count_local(codec.last_header().0);
+                    }
                     socket.queue_response(codec.take_output(), 0);
                 }
             }
@@ -490,21 +530,31 @@ impl ShardLoop {
     ) {
         // Earlier requests still get their responses.
         self.send_responses(out);
-        if let Some(client) = self.clients.remove(&conn) {
+        if let Some(client) = self.remove_client(conn) {
             client.tasks.end_gracefully(socket.clone());
             self.log_closed(client.peer, why);
         }
         self.shard.handle(now, Input::Hangup { conn }, out);
     }
 
+    fn remove_client(&mut self, conn: ConnId) -> Option<Client> {
+        self.reporter.closed(conn);
+        self.clients.remove(&conn)
+    }
+
     fn log_closed(&mut self, peer: SocketAddr, why: &str) {
         let text = format!("closed the connection from {peer}: {why}");
-        self.closing.log(Level::INFO, &text);
+        let line = Line::event(Level::INFO, "connection_closed", text);
+        self.closing
+            .log_line(line.with("client_address", peer.to_string()));
     }
 
     /// Dispatches the effects of a turn. Returns the halt, if the shard has halted.
-    fn dispatch_effects(&mut self, out: &mut Effects) -> Option<Halt> {
+    fn dispatch_effects(&mut self, now: Now, out: &mut Effects) -> Option<Halt> {
         for op in out.disk.drain(..) {
+            if let Some(counters) = &mut self.reporter.counters {
+                counters.syncs.begin(&op, || mono(self.started));
+            }
             self.context.disk.submit(op);
         }
         for job in out.work.drain(..) {
@@ -531,7 +581,7 @@ impl ShardLoop {
             }
         }
         self.send_responses(out);
-        self.report_events(out);
+        self.report_events(now, out);
         out.halt.take().map(|halt| match halt {
             Halt::Fatal(reason) => Halt::Fatal(events::halt_message(
                 &self.config,
@@ -544,16 +594,9 @@ impl ShardLoop {
     }
 
     /// Passes the events of a turn to the metrics, the peer links, the main thread and the log.
-    fn report_events(&mut self, out: &mut Effects) {
-        let health = &self.context.health;
-        let metrics = health.is_scraped.then_some(&health.cluster);
-        if let Some(metrics) = metrics.filter(|_| self.config.is_quorum()) {
-            metrics.update(self.config.node, self.shard.image(), &out.notes);
-        }
+    fn report_events(&mut self, now: Now, out: &mut Effects) {
+        self.reporter.turn(&self.shard, now.mono, &out.notes);
         for note in out.notes.drain(..) {
-            if let Some(metrics) = metrics {
-                metrics.count_event(self.config.shard, &note);
-            }
             if let (ShardEvent::PeerAddress { node, address }, Some(peers)) =
                 (&note, &self.context.peers)
             {
@@ -561,22 +604,7 @@ impl ShardLoop {
             }
             if matches!(note, ShardEvent::Ready | ShardEvent::HandedOver) {
                 // This fails only if the main thread has already stopped.
-                let _ = self.context.stages.send(note.clone());
-            }
-            // A broker without a peer port always elects itself.
-            let is_news =
-                self.context.peers.is_some() || !matches!(note, ShardEvent::Controller { .. });
-            if let Some(text) = events::text(&self.config, &note).filter(|_| is_news) {
-                let (level, text) = (
-                    events::level(&note),
-                    format!("{}{text}", self.context.label),
-                );
-                match note {
-                    ShardEvent::FaultyRange { .. } => self.damage.log(level, &text),
-                    ShardEvent::DiskFull => self.full_disk.began(level, &text),
-                    ShardEvent::DiskFullOver => self.full_disk.ended(level, text),
-                    _ => log(level, &text),
-                }
+                let _ = self.context.stages.send(note);
             }
         }
     }
@@ -587,8 +615,11 @@ impl ShardLoop {
         for (conn, call, mut response) in out.replies.drain(..) {
             if let Some(client) = self.clients.get(&conn) {
                 let socket = &client.socket;
-                self.context.space.fill_in(&mut response);
+                // The core has charged the response as it was before the driver added to it.
                 let held = response.held_bytes();
+                self.context.health.fill_in(&mut response);
+                self.reporter
+                    .response(&self.shard, || mono(self.started), (conn, call), &response);
                 let mut codec = socket.codec.borrow_mut();
                 codec.reply(call, response);
                 socket.queue_response(codec.take_output(), held);
@@ -611,7 +642,7 @@ impl ShardLoop {
         }
         for (conn, why) in out.closes.drain(..) {
             self.queries.take_caller(conn);
-            let Some(client) = self.clients.remove(&conn) else {
+            let Some(client) = self.remove_client(conn) else {
                 continue;
             };
             self.log_closed(client.peer, reason(why));

@@ -14,6 +14,7 @@ mod inspect;
 mod kafka;
 mod limits;
 mod listeners;
+mod log;
 mod memory;
 mod metrics;
 mod migration;
@@ -28,7 +29,7 @@ mod systemd;
 mod write_through;
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -655,12 +656,7 @@ fn a_second_signal_stops_at_once() {
     stream.read_exact(&mut size).expect("an answer begins");
     assert!(i32::from_be_bytes(size) > 20 << 20);
     send(&broker, "-TERM");
-    let mut output = String::new();
-    let errors = broker.process.stderr.take().expect("piped");
-    BufReader::new(errors)
-        .read_line(&mut output)
-        .expect("a line");
-    assert!(output.contains("stopping"), "{output}");
+    cluster::logged(&mut broker.process, "stopping; send the signal again");
     assert_eq!(stop(&mut broker, "-INT"), Some(130));
     fs::remove_dir_all(&data).expect("removed");
 }

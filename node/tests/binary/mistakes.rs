@@ -46,7 +46,7 @@ fn addresses(broker: &Broker) -> [(&'static str, String); 7] {
 }
 
 /// Runs a command with a terminal as its output. Returns what it printed, and how it ended.
-fn on_terminal(mut command: Command) -> (String, std::process::ExitStatus) {
+pub fn on_terminal(mut command: Command) -> (String, std::process::ExitStatus) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let master = pty::openpt(flags).expect("a terminal");
     pty::unlockpt(&master).expect("unlocked");

@@ -200,8 +200,11 @@ pub fn failed(out: &Output) -> String {
     String::from_utf8_lossy(&out.stderr).into_owned()
 }
 
+/// Asserts exit code 1 and a message of one line, and returns it. A broker may have logged its start before.
 pub fn refused(out: &Output) -> String {
     let output = failed(out);
+    let lines = output.split_inclusive('\n');
+    let output = String::from_iter(lines.filter(|it| !it.contains("  event=starting ")));
     assert_eq!(output.lines().count(), 1, "{output}");
     output
 }

@@ -30,6 +30,27 @@ seedlog: t/0: another command changed or cancelled the reassignment
     );
 }
 
+/// Voters 2 and 3 are down.
+fn commands_name_the_missing_voters(any: &Broker) {
+    let members = || String::from_utf8_lossy(&tried(any, "cluster members").stderr).into();
+    assert_data_eq!(
+        until(members, |it| it.contains("warning")
+            && it.contains("node 2")),
+        str![[r#"
+seedlog: warning: no controller is available: an election needs 2 of the 3 voters, and node 1 does not hear node 2 ([..]:7302), node 3 ([..]:7303)
+seedlog: no controller is available: an election needs 2 of the 3 voters, and node 1 does not hear node 2 ([..]:7302), node 3 ([..]:7303)
+
+"#]]
+    );
+    assert_data_eq!(
+        String::from_utf8_lossy(&tried(any, "cluster health").stdout).to_string(),
+        str![[r#"
+error    no-controller     no controller is available: [..] node 2 ([..]), node 3 ([..])
+
+"#]]
+    );
+}
+
 #[test]
 fn each_refusal_gets_its_expected_message() {
     let data = scratch_dir("refusals");
@@ -89,14 +110,7 @@ seedlog: t/0: broker 5 has the longest log but cannot read offsets 0 to 0, and t
     );
 
     drop(two);
-    let members = || String::from_utf8_lossy(&tried(&any, "cluster members").stderr).into();
-    assert_data_eq!(
-        until(members, |it| !it.is_empty()),
-        str![[r#"
-seedlog: no controller is available; a majority of the voters must be able to reach each other
-
-"#]]
-    );
+    commands_name_the_missing_voters(&any);
     drop((any, back));
     fs::remove_dir_all(&data).expect("removed");
 }

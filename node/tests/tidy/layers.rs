@@ -12,7 +12,7 @@ const CORE: &str = "planted ids time timers seed error_code disk codec batch wor
     shard decoders search legacy";
 
 /// The same for node: nothing imports the command line. Modules that are joined by `+` may import each other.
-const NODE: &str = "random client config+logging+disk+http+offline+server cli";
+const NODE: &str = "random client config+logging+disk+metrics+http+offline+server cli";
 
 /// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
 fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {

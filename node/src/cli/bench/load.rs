@@ -17,7 +17,6 @@ use crate::cli::target::Target;
 use crate::client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::records::fetch_request;
-use crate::client::routing::Client;
 use crate::client::topics::{
     create_topic, describe_partitions, describe_topic, offsets, topic_ref, EARLIEST, LATEST,
 };
@@ -67,7 +66,7 @@ pub type Leader = (BrokerConnection, BTreeMap<i32, Range<i64>>);
 impl BenchFlags {
     /// Connects to the leaders of all partitions of the topic, or of only this one.
     pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, ClientError> {
-        let client = &mut Client::connect(&self.target.bootstrap)?;
+        let client = &mut self.target.connect()?;
         let topic = describe_partitions(client, &self.topic, partition)?;
         let (starts, ends) = (
             offsets(client, &topic, EARLIEST)?,
@@ -137,7 +136,7 @@ impl WriteFlags {
     /// refused, because its results would be misleading.
     pub fn create_topic(&self) -> Result<(), CommandError> {
         let BenchFlags { topic, target, .. } = &self.common;
-        let client = &mut Client::connect(&target.bootstrap)?;
+        let client = &mut target.connect()?;
         match create_topic(
             client,
             topic,

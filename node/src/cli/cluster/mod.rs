@@ -1,5 +1,7 @@
 //! `seedlog cluster`: shows the cluster's state, changes its voters and feature level, and moves partitions.
 
+mod findings;
+mod health;
 mod members;
 mod plan;
 mod reassign;
@@ -37,6 +39,8 @@ enum Command {
         #[arg(long, value_name = "TOPIC[/PARTITION]")]
         why: Option<Selector>,
     },
+    /// Exit with 1 while a broker or partition is offline, an ISR is too small, or a disk is full or damaged.
+    Health(health::Health),
     /// List voters and observers, with their metadata lag.
     Members,
     /// Promote an observer to a voter.
@@ -82,13 +86,17 @@ enum Command {
 
 /// Runs a `cluster` subcommand.
 pub fn run(options: &Cluster) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&options.target.bootstrap)?;
     let output = options.printing.output();
+    if let Command::Health(flags) = &options.command {
+        return health::health(&options.target, flags, output);
+    }
+    let client = &mut options.target.connect().map_err(health::closed_port)?;
     client.brokers()?;
     let of_node = |request, node, done: &str| (request, format!("node {node}"), done.to_string());
     let (request, what, done) = match &options.command {
         Command::Status { why: None } => return status::status(client, output),
         Command::Status { why: Some(named) } => return why::why(client, named, output),
+        Command::Health(_) => unreachable!("it connects by itself"),
         Command::Members => return members::members(client, output),
         Command::Reassign(options) => return reassign::reassign(client, options, output),
         Command::Elect {

@@ -15,6 +15,17 @@ use crate::cli::output::{ids, json_ids, print_json, print_line, Output};
 use crate::client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use crate::client::routing::Client;
 
+/// What can be wrong with a partition, worst first.
+const KINDS: [&str; 5] = [
+    "offline",
+    "under-min-isr",
+    "under-replicated",
+    "disk-trouble",
+    "reassigning",
+];
+/// On a terminal, a list of partitions has at most this many.
+const SHOWN_MAX: usize = 20;
+
 /// A partition's leader and replicas, as text.
 pub fn partition_line(key: &TopicPartition, it: &DescribedPartition) -> String {
     let elr = it.elr.as_deref().filter(|it| !it.is_empty());
@@ -38,13 +49,13 @@ pub fn partition_json(key: &TopicPartition, it: &DescribedPartition) -> Value {
 }
 
 /// A partition that is unhealthy or being reassigned.
-struct Unhealthy {
-    kind: &'static str,
-    key: TopicPartition,
+pub struct Unhealthy {
+    pub kind: &'static str,
+    pub key: TopicPartition,
     /// The target replicas of its reassignment.
     target: Option<Vec<NodeId>>,
     /// Replicas with a disk fault, and the fault.
-    disk_faults: Vec<(NodeId, String)>,
+    pub disk_faults: Vec<(NodeId, String)>,
 }
 
 /// An unclean election.
@@ -87,7 +98,8 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
     outcome
 }
 
-fn troubles(
+/// The partitions that are unhealthy or being reassigned, each with the worst of [`KINDS`] that applies.
+pub fn troubles(
     client: &mut Client,
     all: &Partitions,
     targets: &BTreeMap<TopicPartition, ReassignmentTarget>,
@@ -184,12 +196,30 @@ impl Status {
                 it.high_watermark
             ))?;
         }
+        self.print_partitions(output)
+    }
+
+    fn print_partitions(&self, output: Output) -> Result<(), CommandError> {
         let (count, troubled) = (self.all.len(), self.troubles.len());
-        print_line(&format!(
-            "partitions  {} of {count} are as they should be",
-            count - troubled
-        ))?;
-        for it in &self.troubles {
+        let mut totals = format!("{} of {count} are as they should be", count - troubled);
+        let (mut troubles, mut most) = (Vec::from_iter(&self.troubles), usize::MAX);
+        if output == Output::Terminal {
+            for kind in KINDS {
+                if let of_kind @ 1.. = troubles.iter().filter(|it| it.kind == kind).count() {
+                    totals += &format!(", {of_kind} {kind}");
+                }
+            }
+            troubles.sort_by_key(|it| KINDS.iter().position(|kind| *kind == it.kind));
+            most = SHOWN_MAX;
+        }
+        let print_rest = |count: usize| match count.saturating_sub(most) {
+            0 => Ok(()),
+            more => print_line(&format!(
+                "  and {more} more; a pipe or -o json gets them all"
+            )),
+        };
+        print_line(&format!("partitions  {totals}"))?;
+        for it in troubles.iter().take(most) {
             let target =
                 (it.target.as_ref()).map_or(String::new(), |it| format!(" target={}", ids(it)));
             print_line(&format!(
@@ -201,13 +231,13 @@ impl Status {
                 print_line(&format!("{:20}broker {} {why}", "", node.0))?;
             }
         }
-        self.losses
-            .iter()
-            .try_for_each(|Loss { key, broker, epoch }| {
-                print_line(&format!(
-                    "data loss   {key}: broker {broker} was elected uncleanly, in epoch {epoch}"
-                ))
-            })
+        print_rest(troubled)?;
+        for Loss { key, broker, epoch } in self.losses.iter().take(most) {
+            print_line(&format!(
+                "data loss   {key}: broker {broker} was elected uncleanly, in epoch {epoch}"
+            ))?;
+        }
+        print_rest(self.losses.len())
     }
 
     fn json(&self) -> Value {

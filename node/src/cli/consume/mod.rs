@@ -132,7 +132,7 @@ struct Reader<'a> {
 
 /// Runs `consume`.
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let client = &mut options.target.connect()?;
     let topic = describe_partitions(client, &options.topic, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
     let read = TopicRef {

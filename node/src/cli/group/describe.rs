@@ -9,7 +9,6 @@ use crate::cli::group::name::find_group;
 use crate::cli::output::{or_dash, print_json, print_line, print_table, Output};
 use crate::cli::target::Target;
 use crate::client::groups::{self, Described};
-use crate::client::routing::Client;
 use crate::logging::escape;
 
 /// How far the group is in one partition.
@@ -52,7 +51,7 @@ pub fn describe(
     why: bool,
     output: Output,
 ) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&target.bootstrap)?;
+    let client = &mut target.connect()?;
     let name = &find_group(client, typed)?;
     let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
     let committed = groups::committed_by(client, name)?;

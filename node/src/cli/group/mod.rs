@@ -59,7 +59,7 @@ pub fn run(command: &Group, output: Output) -> Result<(), CommandError> {
 }
 
 fn list(target: &Target, output: Output) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&target.bootstrap)?;
+    let client = &mut target.connect()?;
     let mut groups = groups::list(client)?;
     for broker in client.brokers()? {
         groups.extend(groups::list(&mut Client::connect(&broker)?)?);
@@ -80,7 +80,7 @@ fn list(target: &Target, output: Output) -> Result<(), CommandError> {
 }
 
 fn remove(target: &Target, typed: &str, output: Output) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&target.bootstrap)?;
+    let client = &mut target.connect()?;
     let name = &find_group(client, typed)?;
     let request = Request::DeleteGroups(DeleteGroupsRequest {
         groups: vec![name.to_string()],

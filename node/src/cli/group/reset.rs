@@ -52,7 +52,7 @@ pub fn has_members(name: &str) -> CommandError {
 
 /// Runs `group reset`.
 pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let client = &mut options.target.connect()?;
     let name = &find_group(client, &options.name)?;
     if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
         return Err(has_members(name));

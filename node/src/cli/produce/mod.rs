@@ -20,7 +20,6 @@ use crate::cli::error::CommandError;
 use crate::cli::record_json::{self, Parsed};
 use crate::cli::record_text::{self, Format};
 use crate::cli::target::Target;
-use crate::client::routing::Client;
 use crate::client::topics::{metadata, topic_ref};
 use crate::config::encoding::UTF8_MARK;
 use input::{Content, Input, Lines, Stop};
@@ -70,7 +69,7 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
 
 /// Runs `produce`.
 pub fn produce(options: &Produce) -> Result<(), CommandError> {
-    let mut client = Client::connect(&options.target.bootstrap)?;
+    let mut client = options.target.connect()?;
     let found = metadata(&mut client, Some(&options.topic))?;
     let is_new = found
         .iter()

@@ -11,7 +11,8 @@ use crate::cli::arguments::Arguments;
 use crate::config::listeners::Listener;
 use crate::config::settings::BrokerSettings;
 use crate::disk::data_dir;
-use crate::logging::writer::Style;
+use crate::logging::writer::{LogLevel, LogOptions, Style};
+use crate::metrics::options::{Detail, SeriesLimits};
 use crate::server::options::{JournalSize, Options};
 
 /// The end of the long help of `dev` and `start`.
@@ -31,6 +32,12 @@ pub struct BrokerFlags {
     /// Address that the metrics port binds to.
     #[arg(long, default_value = "127.0.0.1")]
     metrics_host: IpAddr,
+    /// The smallest unit that has metrics of its own. topic includes groups.
+    #[arg(long, default_value = "partition")]
+    metrics_detail: Detail,
+    /// The most topics, partitions, groups and committed offsets that have metrics of their own, each.
+    #[arg(long, default_value_t = 10_000)]
+    metrics_max_items: usize,
     /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
@@ -56,13 +63,27 @@ pub struct BrokerFlags {
     configs: Vec<String>,
     /// Format of the log on standard error. json writes one object per line.
     #[arg(long, default_value = "text")]
-    pub log_format: Style,
+    log_format: Style,
+    /// Least severe level to log. debug adds a line for each partition whose leader or ISR changes.
+    #[arg(long, default_value = "info", ignore_case = true)]
+    log_level: LogLevel,
+    /// Log a group that lags by 10,000 records and by this many seconds. 0 turns the check off.
+    #[arg(long, default_value_t = 60, value_parser = seconds)]
+    lag_warning_seconds: u32,
     /// For tests: limit disk writes to this rate.
     #[arg(long, hide = true)]
     disk_bytes_per_second: Option<u64>,
 }
 
 impl BrokerFlags {
+    /// The options of the log.
+    pub fn log(&self) -> LogOptions {
+        LogOptions {
+            style: self.log_format,
+            level: self.log_level,
+        }
+    }
+
     /// Builds the options of a single broker that has only the named listeners.
     pub fn options(self, arguments: &Arguments, must_exist: bool) -> Options {
         let fits = |it: BrokerSettings| it.check_journal(self.journal_max_bytes).map(|()| it);
@@ -74,6 +95,11 @@ impl BrokerFlags {
             metrics: self
                 .metrics_port
                 .map(|port| SocketAddr::new(self.metrics_host, port)),
+            series: SeriesLimits {
+                detail: self.metrics_detail,
+                items: self.metrics_max_items,
+            },
+            lag_warning: Duration::from_secs(self.lag_warning_seconds.into()),
             data: self.data.unwrap_or("./seedlog-data".into()),
             must_exist,
             cluster: None,

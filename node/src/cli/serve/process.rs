@@ -7,18 +7,18 @@ use tracing::Level;
 
 use crate::cli::arguments::Arguments;
 use crate::cli::error::CommandError;
-use crate::logging::writer::{self, log, Style};
+use crate::logging::writer::{self, log, LogOptions};
 use crate::server::options::Options;
 use crate::server::{broker, panics};
 
 /// Sets up the process for a broker, calls `run`, and logs its error.
 pub fn serve(
-    style: Style,
+    options: LogOptions,
     arguments: &Arguments,
     run: impl FnOnce() -> Result<(), CommandError>,
 ) -> ExitCode {
     panics::exit_on_panic();
-    writer::start_log(style);
+    writer::start_log(options);
     arguments
         .warnings
         .iter()

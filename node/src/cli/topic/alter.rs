@@ -7,7 +7,6 @@ use serde_json::json;
 use crate::cli::error::CommandError;
 use crate::cli::output::Output;
 use crate::cli::target::Target;
-use crate::client::routing::Client;
 use crate::client::topics::{alter_configs, create_partitions};
 use crate::config::units::name_and_value;
 
@@ -49,10 +48,7 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), CommandError> {
             .iter()
             .map(|name| change(name, OPERATION_DELETE, None)),
     );
-    let (client, name) = (
-        &mut Client::connect(&options.target.bootstrap)?,
-        &options.name,
-    );
+    let (client, name) = (&mut options.target.connect()?, &options.name);
     // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
     if let Some(total) = options.partitions {
         create_partitions(client, name, total, true)?;

@@ -77,7 +77,7 @@ pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
             configs,
             target,
         } => {
-            let client = &mut Client::connect(&target.bootstrap)?;
+            let client = &mut target.connect()?;
             let parse = |text: &String| {
                 name_and_value(text).map(|(key, value)| NewConfig::new(key, &value))
             };
@@ -93,7 +93,7 @@ pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
 }
 
 fn list(target: &Target, output: Output) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&target.bootstrap)?;
+    let client = &mut target.connect()?;
     let topics = metadata(client, None)?;
     if output == Output::Piped {
         let line =
@@ -157,7 +157,7 @@ fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandErro
         topic_names: Vec::new(),
         timeout_ms: 30_000,
     };
-    match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
+    match target.connect()?.call(&Request::DeleteTopics(request))? {
         Response::DeleteTopics(response) => response.topics.iter().try_for_each(|response| {
             check_code(
                 response.error,
@@ -190,7 +190,7 @@ struct Description {
 }
 
 fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), CommandError> {
-    let client = &mut Client::connect(&target.bootstrap)?;
+    let client = &mut target.connect()?;
     let topic = describe_topic(client, name)?;
     // A partition without a leader is what an operator most needs to see.
     let mut led = topic.clone();

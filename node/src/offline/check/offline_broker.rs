@@ -315,8 +315,9 @@ impl OfflineBroker {
             if matches!(note, ShardEvent::Controller { .. }) {
                 continue;
             }
-            self.log_lines
-                .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
+            self.log_lines.extend(
+                events::line(self.shards[usize::from(me.0)].config(), &note).map(|it| it.message),
+            );
         }
         self.halts.extend(out.halt.map(|halt| (me, halt)));
     }

@@ -1,7 +1,7 @@
 //! The `seedlog_cluster_*`, `seedlog_broker_*` and `seedlog_quorum_*` metrics.
 //!
-//! The metadata shard updates them from this node's metadata image, so they are available even while no controller or
-//! leader responds.
+//! The metadata shard updates them from this node's metadata image. Without a controller that image stands still, so
+//! the gauges that would then claim a healthy cluster are left out.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -65,6 +65,18 @@ const PARTITION_GAUGES: [PartitionGauge; 9] = [
         "Partitions that this broker leads",
         |_, it, me| it.leader == me,
     ),
+];
+
+/// The gauges that only a controller's decisions can make true.
+const NEED_CONTROLLER: [&str; 8] = [
+    "cluster_offline_partitions",
+    "cluster_under_min_isr_partitions",
+    "cluster_under_replicated_partitions",
+    "cluster_reassigning_partitions",
+    "cluster_data_loss_partitions",
+    "cluster_fenced_nodes",
+    "broker_in_sync_replicas",
+    "broker_leaders",
 ];
 
 /// The values of a partition whose changes the counters track.
@@ -235,6 +247,14 @@ impl ClusterMetrics {
         state.is_in_sync && state.has_controller
     }
 
+    /// Whether this node is in contact with a controller.
+    pub fn has_controller(&self) -> bool {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .has_controller
+    }
+
     /// Counts an event from any shard.
     pub fn count_event(&self, shard: ShardId, note: &ShardEvent) {
         let state = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -247,14 +267,17 @@ impl ClusterMetrics {
         }
     }
 
-    /// Encodes these metrics. `has_groups` says whether the same scrape has all group metrics.
-    pub fn text(&self, has_groups: bool) -> String {
+    /// Encodes these metrics. `has_groups` says whether the same scrape has all group metrics, and `is_current`
+    /// whether the metadata shard has responded to it.
+    pub fn text(&self, has_groups: bool, is_current: bool) -> String {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut registry = Registry::with_prefix("seedlog");
         let mut gauge =
             |name, help, value: i64| registry.register(name, help, ConstGauge::new(value));
         for (name, (help, value)) in &state.gauges {
-            gauge(*name, *help, *value);
+            if (is_current && state.has_controller) || !NEED_CONTROLLER.contains(name) {
+                gauge(*name, *help, *value);
+            }
         }
         gauge(
             "group_scraped",

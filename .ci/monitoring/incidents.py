@@ -1,0 +1,262 @@
+"""Brings about each incident, and finds it in `cluster health`, in an alert that fires and in the log.
+
+incidents.py SEEDLOG PROMETHEUS SCRATCH_DIRECTORY
+"""
+
+import errno
+import json
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from subprocess import DEVNULL, PIPE
+from typing import Any
+
+from broker import bound, free_port, wait_until
+from prometheus import RULES, Prometheus, dashboard_queries, get
+
+SEEDLOG, PROMETHEUS, ROOT = sys.argv[1], sys.argv[2], Path(sys.argv[3])
+FLAGS = (
+    "--cluster-id monitoring --format-if-empty --shards 2 --journal-initial-bytes 1MiB --journal-max-bytes 1MiB "
+    "--log-format json --lag-warning-seconds 2 --config offsets.topic.num.partitions=2 "
+    "--config log.scrubber.backoff.ms=500 --config group.initial.rebalance.delay.ms=0"
+).split()
+# These alerts look back for minutes, so they outlast their cause.
+SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs")
+
+
+class Node:
+    """A broker whose data directory is on a file system of 64 MiB."""
+
+    def __init__(self, node: int, ports: set[int]) -> None:
+        self.id, self.disk, self.log = node, ROOT / f"disk-{node}", ROOT / f"log-{node}"
+        self.address, self.peer, self.metrics = (f"127.0.0.1:{ports.pop()}" for _ in range(3))
+        self.disk.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", self.disk], check=True)
+
+    def start(self) -> None:
+        voters = ",".join(f"{it.id}@{it.peer}" for it in NODES)
+        own = f"--node-id {self.id} --listen {self.address} --peer-listen {self.peer} --voters {voters}".split()
+        own += ["--metrics-port", self.metrics.split(":")[1], "--data", str(self.disk / "data")]
+        with open(self.log, "ab") as log:
+            command = bound([SEEDLOG, "start", *own, *FLAGS])
+            self.process = subprocess.Popen(command, stdout=DEVNULL, stderr=log)
+
+    def stop(self, how: signal.Signals) -> None:
+        self.process.send_signal(how)
+        assert self.process.wait(60) == (0 if how == signal.SIGTERM else -how)
+
+    def events(self, event: str, **fields: object) -> list[Any]:
+        """Every complete line must be a JSON object."""
+        lines = map(json.loads, self.log.read_text().split("\n")[:-1])
+        return [it for it in lines if {"event": event, **fields}.items() <= it.items()]
+
+
+def three_nodes() -> list[Node]:
+    ports: set[int] = set()
+    while len(ports) < 9:
+        ports.add(free_port())
+    return [Node(it, ports) for it in (1, 2, 3)]
+
+
+ONE, TWO, THREE = NODES = three_nodes()
+
+
+def attempt(line: str, records: str = "") -> subprocess.CompletedProcess[str]:
+    command = [SEEDLOG, *line.split(), "-b", ONE.address]
+    return subprocess.run(command, input=records, capture_output=True, text=True, timeout=120)
+
+
+def seedlog(line: str, records: str = "") -> str:
+    done = attempt(line, records)
+    assert done.returncode == 0, done
+    return done.stdout
+
+
+def logged(nodes: list[Node], event: str, **fields: object) -> Any:
+    """Waits until one of these nodes has logged such a line."""
+    return wait_until(f"{event} {fields} in a log", lambda: [it for n in nodes for it in n.events(event, **fields)])[-1]
+
+
+def health(kind: str, words: str, flags: str = "", code: int = 1) -> None:
+    """Waits until `cluster health` has a problem of this kind, with these words, and ends with this code."""
+
+    def is_found() -> bool:
+        done = attempt(f"cluster health -o json {flags}")
+        problems = json.loads(done.stdout)["problems"] if done.stdout else []
+        return done.returncode == code and any(it["kind"] == kind and words in json.dumps(it) for it in problems)
+
+    wait_until(f"{kind} with '{words}' in `cluster health {flags}`", is_found)
+
+
+def becomes_healthy(prometheus: Prometheus) -> None:
+    assert seedlog("cluster health --wait 90s --strict --max-lag 0") == "healthy\n"
+    wait_until("scrapes of all brokers", lambda: prometheus.values("sum(up)") == [3])
+    wait_until("the end of all alerts", lambda: all(it["labels"]["alertname"] in SLOW for it in prometheus.alerts()))
+
+
+def held(what: str) -> None:
+    print(f"   {what} | held", flush=True)
+
+
+def a_node_that_waits() -> None:
+    ONE.start()
+    for other in (TWO, THREE):
+        health("not-ready", f"broker {other.id} at {other.peer}", f"--metrics {ONE.metrics}")
+    refused = attempt("cluster status")
+    assert refused.returncode == 3 and "cluster health --metrics" in refused.stderr, refused
+    TWO.start()
+    THREE.start()
+    held("a node that waits for its peers")
+
+
+def traffic(prometheus: Prometheus) -> None:
+    seedlog("cluster health --wait 90s")
+    seedlog("topic create clicks -p 3 -r 3")
+    assert attempt("topic create clicks").returncode == 1
+    becomes_healthy(prometheus)
+    seedlog("produce clicks", "click\n" * 2_000)
+    assert seedlog("consume clicks -g readers --until-end").count("\n") == 2_000
+    query = 'sum(seedlog_topic_records_out_total{topic="clicks"})'
+    wait_until("the consumed records in the metrics", lambda: sum(prometheus.values(query)) >= 2_000)
+    assert logged([ONE], "admin_request", api="CreateTopics", result="ok")["client_id"] == "seedlog-cli"
+    logged(NODES, "rebalance", group="readers", cause="joined")
+    becomes_healthy(prometheus)
+    held("a healthy cluster raises no alert")
+
+
+def a_lagging_group(prometheus: Prometheus) -> None:
+    seedlog("produce clicks", "click\n" * 30_000)
+    health("group-lag", "readers (", code=0)
+    health("group-lag", "readers (", "--max-lag 100")
+    prometheus.wait_for_alert("SeedlogGroupLagging", group="readers")
+    logged(NODES, "group_lagging", group="readers", level="WARN")
+    seedlog("consume clicks -g readers --until-end")
+    logged(NODES, "group_caught_up", group="readers")
+    becomes_healthy(prometheus)
+    held("a lagging group")
+
+
+def a_damaged_segment(prometheus: Prometheus) -> None:
+    """The topic has one replica. With more, the cluster would repair it before any alert."""
+    seedlog("topic create single -p 1 -r 1 -c internal.segment.bytes=100000")
+    seedlog("cluster reassign single --replicas 2 --wait")
+
+    def segments() -> list[Path]:
+        seedlog("produce single", ("x" * 30_000 + "\n") * 8)
+        found = sorted(TWO.disk.glob("data/topics/single-0.*/*.log"))
+        return found if len(found) > 2 else []
+
+    with open(wait_until("closed segments", segments)[0], "r+b") as segment:
+        segment.seek(1_000)
+        segment.write(b"damage")
+    health("damaged", "single/0")
+    health("damaged", "(1)", f"--metrics {TWO.metrics}")
+    prometheus.wait_for_alert("SeedlogDamagedReplica", instance=TWO.metrics)
+    assert "single-0" in logged([TWO], "faulty_range", level="ERROR")["file"]
+    seedlog("topic rm single")
+    becomes_healthy(prometheus)
+    held("a damaged segment")
+
+
+def a_full_disk(prometheus: Prometheus) -> None:
+    seedlog("topic create bulk -p 4 -r 3")
+    ballast = THREE.disk / "ballast"
+    try:
+        ballast.write_bytes(bytes(64 << 20))
+    except OSError as error:
+        assert error.errno == errno.ENOSPC
+    keyed = "".join(f"{key}:{'x' * 5_000}\n" for key in range(40))
+
+    def has_failed_to_write() -> bool:
+        seedlog("produce bulk -K :", keyed)
+        return bool(THREE.events("disk_full", level="ERROR"))
+
+    wait_until("disk_full in the log", has_failed_to_write)
+    health("disk-full", "broker 3")
+    health("disk-full", "this node", f"--metrics {THREE.metrics}")
+    for alert in ("SeedlogDiskFull", "SeedlogDiskAlmostFull"):
+        prometheus.wait_for_alert(alert, instance=THREE.metrics)
+    ballast.unlink()
+    becomes_healthy(prometheus)
+    held("a full disk")
+
+
+def a_broker_down(prometheus: Prometheus) -> None:
+    seedlog("topic create lonely -p 1 -r 1")
+    seedlog("cluster reassign lonely --replicas 3 --wait")
+    THREE.stop(signal.SIGKILL)
+    health("broker-down", "broker 3")
+    health("offline", "lonely/0")
+    prometheus.wait_for_alert("SeedlogBrokerDown", instance=THREE.metrics)
+    prometheus.wait_for_alert("SeedlogBrokerFenced", broker="3")
+    prometheus.wait_for_alert("SeedlogOfflinePartitions")
+    prometheus.wait_for_alert("SeedlogUnderReplicated")
+    for survivor in (ONE, TWO):
+        logged([survivor], "broker_fenced", node=3, level="WARN")
+        logged([survivor], "partition_offline", partitions=["lonely/0"])
+    held("a broker down")
+
+
+def no_quorum(prometheus: Prometheus) -> None:
+    TWO.stop(signal.SIGKILL)
+    missing = f"does not hear node 2 ({TWO.peer}), node 3 ({THREE.peer})"
+    health("no-controller", missing)
+    health("no-controller", missing, f"--metrics {ONE.metrics}")
+    prometheus.wait_for_alert("SeedlogNoController", instance=ONE.metrics)
+    assert prometheus.values("seedlog_cluster_under_min_isr_partitions") == []
+    lines = ("topic describe clicks", "consume clicks --until-end", "produce lonely", "group ls", "cluster members")
+    commands = [[SEEDLOG, *line.split(), "-b", ONE.address] for line in lines]
+    (ROOT / "record").write_text("click\n")
+    with open(ROOT / "record") as record:
+        running = [subprocess.Popen(it, stdin=record, stdout=DEVNULL, stderr=PIPE, text=True) for it in commands]
+    for line, process in zip(lines, running, strict=True):
+        errors = process.communicate(timeout=120)[1].splitlines()
+        assert missing in errors[0] and missing in errors[-1] and "seedlog dev" not in errors[-1], (line, errors)
+    wait_until("a warning that repeats", lambda: len(ONE.events("no_controller", level="WARN", missing=[2, 3])) > 1)
+    held("no quorum")
+
+
+def the_return(prometheus: Prometheus) -> None:
+    for node in (TWO, THREE):
+        node.start()
+        logged([node], "starting", last_run="killed")
+        logged([ONE], "broker_unfenced", node=node.id, restarted=True)
+    becomes_healthy(prometheus)
+    assert any("it was elected after controller" in it["message"] for it in ONE.events("controller_elected"))
+    held("the return of both brokers")
+
+
+def dashboard_rules_and_manual(prometheus: Prometheus) -> None:
+    queries = dashboard_queries()
+    empty = [it for it in queries if not prometheus.has_returned_data(it)]
+    assert len(queries) > 30 and not empty, empty
+    held(f"{len(queries)} queries of the dashboard return data")
+    rules = [rule for group in prometheus.api("rules")["groups"] for rule in group["rules"]]
+    assert rules and all(it["health"] == "ok" for it in rules), rules
+    scraped = set(prometheus.api("label/__name__/values"))
+    assert not (unknown := set(re.findall(r"seedlog_\w+", RULES)) - scraped), unknown
+    manual = Path("docs/monitoring.md").read_text()
+    assert not (silent := [it["name"] for it in rules if f"\n### {it['name']}\n" not in manual]), silent
+    pages = "".join(get(it.metrics, "/metrics") for it in NODES)
+    families = set(re.findall(r"(?m)^# TYPE (?:seedlog_)?(\w+)", pages))
+    assert not (absent := [it for it in families if not re.search(f"`{it}(_total)?`", manual)]), absent
+    held(f"{len(rules) // 2} rules use scraped metrics, and the manual has them and {len(families)} metrics")
+
+
+def main() -> None:
+    prometheus = Prometheus(PROMETHEUS, ROOT, [it.metrics for it in NODES])
+    try:
+        a_node_that_waits()
+        for step in (traffic, a_lagging_group, a_damaged_segment, a_full_disk, a_broker_down, no_quorum, the_return):
+            step(prometheus)
+        dashboard_rules_and_manual(prometheus)
+    except BaseException:
+        print(attempt("cluster health"), *prometheus.alerts(), sep="\n", flush=True)
+        subprocess.run(["tail", "-n", "25", *(it.log for it in NODES)], check=False)
+        raise
+
+
+if __name__ == "__main__":
+    main()

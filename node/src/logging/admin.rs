@@ -1,0 +1,347 @@
+//! Logs each request that changes the cluster, with the client that sent it and with its outcome.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use seedlog_core::api::*;
+use seedlog_core::ids::{ConnId, NodeId, RequestId};
+use seedlog_core::image::Image;
+use tracing::Level;
+
+use crate::logging::line::{listed, shortened, Line, ITEMS_MAX};
+use crate::logging::rate_limit::RateLimited;
+use crate::metrics::errors::for_each_error;
+
+/// The lines that a shard logs per [`INTERVAL`], for requests without an error and for the others. A flood of refused
+/// requests thus hides no change.
+const DONE_MAX: u32 = 1_000;
+const FAILED_MAX: u32 = 100;
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// What a request asks for.
+#[derive(Debug)]
+pub enum Action {
+    Change(String),
+    /// A Metadata request names these unknown topics, and allows the broker to create them.
+    AutoCreate(Vec<String>),
+}
+
+#[derive(Debug)]
+struct Pending {
+    action: Action,
+    api: &'static str,
+    client_id: String,
+    address: SocketAddr,
+}
+
+fn of_each<T>(verb: &str, items: &[T], describe: impl Fn(&T) -> String) -> String {
+    format!("{verb} {}", listed(items.iter().map(describe), items.len()))
+}
+
+/// A config as `name=value`. The broker has no secret configs, but a user may try to set one of Kafka's.
+fn config(name: &str, operator: &str, value: Option<&str>) -> String {
+    let is_secret = ["password", "secret", "jaas", "ssl."]
+        .iter()
+        .any(|it| name.contains(it));
+    let value = if is_secret {
+        "[hidden]"
+    } else {
+        value.unwrap_or("null")
+    };
+    format!("{}{operator}{}", shortened(name), shortened(value))
+}
+
+fn new_configs(configs: &[NewConfig]) -> String {
+    listed(
+        configs
+            .iter()
+            .map(|it| config(&it.name, "=", it.value.as_deref())),
+        configs.len(),
+    )
+}
+
+fn changed_configs(changes: &[ConfigChange]) -> String {
+    let each = changes.iter().map(|it| match it.operation {
+        OPERATION_DELETE => format!("delete {}", shortened(&it.name)),
+        OPERATION_APPEND => config(&it.name, "+=", it.value.as_deref()),
+        OPERATION_SUBTRACT => config(&it.name, "-=", it.value.as_deref()),
+        _ => config(&it.name, "=", it.value.as_deref()),
+    });
+    listed(each, changes.len())
+}
+
+fn resource(kind: i8, name: &str, configs: &str) -> String {
+    let kind = match kind {
+        RESOURCE_BROKER if name.is_empty() => return format!("all brokers ({configs})"),
+        RESOURCE_BROKER => "broker",
+        RESOURCE_TOPIC => "topic",
+        RESOURCE_GROUP => "group",
+        _ => "resource",
+    };
+    format!("{kind} {} ({configs})", shortened(name))
+}
+
+fn new_topic(topic: &NewTopic) -> String {
+    let numbers = [
+        (
+            "partitions",
+            i64::from(topic.partitions).max(topic.assignments.len() as i64),
+        ),
+        ("replication.factor", topic.replication_factor.into()),
+    ];
+    let numbers = numbers.iter().filter(|it| it.1 > 0);
+    let mut given = Vec::from_iter(numbers.map(|(name, value)| format!("{name}={value}")));
+    given.extend((!topic.configs.is_empty()).then(|| new_configs(&topic.configs)));
+    match given.is_empty() {
+        true => shortened(&topic.name),
+        false => format!("{} ({})", shortened(&topic.name), given.join(", ")),
+    }
+}
+
+/// Describes a request that changes topics, configs or groups.
+fn data_change(request: &Request, image: &Image) -> Option<String> {
+    Some(match request {
+        Request::CreateTopics(it) if !it.validate_only => {
+            of_each("create topic", &it.topics, new_topic)
+        }
+        Request::DeleteTopics(it) => of_each("delete topic", &it.topics, |topic| {
+            let known = image.topics().get(&topic.id).map(|it| it.name());
+            known
+                .or(topic.name.as_deref())
+                .map_or_else(|| topic.id.to_base64(), shortened)
+        }),
+        Request::CreatePartitions(it) if !it.validate_only => {
+            of_each("grow topic", &it.topics, |it| {
+                format!("{} to {} partitions", shortened(&it.name), it.total)
+            })
+        }
+        Request::DeleteRecords(it) => of_each("delete records of", &it.topics, |topic| {
+            let each = topic
+                .partitions
+                .iter()
+                .map(|it| format!("{} below {}", it.index, it.offset));
+            format!(
+                "{} (partition {})",
+                shortened(&topic.topic.name),
+                listed(each, topic.partitions.len())
+            )
+        }),
+        Request::AlterConfigs(it) if !it.validate_only => {
+            of_each("replace the configs of", &it.resources, |it| {
+                resource(
+                    it.resource_type,
+                    &it.resource_name,
+                    &new_configs(&it.configs),
+                )
+            })
+        }
+        Request::IncrementalAlterConfigs(it) if !it.validate_only => {
+            of_each("alter the configs of", &it.resources, |it| {
+                resource(
+                    it.resource_type,
+                    &it.resource_name,
+                    &changed_configs(&it.configs),
+                )
+            })
+        }
+        Request::DeleteGroups(it) => of_each("delete group", &it.groups, |it| shortened(it)),
+        Request::OffsetDelete(it) => {
+            let verb = format!("delete the offsets of group {} in", shortened(&it.group_id));
+            of_each(&verb, &it.topics, |it| shortened(&it.name))
+        }
+        _ => return None,
+    })
+}
+
+/// Describes a request that changes replicas, leaders or nodes.
+fn cluster_change(request: &Request) -> Option<String> {
+    Some(match request {
+        Request::AlterPartitionReassignments(it) => of_each("reassign", &it.topics, |topic| {
+            let each = topic.partitions.iter().map(|it| match &it.replicas {
+                Some(nodes) => format!(
+                    "{} to [{}]",
+                    it.index,
+                    listed(nodes.iter().map(|it| it.0), nodes.len())
+                ),
+                None => format!("{} cancelled", it.index),
+            });
+            format!(
+                "{} (partition {})",
+                shortened(&topic.name),
+                listed(each, topic.partitions.len())
+            )
+        }),
+        Request::ElectLeaders(it) => {
+            let verb = match it.election_type {
+                ELECTION_UNCLEAN => "hold an unclean election for",
+                _ => "elect the preferred leaders of",
+            };
+            let Some(topics) = &it.topics else {
+                return Some(format!("{verb} all partitions"));
+            };
+            of_each(verb, topics, |it| {
+                format!(
+                    "{} (partition {})",
+                    shortened(&it.name),
+                    listed(&it.partitions, it.partitions.len())
+                )
+            })
+        }
+        Request::UpdateFeatures(it) if !it.validate_only => of_each("set", &it.updates, |it| {
+            format!("{}={}", shortened(&it.feature), it.level)
+        }),
+        Request::UnregisterBroker(it) => format!("unregister node {}", it.node.0),
+        Request::AddRaftVoter(it) => format!("add voter {}", it.node.0),
+        Request::RemoveRaftVoter(it) => format!("remove voter {}", it.node.0),
+        _ => return None,
+    })
+}
+
+/// What this request would change, if anything.
+pub fn action(request: &Request, image: &Image) -> Option<Action> {
+    match request {
+        Request::Produce(_) | Request::Fetch(_) => None,
+        Request::Metadata(it) if it.allow_auto_topic_creation => {
+            let names = it.topics.iter().flatten().map(WantedTopic::name);
+            let unknown = names.filter(|it| !it.is_empty() && image.named(it).is_none());
+            let unknown = Vec::from_iter(unknown.take(ITEMS_MAX).map(shortened));
+            (!unknown.is_empty()).then_some(Action::AutoCreate(unknown))
+        }
+        _ => data_change(request, image)
+            .or_else(|| cluster_change(request))
+            .map(Action::Change),
+    }
+}
+
+/// The admin requests of one shard's connections.
+#[derive(Debug)]
+pub struct AdminLog {
+    label: Option<NodeId>,
+    pending: BTreeMap<ConnId, BTreeMap<RequestId, Pending>>,
+    done: RateLimited,
+    failed: RateLimited,
+}
+
+impl AdminLog {
+    /// See [`Line::of`] for `label`.
+    pub fn new(label: Option<NodeId>) -> AdminLog {
+        AdminLog {
+            label,
+            pending: BTreeMap::new(),
+            done: RateLimited::new(DONE_MAX, INTERVAL),
+            failed: RateLimited::new(FAILED_MAX, INTERVAL),
+        }
+    }
+
+    /// Remembers a request until its outcome is known.
+    pub fn begin(
+        &mut self,
+        (conn, call): (ConnId, RequestId),
+        api: &'static str,
+        action: Action,
+        client_id: &str,
+        address: SocketAddr,
+    ) {
+        let pending = Pending {
+            action,
+            api,
+            client_id: client_id.into(),
+            address,
+        };
+        self.pending.entry(conn).or_default().insert(call, pending);
+    }
+
+    /// Logs the request of this response, if it was remembered.
+    pub fn finish(
+        &mut self,
+        (conn, call): (ConnId, RequestId),
+        response: &Response,
+        image: &Image,
+    ) {
+        let Some(pending) = self.pending.get_mut(&conn).and_then(|it| it.remove(&call)) else {
+            return;
+        };
+        let (text, mut errors) = match &pending.action {
+            Action::Change(text) => (text.clone(), Vec::new()),
+            Action::AutoCreate(names) => {
+                let exists = |name: &&String| image.named(name).is_some();
+                let created = Vec::from_iter(names.iter().filter(exists));
+                if !created.is_empty() {
+                    let text = format!("auto-create topic {}", listed(&created, created.len()));
+                    self.done.log_line(pending.line(&text, "ok").of(self.label));
+                }
+                return;
+            }
+        };
+        for_each_error(response, |code| {
+            if !errors.contains(&code.name()) {
+                errors.push(code.name());
+            }
+        });
+        match errors.is_empty() {
+            true => self.done.log_line(pending.line(&text, "ok").of(self.label)),
+            false => self
+                .failed
+                .log_line(pending.line(&text, &errors.join(",")).of(self.label)),
+        }
+    }
+
+    /// Logs the requests of a connection that has closed. They may still take effect.
+    pub fn close(&mut self, conn: ConnId) {
+        for pending in self.pending.remove(&conn).unwrap_or_default().values() {
+            if let Action::Change(text) = &pending.action {
+                self.failed
+                    .log_line(pending.line(text, "unknown").of(self.label));
+            }
+        }
+    }
+}
+
+impl Pending {
+    fn line(&self, text: &str, result: &str) -> Line {
+        Line::event(
+            Level::INFO,
+            "admin_request",
+            format!("a client asked to {text}"),
+        )
+        .with("api", self.api)
+        .with("result", result)
+        .with("client_id", self.client_id.as_str())
+        .with("client_address", self.address.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_huge_request_has_a_short_description_without_secrets() {
+        let topic = NewTopic {
+            name: "t".into(),
+            partitions: 3,
+            configs: vec![
+                NewConfig::new("ssl.key.password", "hunter2"),
+                NewConfig::new("x", &"y".repeat(30_000)),
+            ],
+            ..Default::default()
+        };
+        let mut request = CreateTopicsRequest {
+            topics: vec![topic; 100],
+            ..Default::default()
+        };
+        let text =
+            data_change(&Request::CreateTopics(request.clone()), &Image::NONE).expect("a change");
+        assert!(
+            text.starts_with("create topic t (partitions=3, ssl.key.password=[hidden], x=y"),
+            "{text}"
+        );
+        assert!(
+            text.ends_with(" and 90 more") && text.len() < 3_000,
+            "{text}"
+        );
+        request.validate_only = true;
+        assert!(action(&Request::CreateTopics(request), &Image::NONE).is_none());
+    }
+}

@@ -1,0 +1,69 @@
+//! Finds the error codes in a response.
+
+use seedlog_core::api::Response;
+use seedlog_core::error_code::ErrorCode;
+
+/// Calls `found` for each error of the response as a whole, of a topic, of a partition or of a group.
+pub fn for_each_error(response: &Response, mut found: impl FnMut(ErrorCode)) {
+    macro_rules! visit {
+        ($it:ident . error $($rest:tt)*) => {{
+            if $it.error != ErrorCode::None {
+                found($it.error);
+            }
+            visit!($it $($rest)*)
+        }};
+        ($it:ident . $list:ident $($rest:tt)*) => {
+            for item in &$it.$list {
+                visit!(item $($rest)*)
+            }
+        };
+        ($it:ident) => { () };
+    }
+    // `it.error.topics.error` visits the response's own code, and then that of each topic.
+    match response {
+        Response::Nothing => {}
+        Response::Produce(it) => visit!(it.topics.partitions.error),
+        Response::Fetch(it) => visit!(it.error.topics.partitions.error),
+        Response::ListOffsets(it) => visit!(it.topics.partitions.error),
+        Response::Metadata(it) => visit!(it.topics.error.partitions.error),
+        Response::OffsetCommit(it) => visit!(it.topics.partitions.error),
+        Response::OffsetFetch(it) => visit!(it.groups.error.topics.partitions.error),
+        Response::FindCoordinator(it) => visit!(it.coordinators.error),
+        Response::JoinGroup(it) => visit!(it.error),
+        Response::Heartbeat(it) => visit!(it.error),
+        Response::LeaveGroup(it) => visit!(it.error.members.error),
+        Response::SyncGroup(it) => visit!(it.error),
+        Response::DescribeGroups(it) => visit!(it.groups.error),
+        Response::ListGroups(it) => visit!(it.error),
+        Response::CreateTopics(it) => visit!(it.topics.error),
+        Response::DeleteTopics(it) => visit!(it.topics.error),
+        Response::DeleteRecords(it) => visit!(it.topics.partitions.error),
+        Response::InitProducerId(it) => visit!(it.error),
+        Response::OffsetForLeaderEpoch(it) => visit!(it.topics.partitions.error),
+        Response::DescribeAcls(it) => visit!(it.error),
+        Response::DescribeConfigs(it) => visit!(it.results.error),
+        Response::AlterConfigs(it) => visit!(it.results.error),
+        Response::AlterReplicaLogDirs(it) => visit!(it.topics.partitions.error),
+        Response::DescribeLogDirs(it) => visit!(it.error.dirs.error),
+        Response::CreatePartitions(it) => visit!(it.topics.error),
+        Response::DeleteGroups(it) => visit!(it.groups.error),
+        Response::ElectLeaders(it) => visit!(it.error.topics.partitions.error),
+        Response::IncrementalAlterConfigs(it) => visit!(it.results.error),
+        Response::AlterPartitionReassignments(it) => visit!(it.error.topics.partitions.error),
+        Response::ListPartitionReassignments(it) => visit!(it.error),
+        Response::OffsetDelete(it) => visit!(it.error.topics.partitions.error),
+        Response::DescribeClientQuotas(it) => visit!(it.error),
+        Response::DescribeUserScramCredentials(it) => visit!(it.error.users.error),
+        Response::DescribeQuorum(it) => visit!(it.error.topics.partitions.error),
+        Response::UpdateFeatures(it) => visit!(it.error.results.error),
+        Response::DescribeCluster(it) => visit!(it.error),
+        Response::DescribeProducers(it) => visit!(it.topics.partitions.error),
+        Response::UnregisterBroker(it) => visit!(it.error),
+        Response::ConsumerGroupHeartbeat(it) => visit!(it.error),
+        Response::ConsumerGroupDescribe(it) => visit!(it.groups.error),
+        Response::ListConfigResources(it) => visit!(it.error),
+        Response::DescribeTopicPartitions(it) => visit!(it.topics.error.partitions.error),
+        Response::AddRaftVoter(it) => visit!(it.error),
+        Response::RemoveRaftVoter(it) => visit!(it.error),
+    }
+}

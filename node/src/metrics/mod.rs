@@ -1,0 +1,18 @@
+//! The broker's metrics.
+//!
+//! Each shard counts in plain fields of its own (`requests.rs`, `syncs.rs`), so shards share no cache line. A scrape
+//! (`scrape.rs`) asks every shard for a report (`report.rs`), and adds the reports up. Nothing runs between scrapes.
+
+pub mod cluster;
+pub mod errors;
+pub mod groups;
+pub mod histogram;
+pub mod lag_watch;
+pub mod options;
+pub mod page;
+pub mod process;
+pub mod report;
+pub mod requests;
+pub mod scrape;
+pub mod shard_queries;
+pub mod syncs;

@@ -1,0 +1,182 @@
+//! Passes what happens on one shard to the log, the metrics and the health checks.
+
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seedlog_core::api::{Request, Response};
+use seedlog_core::contract::ShardEvent;
+use seedlog_core::ids::{ConnId, NodeId, RequestId};
+use seedlog_core::image::Image;
+use seedlog_core::shard::Shard;
+use seedlog_core::time::Instant;
+use tracing::Level;
+
+use crate::logging::admin::{self, AdminLog};
+use crate::logging::events::{self, FullDisk};
+use crate::logging::metadata::MetadataLog;
+use crate::logging::quorum::{Heartbeats, QuorumLog};
+use crate::logging::rate_limit::{RateLimited, RateLimitedByText};
+use crate::logging::writer::is_enabled;
+use crate::metrics::report::Counters;
+use crate::server::health::Health;
+
+/// The most rebalances that a shard logs in ten seconds. A consumer group has one for each member that joins.
+const REBALANCES_MAX: u32 = 200;
+
+/// What stands for the metadata until a shard has it.
+static NO_IMAGE: Image = Image::NONE;
+
+/// One shard's link to the operator.
+pub struct Reporter {
+    /// The broker's id, if the process runs several.
+    label: Option<NodeId>,
+    health: Arc<Health>,
+    /// `None` without a metrics port.
+    pub counters: Option<Counters>,
+    admin: AdminLog,
+    quorum: QuorumLog,
+    metadata: MetadataLog,
+    rebalances: RateLimited,
+    damage: RateLimitedByText,
+    full_disk: FullDisk,
+    is_out_of_space: bool,
+}
+
+impl Reporter {
+    /// A reporter for a shard that has just booted.
+    pub fn new(label: Option<NodeId>, health: Arc<Health>) -> Reporter {
+        Reporter {
+            label,
+            counters: health.is_scraped.then(Counters::default),
+            health,
+            admin: AdminLog::new(label),
+            quorum: QuorumLog::default(),
+            metadata: MetadataLog::default(),
+            rebalances: RateLimited::new(REBALANCES_MAX, Duration::from_secs(10)),
+            damage: RateLimitedByText::default(),
+            full_disk: FullDisk::default(),
+            is_out_of_space: false,
+        }
+    }
+
+    /// A request was decoded. `client` is its client id and its connection's remote address.
+    pub fn request(
+        &mut self,
+        shard: &Shard,
+        now: Instant,
+        call: (ConnId, RequestId),
+        request: &Request,
+        client: (&str, SocketAddr),
+    ) {
+        let image = shard.image().unwrap_or(&NO_IMAGE);
+        if let Some(counters) = &mut self.counters {
+            counters.requests.begin(call, request, image, now);
+        }
+        if let Some(action) = admin::action(request, image) {
+            self.admin
+                .begin(call, request.api().name, action, client.0, client.1);
+        }
+    }
+
+    /// A response goes to its socket.
+    pub fn response(
+        &mut self,
+        shard: &Shard,
+        now: impl FnOnce() -> Instant,
+        call: (ConnId, RequestId),
+        response: &Response,
+    ) {
+        let image = shard.image().unwrap_or(&NO_IMAGE);
+        if let Some(counters) = &mut self.counters {
+            counters.requests.finish(call, response, image, now());
+        }
+        self.admin.finish(call, response, image);
+    }
+
+    /// A client connection has ended.
+    pub fn closed(&mut self, conn: ConnId) {
+        if let Some(counters) = &mut self.counters {
+            counters.requests.close(conn);
+        }
+        self.admin.close(conn);
+    }
+
+    /// A turn has ended with these events.
+    pub fn turn(&mut self, shard: &Shard, now: Instant, notes: &[ShardEvent]) {
+        let config = shard.config();
+        self.set_out_of_space(shard.is_out_of_space());
+        if config.is_quorum() {
+            self.follow_cluster(shard, now, notes);
+        }
+        for note in notes {
+            if let Some(counters) = &mut self.counters {
+                counters.rebalances += u64::from(matches!(note, ShardEvent::Rebalance { .. }));
+                self.health.cluster.count_event(config.shard, note);
+            }
+            let Some(line) = events::line(config, note).map(|it| it.of(self.label)) else {
+                continue;
+            };
+            match note {
+                ShardEvent::Rebalance { .. } => self.rebalances.log_line(line),
+                ShardEvent::FaultyRange { .. } => self.damage.log(line),
+                ShardEvent::DiskFull => self.full_disk.began(line),
+                ShardEvent::DiskFullOver => self.full_disk.ended(line),
+                _ => line.log(),
+            }
+        }
+    }
+
+    fn set_out_of_space(&mut self, is_so: bool) {
+        match (std::mem::replace(&mut self.is_out_of_space, is_so), is_so) {
+            (false, true) => _ = self.health.full_shards.fetch_add(1, Relaxed),
+            (true, false) => _ = self.health.full_shards.fetch_sub(1, Relaxed),
+            _ => {}
+        }
+    }
+
+    /// On the metadata shard: reports elections, outages and changes of the metadata.
+    fn follow_cluster(&mut self, shard: &Shard, now: Instant, notes: &[ShardEvent]) {
+        let me = shard.config().node;
+        let counted = shard.image().filter(|_| self.health.is_scraped);
+        self.health.cluster.update(me, counted, notes);
+        let image = shard.image().filter(|it| !self.metadata.has_seen(it));
+        let has_news = !notes.is_empty() || image.is_some() || self.quorum.has_lost_controller();
+        let Some(report) = has_news.then(|| shard.quorum()).flatten() else {
+            return;
+        };
+        let (seen, mut lines) = (Heartbeats { me, now, report }, Vec::new());
+        for note in notes {
+            if let ShardEvent::Controller { leader, epoch } = *note {
+                let line = self.quorum.changed(leader, epoch, &seen);
+                // A broker without a peer port always elects itself.
+                lines.extend(self.health.peers.get().map(|_| line));
+            }
+        }
+        let outage = shard
+            .image()
+            .and_then(|it| self.quorum.describe_outage(&seen, it));
+        lines.extend(
+            outage
+                .as_ref()
+                .and_then(|it| self.quorum.warning(&seen, it)),
+        );
+        self.health.outage.send_replace(outage);
+        if let Some(image) = image {
+            lines.extend(self.metadata.follow(
+                image,
+                |it| seen.why_fenced(it),
+                is_enabled(Level::DEBUG),
+            ));
+        }
+        lines.into_iter().for_each(|it| it.of(self.label).log());
+    }
+}
+
+impl Drop for Reporter {
+    /// [`Health`] outlives the shards, which start again after resharding.
+    fn drop(&mut self) {
+        self.set_out_of_space(false);
+    }
+}
