@@ -79,5 +79,5 @@ def run(bed: Testbed) -> str:
     for _ in range(3 * PAGES):
         clicks.write()
     after, wanted = clicks.final_counts(), clicks.written + repeats
-    assert after == wanted, f"after the restore, too low: {wanted - after}, too high: {after - wanted}"
+    assert after == wanted, f"after the restore, too low: {len(wanted - after)} pages, too high: {len(after - wanted)}"
     return f"{clicks.writer.sent} views of {PAGES} pages, {repeats.total()} counted twice, exact after the restore"

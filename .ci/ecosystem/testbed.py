@@ -37,7 +37,8 @@ def client(address: str, **settings: object) -> dict[str, Any]:
 class Testbed:
     def __init__(self, binary: str, folder: Path) -> None:
         self.folder = folder
-        self.brokers = faults.found(binary, str(folder))
+        # As the migration guide asks. It also shows that each tool creates its own topics.
+        self.brokers = faults.found(binary, str(folder), ["--config", "auto.create.topics.enable=false"])
         self.address = ",".join(it.addr for it in self.brokers)
         self.tools: dict[str, subprocess.Popen[bytes]] = {}
 
