@@ -16,8 +16,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from bench import GB, built_load
-
+GB = 1_000_000_000
 RECORD_BYTES = 1024
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -79,7 +78,8 @@ def main() -> None:
     args = parser.parse_args()
     runs: dict[str, list[dict[str, float]]] = {"before": [], "after": []}
     with tempfile.TemporaryDirectory() as folder:
-        tool = built_load(folder)
+        tool = os.path.join(folder, "load")
+        subprocess.run(["cc", "-O2", Path(__file__).with_name("load.c"), "-o", tool, "-lrdkafka"], check=True)
         for run in range(args.runs):
             for side in sorted(runs, reverse=run % 2 == 0):
                 runs[side].append(measure(getattr(args, side), tool, args.records, args.requests))

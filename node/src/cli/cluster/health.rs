@@ -59,7 +59,7 @@ impl Health {
                             source,
                             advice: "is the node running with --metrics-port?",
                         },
-                        false => CommandError::Unhealthy(source.to_string()),
+                        false => source.into(),
                     }
                 })?,
                 None => {
