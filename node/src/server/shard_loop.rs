@@ -600,7 +600,7 @@ impl ShardLoop {
             if let (ShardEvent::PeerAddress { node, address }, Some(peers)) =
                 (&note, &self.context.peers)
             {
-                peers.set_address(*node, address);
+                peers.set_registered(*node, address);
             }
             if matches!(note, ShardEvent::Ready | ShardEvent::HandedOver) {
                 // This fails only if the main thread has already stopped.

@@ -39,7 +39,10 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
                 link.last_error.send_replace(None);
                 (was_up, refusals) = (true, LogOnce::default());
                 let since = Instant::now();
-                let Err(error) = write(stream, &mut queue).await;
+                let error = tokio::select! {
+                    Err(error) = write(stream, &mut queue) => error,
+                    () = link.displaced.notified() => io::Error::other("another process had its id"),
+                };
                 // Reset the backoff only if the connection lasted, so that a peer that keeps hanging up does not cause
                 // a busy loop.
                 if since.elapsed() > BACKOFF_MAX {

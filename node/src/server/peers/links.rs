@@ -44,6 +44,10 @@ pub struct Link {
     pub id: LinkId,
     /// The peer's address.
     pub address: watch::Sender<String>,
+    /// The address with which the peer is registered, once this node has read that in the metadata.
+    pub registered: watch::Sender<Option<String>>,
+    /// Notified when the registered process displaces another with its id, so that the dialer leaves that one too.
+    pub displaced: Notify,
     /// The last error, while the link is down.
     pub last_error: watch::Sender<Option<String>>,
     /// Notified when the peer connects to this node, so that the dialer retries at once.
@@ -97,6 +101,8 @@ impl Peers {
                 let link = Arc::new(Link {
                     id,
                     address: watch::Sender::new(address.into()),
+                    registered: watch::Sender::new(None),
+                    displaced: Notify::new(),
                     last_error: watch::Sender::new(Some("not connected yet".into())),
                     peer_connected: Notify::new(),
                     queue,
@@ -112,6 +118,20 @@ impl Peers {
             }
             link.clone()
         })
+    }
+
+    /// Records the address with which a node is registered. Of two processes with its id, only that one is heard.
+    pub fn set_registered(&self, node: NodeId, address: &str) {
+        for link in self.set_address(node, address) {
+            link.registered.send_replace(Some(address.into()));
+        }
+    }
+
+    /// Whether the node of this link is registered with this address.
+    pub(super) fn is_registered(&self, id: LinkId, address: &str) -> bool {
+        let links = self.links();
+        let link = links.get(&id);
+        link.is_some_and(|it| it.registered.borrow().as_deref() == Some(address))
     }
 
     fn links(&self) -> RwLockReadGuard<'_, BTreeMap<LinkId, Arc<Link>>> {

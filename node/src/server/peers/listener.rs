@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedlog_core::ids::NodeId;
 use seedlog_net::peer::{decode, Hello};
 use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
@@ -42,15 +44,16 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     let Hello { from, is_bulk, address, .. } = hello;
                     let id = LinkId { node: from, is_bulk };
                     // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
-                    if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
-                        refusals.log(Level::ERROR, format!(
-                            "refused a peer from {host}: broker {} is already connected from \
-                             {first}, and a second one claims {address}",
-                            from.0
-                        ));
-                        continue;
+                    let rival = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address);
+                    if let Some((_, first)) = rival {
+                        let wins = peers.is_registered(id, &address);
+                        refusals.log(Level::ERROR, duplicate(from, host, [first, &address], wins));
+                        if !wins {
+                            continue;
+                        }
                     }
                     let link = peers.set_address(from, &address)[usize::from(is_bulk)].clone();
+                    rival.inspect(|_| link.displaced.notify_one());
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
                     let reading = read(peers.clone(), link.clone(), stream);
                     let reader = readers.spawn_on(async move { (from, reading.await) }, &runtime);
@@ -85,6 +88,18 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                 yield_now().await;
             }
         }
+    }
+}
+
+/// The log line about two processes with one node id. The second one `wins` if it is the registered one.
+fn duplicate(NodeId(node): NodeId, host: IpAddr, [first, second]: [&str; 2], wins: bool) -> String {
+    match wins {
+        true => format!(
+            "dropped a peer that claims {first}: broker {node} is registered at {second}, and has connected from {host}"
+        ),
+        false => format!(
+            "refused a peer from {host}: broker {node} is already connected from {first}, and a second one claims {second}"
+        ),
     }
 }
 

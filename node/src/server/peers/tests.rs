@@ -183,3 +183,24 @@ async fn queues_are_bounded_in_bytes() {
     drop(events.recv().await);
     deliver().await.expect("there is room again");
 }
+
+#[tokio::test]
+async fn of_two_processes_with_one_id_the_registered_one_is_heard() {
+    let mut fixture = Fixture::new().await;
+    let registered = fixture.two.address.clone();
+    fixture.one.set_registered(NodeId(2), &registered);
+    let mut call_as = async |address: &str, is_heard: bool| {
+        fixture.two.address = address.into();
+        let mut stream = fixture.call().await;
+        let _ = stream.write_all(&encode(&datagram(2, 1, 1)).concat()).await;
+        tokio::select! {
+            _ = fixture.events.recv() => assert!(is_heard, "{address}"),
+            _ = soon(stream.read_u8()) => assert!(!is_heard, "{address}"),
+        }
+        stream
+    };
+    let mut first = call_as("127.0.0.1:1", true).await;
+    let _second = call_as(&registered, true).await;
+    soon(first.read_u8()).await.expect_err("closed");
+    call_as("127.0.0.1:1", false).await;
+}
