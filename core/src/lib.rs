@@ -17,6 +17,7 @@
 pub mod planted;
 
 pub mod api;
+pub mod balance;
 pub mod batch;
 mod broker;
 pub mod codec;

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::codec::{Form, Reader, Wire, Writer};
-use crate::contract::peer::VoterSet;
+use crate::contract::peer::{Recovery, VoterSet};
 use crate::contract::{DiskAction, HaltCause, LOCAL_STORE};
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::format::ring::PAGE;
@@ -44,10 +44,14 @@ schema! {
         voter_set: VoterSet;
         /// The metadata offset of this node's last known registration.
         registered_at: i64;
+        /// See [`crate::contract::peer::Registration::restored_start`].
+        restored_start: i32;
+        /// The last recovery that this node is part of.
+        recovery: Recovery;
     }
 
     /// One copy. Its page has the magic number and the version before it, and a checksum at the end.
-    struct Stored {
+    pub(super) struct Stored {
         directory: Uuid;
         /// Rises with every change.
         sequence: u64;
@@ -56,12 +60,27 @@ schema! {
 }
 
 impl Stored {
-    fn encode(&self) -> Bytes {
+    pub(super) fn encode(&self) -> Bytes {
         let fields = Writer::new(VERSION.into(), Form::Stored).apart(|writer| self.write(writer));
         let mut page = [MAGIC, &[VERSION], &fields].concat();
         page.resize(PAGE as usize - 4, 0);
         page.extend(crc32c::crc32c(&page).to_be_bytes());
         page.into()
+    }
+
+    /// The newer of the copies that were read and are intact, and its page.
+    pub(super) fn newest(
+        pages: [Option<Bytes>; 2],
+        directory: Uuid,
+    ) -> Result<(Stored, u64), HaltCause> {
+        let mut copies = Vec::new();
+        for (bytes, page) in pages.iter().zip(0..) {
+            if let Some(bytes) = bytes {
+                copies.extend(Stored::decode(bytes, directory)?.map(|it| (it, page)));
+            }
+        }
+        let newest = copies.into_iter().max_by_key(|(stored, _)| stored.sequence);
+        newest.ok_or(HaltCause::LocalStoreDamaged)
     }
 
     /// Returns `None` for a damaged copy, and an error for an intact one that this broker must not use.
@@ -207,15 +226,11 @@ impl LocalStore {
         {
             return Ok(());
         }
-        let mut copies = Vec::new();
-        for (read, page) in self.reads.iter().zip(0..) {
-            if let Ok(DiskDone::Data(bytes)) = read {
-                copies
-                    .extend(Stored::decode(bytes, turn.config.directory_id)?.map(|it| (it, page)));
-            }
-        }
-        let newest = copies.into_iter().max_by_key(|(stored, _)| stored.sequence);
-        self.newest = Some(newest.ok_or(HaltCause::LocalStoreDamaged)?);
+        let pages = [0, 1].map(|page| match &self.reads[page] {
+            Ok(DiskDone::Data(bytes)) => Some(bytes.clone()),
+            _ => None,
+        });
+        self.newest = Some(Stored::newest(pages, turn.config.directory_id)?);
         let (files, dirs) = (vec![LOCAL_STORE.into()], vec!["".into()]);
         self.requests
             .push_back(DiskRequest::SyncMany { files, dirs });

@@ -132,6 +132,13 @@ pub enum ShardEvent {
     /// The data directory was restored from an older copy. The node is now a new replica, and has no vote until it is
     /// admitted again.
     Restored,
+    /// This node takes part in a recovery from now on: it is the survivor, or has heard of it.
+    Recovery {
+        /// The node that became the only voter.
+        survivor: crate::ids::NodeId,
+        /// The former voters that are given up.
+        lost: Vec<crate::ids::NodeId>,
+    },
     /// This shard or its disk has stalled, and the broker asks to be fenced. `None` once all shards make progress
     /// again.
     Stalled(Option<crate::ids::ShardId>),

@@ -158,6 +158,24 @@ pub enum HaltCause {
     /// An operator has unregistered this broker.
     #[error("broker {} was unregistered", .0.0)]
     Unregistered(NodeId),
+    /// A decommissioning or a recovery has removed this data directory from the cluster.
+    #[error(
+        "broker {} was decommissioned, and its data directory cannot join again: start it on an empty one to use its id again",
+        .0.0
+    )]
+    Decommissioned(NodeId),
+    /// The given node has recovered the cluster without this former voter.
+    #[error(
+        "node {} has recovered the cluster without this data directory: save its records with `seedlog export` if you need them, and start with an empty one",
+        .0.0
+    )]
+    LostInRecovery(NodeId),
+    /// The given node has recovered the cluster from metadata that lacks some of this node's.
+    #[error(
+        "node {} has recovered the cluster from older metadata than this data directory has: save its records with `seedlog export` if you need them, and start with an empty one",
+        .0.0
+    )]
+    AheadOfRecovery(NodeId),
     /// Another process has registered with this broker's id.
     #[error("another process has registered as broker {}", .0.0)]
     Superseded(NodeId),

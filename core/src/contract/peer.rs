@@ -61,6 +61,41 @@ schema! {
         leader_address: String, tag(5);
         /// See [`Progress::is_unfit`], of its metadata log.
         is_unfit: bool, tag(9);
+        /// The last recovery that is durable there.
+        recovery: Recovery, tag(10);
+        /// What the sender has heard from the receiver's previous process.
+        receiver_before: FormerProcess, tag(11);
+    }
+
+    /// `seedlog recover` has made one node the only voter. All fields are zero in a cluster that has had no recovery.
+    pub struct Recovery {
+        /// The quorum's epochs after the recovery are above this one.
+        epoch: i32;
+        /// The `epoch` of the recovery before it.
+        previous_epoch: i32;
+        /// The node that became the only voter.
+        survivor: NodeId;
+        /// Its data directory.
+        directory: Uuid;
+        /// The epoch of the last batch of its metadata log.
+        last_epoch: i32;
+        /// The end of that log.
+        end: i64;
+        /// The former voters that are given up.
+        lost: Vec<NodeId>;
+    }
+
+    /// What a process had on its disk, by its last status.
+    #[derive(Copy)]
+    pub struct FormerProcess {
+        /// Its data directory; zero if no such process was heard.
+        directory: Uuid;
+        /// Its epoch in the quorum.
+        epoch: i32;
+        /// It had voted in that epoch.
+        has_voted: bool;
+        /// The metadata offset that it had applied.
+        applied: i64;
     }
 
     /// Who elects and commits. Of two sets the one with the higher epoch, and then version, is the newer.
@@ -114,6 +149,8 @@ schema! {
         wants_fence: bool, tag(4);
         /// Its advertised listeners; `host` and `port` repeat the first. Empty if it has only the default listener.
         listeners: Vec<Listener>, tag(5);
+        /// The last of its `starts` at which it has found its directory to be an older copy; else 0.
+        restored_start: i32, tag(6);
     }
 
     /// The sender's process ends.

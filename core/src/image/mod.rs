@@ -3,6 +3,7 @@
 //! This module is data only, so that logs and every component can read it. The controller, which decides what the
 //! next records are, is in `metadata/`.
 
+pub mod balancing;
 pub(crate) mod config_keys;
 pub(crate) mod group_config;
 pub(crate) mod quote;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
+use super::balancing::{self, is_on};
+use super::record::{value_of, DeletedEpochRecord, DELETED_EPOCH_SINCE};
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -193,6 +194,58 @@ impl Image {
         }
         let brokers = self.members.values().filter(|it| it.is_broker);
         brokers.map(|it| it.node).collect()
+    }
+
+    /// The brokers that may be given new replicas: all that are not being decommissioned.
+    pub(crate) fn placeable_ids(&self, config: &Config) -> Vec<NodeId> {
+        let mut ids = self.broker_ids(config);
+        ids.retain(|it| !self.is_decommissioning(*it));
+        ids
+    }
+
+    /// Whether the controller is to drain this node and remove it.
+    pub fn is_decommissioning(&self, node: NodeId) -> bool {
+        let configs = self.broker_configs(&node.0.to_string());
+        is_on(configs, balancing::DECOMMISSIONING)
+    }
+
+    /// All nodes for which that holds, in rising order.
+    pub fn decommissioning(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let nodes = self.members.keys().copied();
+        nodes.filter(|it| self.is_decommissioning(*it))
+    }
+
+    /// If automatic rebalancing is on: how long a broker must be fenced before its replicas are replaced.
+    pub(crate) fn rebalance_delay_ms(&self) -> Option<u64> {
+        let delay_ms = balancing::number(&self.cluster_configs, balancing::REBALANCE_DELAY_MS);
+        is_on(&self.cluster_configs, balancing::AUTO_REBALANCE)
+            .then_some(delay_ms.unwrap_or(balancing::REBALANCE_DELAY_MS_DEFAULT))
+    }
+
+    /// Whether the controller may move replicas by itself.
+    pub(crate) fn is_rebalancing(&self) -> bool {
+        self.rebalance_delay_ms().is_some() || self.decommissioning().next().is_some()
+    }
+
+    /// The registered directory of a node; zero if it has none.
+    pub(crate) fn directory_of(&self, node: NodeId) -> Uuid {
+        self.brokers
+            .get(&node)
+            .map_or(Uuid::ZERO, |it| it.directory)
+    }
+
+    /// Whether a decommissioning or a recovery has removed this directory of this node for good.
+    pub fn is_removed(&self, node: NodeId, directory: Uuid) -> bool {
+        let removed = self.broker_configs(balancing::REMOVED);
+        !removed.is_empty()
+            && value_of(removed, &node.0.to_string()) == Some(&directory.to_base64())
+    }
+
+    /// A topic of which this node has a replica.
+    pub(crate) fn topic_with_replica_on(&self, node: NodeId) -> Option<&Topic> {
+        let has_replica = |it: &PartitionsRecord| it.state.replicas.contains(&node);
+        let mut topics = self.topics.values();
+        topics.find(|it| it.ranges.iter().any(has_replica))
     }
 
     /// Replicas of `__consumer_offsets`, and of other topics unless `default.replication.factor` is set. Where three
@@ -445,10 +498,13 @@ impl Image {
         if self.names.len() != self.topics.len() || !self.topics.iter().all(named) {
             return Some("a name has two topics, or a topic two names".into());
         }
-        if let Some(ConfigEntry { key, value }) = self
-            .cluster_configs
-            .iter()
-            .find(|it| !TopicConfig::is_default(it) && !super::throttles::is_rate(&it.key))
+        let is_known = |it: &&ConfigEntry| {
+            TopicConfig::is_default(it)
+                || super::throttles::is_rate(&it.key)
+                || balancing::is_of_cluster(&it.key)
+        };
+        if let Some(ConfigEntry { key, value }) =
+            self.cluster_configs.iter().find(|it| !is_known(it))
         {
             return Some(format!(
                 "the config {key}={value} of all brokers is unknown to this build"

@@ -2,15 +2,18 @@
 //!
 //! Topics and groups have their own configs. Of the broker configs, only the defaults for topics can change, and only
 //! for all brokers, because the replicas of a partition must follow the same rules. Throttles can be set for one broker
-//! or for all.
+//! or for all. The configs of `image/balancing.rs` make the controller move replicas.
 
 use std::collections::BTreeMap;
 
 use super::defaults::{with_fallbacks, MIN_ISR};
+use super::removal::check_decommission;
 use super::space::{doubled, Budget, Refusal};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
+use crate::ids::NodeId;
+use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
 use crate::image::config_keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
 use crate::image::group_config::GroupConfig;
 use crate::image::quote::Quote;
@@ -70,6 +73,14 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
             "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
         )));
     }
+    for (name, value) in set.iter().filter(|it| balancing::is_balancing(it.0)) {
+        if image.level() < BALANCING_SINCE {
+            return Err(invalid(format!(
+                "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
+            )));
+        }
+        balancing::check(name, value).map_err(invalid)?;
+    }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
         ..2 => Err((
@@ -85,17 +96,32 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 
 /// Check all that is to be set for all brokers.
 fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
-    let of_topics =
-        set.iter()
-            .filter(|it| !is_rate(it.0))
-            .map(|(name, value)| match Key::of_broker(name) {
-                Some(key) => Ok((key.name, *value)),
-                None => Err((
-                    ErrorCode::InvalidRequest,
-                    format!("{} cannot be changed while the broker runs", Quote(name)),
-                )),
-            });
+    let of_topics = set
+        .iter()
+        .filter(|it| !is_rate(it.0) && !balancing::is_of_cluster(it.0))
+        .map(|(name, value)| match Key::of_broker(name) {
+            Some(key) => Ok((key.name, *value)),
+            None if *name == DECOMMISSIONING => Err((
+                ErrorCode::InvalidRequest,
+                format!("{name} can only be set for one broker"),
+            )),
+            None => Err((
+                ErrorCode::InvalidRequest,
+                format!("{} cannot be changed while the broker runs", Quote(name)),
+            )),
+        });
     check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
+}
+
+/// Check all that is to be set for one broker.
+fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Result<(), Refusal> {
+    if !set.keys().all(|it| is_rate(it) || *it == DECOMMISSIONING) {
+        return Err((ErrorCode::InvalidRequest, FOR_ALL.into()));
+    }
+    match balancing::is_on(&entries(set), DECOMMISSIONING) && !image.is_decommissioning(node) {
+        true => check_decommission(image, config, node),
+        false => Ok(()),
+    }
 }
 
 /// What is set once these changes are made. A list that is not set begins as its default.
@@ -187,9 +213,7 @@ fn alter_one(
     asked: &ConfigChanges,
     replaces: bool,
 ) -> Result<Option<Record>, Refusal> {
-    let (name, refused) = (&asked.resource_name, |text: &str| {
-        Err((ErrorCode::InvalidRequest, text.into()))
-    });
+    let name = &asked.resource_name;
     let topic = image
         .named(name)
         .filter(|_| asked.resource_type == RESOURCE_TOPIC);
@@ -201,10 +225,10 @@ fn alter_one(
         .collect();
     match asked.resource_type {
         RESOURCE_TOPIC => check_topic(config, name, &mut set)?,
-        RESOURCE_BROKER if !name.is_empty() && !set.keys().all(|it| is_rate(it)) => {
-            return refused(FOR_ALL)
+        RESOURCE_BROKER if !name.is_empty() => {
+            check_broker(image, config, NodeId(name.parse().unwrap_or(-1)), &set)?
         }
-        RESOURCE_BROKER if name.is_empty() && asked.configs.iter().any(deletes_min_isr) => {
+        RESOURCE_BROKER if asked.configs.iter().any(deletes_min_isr) => {
             return Err(invalid(format!(
                 "the cluster's {MIN_ISR} can be changed, but not deleted"
             )))

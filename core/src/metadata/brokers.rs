@@ -133,8 +133,11 @@ pub fn register(
         .get(&node)
         .filter(|_| !planted!(turn, WipedBrokerStaysInIsr));
     let is_replaced = known.is_some_and(|it| it.incarnation != incarnation)
-        && before
-            .is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts);
+        && before.is_some_and(|it| {
+            it.directory != wanted.directory
+                || it.incarnation >= wanted.starts
+                || it.incarnation < wanted.restored_start
+        });
     let member = member_of(image, node, incarnation, wanted, is_replaced);
     let member = at_level(image.level(), member);
     if wanted.wants_fence || wanted.level < image.level() {
@@ -217,7 +220,11 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
         it.incarnation == incarnation || planted!(turn, ProgressOutlivesIncarnation)
     });
     if incarnation == 0 {
+        let is_blocked = node == leader && state.isr.len() < min_isr;
         shrink(&mut state, min_isr, |it| it == node);
+        if is_blocked && !planted!(turn, BlockedLeadersAlternate) {
+            pass_on(image, &mut state);
+        }
         elect(turn, image, &mut state);
     } else if is_current && state.replicas.contains(&node) && !state.isr.contains(&node) {
         state.isr.push(node);
@@ -244,7 +251,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
 }
 
 /// Records for so many of the partitions that `change`, which is told their topic, does not leave as they are.
-fn changed(
+pub(super) fn changed(
     image: &Image,
     most: usize,
     change: impl Fn(&mut PartitionState, &Topic),
@@ -283,10 +290,11 @@ pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionS
 pub(super) fn next_state(before: &PartitionState, state: PartitionState) -> PartitionState {
     let has_same_replicas = state.replicas.len() == before.replicas.len()
         && state.replicas.iter().all(|it| before.replicas.contains(it));
+    let is_new = state.leader != before.leader || !has_same_replicas;
+    let next_epoch = before.leader_epoch.saturating_add(is_new.into());
     PartitionState {
-        leader_epoch: before.leader_epoch.saturating_add(i32::from(
-            state.leader != before.leader || !has_same_replicas,
-        )),
+        // A recovery has raised it further.
+        leader_epoch: state.leader_epoch.max(next_epoch),
         partition_epoch: before.partition_epoch.saturating_add(1),
         ..state
     }
@@ -301,6 +309,26 @@ fn shrink(state: &mut PartitionState, min_isr: usize, leaves: impl Fn(NodeId) ->
     }
 }
 
+/// A leader below min ISR has resigned. The next eligible replica after it leads, even if it is in the ELR and others are
+/// in the ISR: two replicas that reach only each other would otherwise take turns for ever.
+fn pass_on(image: &Image, state: &mut PartitionState) {
+    let mut order = state.replicas.clone();
+    let at = order.iter().position(|it| *it == state.leader);
+    order.rotate_left(at.map_or(0, |it| it + 1));
+    let is_eligible = |it: &NodeId| {
+        state.isr.contains(it) || (state.elr.contains(it) && image.unfenced(*it).is_some())
+    };
+    let Some(next) = order.into_iter().find(is_eligible) else {
+        return;
+    };
+    if !state.isr.contains(&next) {
+        state.elr.retain(|it| *it != next);
+        state.elr.append(&mut state.isr);
+        state.isr.push(next);
+    }
+    state.leader = next;
+}
+
 /// If the leader is not in sync any more: the first replica that is, or else the first eligible one that is not fenced.
 fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
     if state.isr.contains(&state.leader) {
@@ -313,9 +341,9 @@ fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
         }
         false => state.isr.contains(it),
     };
-    // Where leaders give way by themselves, the eligible replicas take turns.
-    let gives_way = state.isr.is_empty() && image.unfenced(state.leader).is_some();
-    let order = if gives_way {
+    // A leader that has resigned is the last to be chosen again.
+    let has_resigned = state.isr.is_empty() && image.unfenced(state.leader).is_some();
+    let order = if has_resigned {
         &state.elr
     } else {
         &state.replicas

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
 use super::describe::of_topic;
-use super::placement::{has_leader, is_assignment, place};
+use super::placement::{check_placeable, has_leader, is_assignment, place};
 use super::space::{check_name, doubled, Budget, Refusal, Space};
 use crate::api::*;
 use crate::config::Config;
@@ -320,7 +320,7 @@ fn check_configs(
 /// is no count, then the partitions, then whether there are brokers for it.
 fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
     let factor = topic.replication_factor;
-    let brokers = match image.broker_ids(config).len() {
+    let brokers = match image.placeable_ids(config).len() {
         1 => "one broker".into(),
         count => format!("{count} brokers"),
     };
@@ -345,7 +345,7 @@ fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32,
             return Err((ErrorCode::InvalidPartitions, text));
         }
     };
-    match factor_of(image, config, topic) <= image.broker_ids(config).len() {
+    match factor_of(image, config, topic) <= image.placeable_ids(config).len() {
         true => Ok(partitions),
         false => bad_factor,
     }
@@ -378,6 +378,7 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
     {
         return bad(ALL_FENCED);
     }
+    check_placeable(image, topic.assignments.iter().flat_map(|it| &it.brokers))?;
     Ok(indexes.len() as u32)
 }
 
@@ -591,6 +592,8 @@ fn check_growth(
     {
         return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }
+    let assigned = assignment.into_iter().flatten();
+    check_placeable(image, assigned.flat_map(|it| &it.brokers))?;
     Ok((id, added))
 }
 

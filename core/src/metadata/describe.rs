@@ -10,6 +10,7 @@ use crate::api::*;
 use crate::codec::Wire;
 use crate::config::{ClientListener, Config, DEFAULT_LISTENER};
 use crate::error_code::ErrorCode;
+use crate::image::balancing;
 use crate::image::config_keys::{Key, Kind, KEYS};
 use crate::image::group_config::GROUP_KEYS;
 use crate::image::quote::Quote;
@@ -86,25 +87,56 @@ fn data_loss(topic: &Topic) -> Option<DescribedConfig> {
     (!all.is_empty()).then(|| plain(DATA_LOSS, Kind::List, (all.join(","), SOURCE_STATIC), what))
 }
 
-/// The throttles that hold for the broker of this id, or for all.
-fn rates<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + 'a {
+/// The brokers that are being decommissioned, if there are any.
+fn decommissioning(image: &Image) -> Option<DescribedConfig> {
+    let all = Vec::from_iter(image.decommissioning().map(|it| it.0.to_string()));
+    let (name, what) = (
+        balancing::DECOMMISSIONING_BROKERS,
+        "The brokers that the controller is draining, in order to remove them.",
+    );
+    (!all.is_empty()).then(|| plain(name, Kind::List, (all.join(","), SOURCE_STATIC), what))
+}
+
+/// The kind and the documentation of a throttle's rate, or of a config of `image/balancing.rs`.
+fn meaning_of(key: &str) -> (Kind, &'static str) {
+    match key {
+        balancing::DECOMMISSIONING => (
+            Kind::Boolean,
+            "Whether the controller drains this broker and then removes it.",
+        ),
+        balancing::AUTO_REBALANCE => (
+            Kind::Boolean,
+            "Whether the controller keeps replicas and preferred leaders balanced.",
+        ),
+        balancing::REBALANCE_DELAY_MS => (
+            Kind::Long,
+            "How long a broker must be fenced before the controller replaces its replicas.",
+        ),
+        _ => (
+            Kind::Long,
+            "The rate of throttled replication, in bytes per second.",
+        ),
+    }
+}
+
+/// The throttles and balancing configs that are set for the broker of this id, or for all.
+fn of_moves<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + 'a {
     let own = image.broker_configs(id);
     let for_all = image
         .cluster_configs()
         .iter()
-        .filter(move |it| is_rate(&it.key) && value_of(own, &it.key).is_none());
+        .filter(|it| is_rate(&it.key) || balancing::is_of_cluster(&it.key))
+        .filter(move |it| value_of(own, &it.key).is_none());
     let all = own
         .iter()
         .map(|it| (it, SOURCE_BROKER))
         .chain(for_all.map(|it| (it, SOURCE_CLUSTER)));
-    all.map(|(it, source)| DescribedConfig {
-        read_only: false,
-        ..plain(
-            &it.key,
-            Kind::Long,
-            (it.value.clone(), source),
-            "The rate of throttled replication, in bytes per second.",
-        )
+    all.map(|(it, source)| {
+        let (kind, what) = meaning_of(&it.key);
+        DescribedConfig {
+            read_only: false,
+            ..plain(&it.key, kind, (it.value.clone(), source), what)
+        }
     })
 }
 
@@ -341,7 +373,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));
-    all.extend(rates(image, &config.node.0.to_string()));
+    all.extend(of_moves(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
 }
@@ -400,7 +432,8 @@ fn of_resource(
         }
         RESOURCE_BROKER if name.is_empty() => Ok(topic_defaults(image)
             .filter(|it| it.source == SOURCE_CLUSTER)
-            .chain(rates(image, ""))
+            .chain(of_moves(image, ""))
+            .chain(decommissioning(image))
             .collect()),
         RESOURCE_BROKER | RESOURCE_LOGGER if name.parse() != Ok(config.node.0) => invalid(format!(
             "this is broker {}, not '{}'",

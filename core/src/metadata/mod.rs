@@ -13,7 +13,8 @@ mod describe;
 mod placement;
 mod planted;
 mod publisher;
-mod reassign;
+pub(crate) mod reassign;
+pub(crate) mod removal;
 mod resend;
 mod space;
 
@@ -24,6 +25,7 @@ pub(crate) use defaults::overridden_settings;
 pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub(crate) use publisher::Publisher;
+pub use removal::after_recovery;
 pub(crate) use resend::{Changes, Fate, Subjects};
 pub use space::{check_name as decide_name, partitions_max, Space};
 pub(crate) use space::{journals_capacity, NAME_MAX};

@@ -1,6 +1,8 @@
 //! Chooses the brokers for the replicas of a new partition.
 
+use super::space::Refusal;
 use crate::config::Config;
+use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 use crate::image::state::join;
 use crate::image::{Image, PartitionState, PartitionsRecord, Record};
@@ -17,6 +19,20 @@ pub(super) fn is_assignment(
         .into_iter()
         .filter(|it| brokers.contains(it));
     factor > 0 && brokers.len() == factor && known.count() == factor
+}
+
+/// Refuses new replicas on a broker that is being decommissioned.
+pub(super) fn check_placeable<'a>(
+    image: &Image,
+    mut brokers: impl Iterator<Item = &'a NodeId>,
+) -> Result<(), Refusal> {
+    match brokers.find(|it| image.is_decommissioning(**it)) {
+        Some(NodeId(node)) => Err((
+            ErrorCode::InvalidReplicaAssignment,
+            format!("broker {node} is being decommissioned"),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// A new partition on these brokers would have a leader.
@@ -44,8 +60,10 @@ pub(super) fn place(
         .map_or(1, |it| it.incarnation)
         .max(image.deleted_epoch());
     let is_up = |node: &NodeId| image.is_up(*node);
-    let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) =
-        image.broker_ids(config).iter().partition(|it| is_up(it));
+    let placeable = image.placeable_ids(config);
+    let placeable =
+        planted!(config, PlacesOnDecommissioning => image.broker_ids(config), else placeable);
+    let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) = placeable.iter().partition(|it| is_up(it));
     brokers.extend(
         fenced
             .into_iter()

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::brokers;
-use super::placement::is_assignment;
+use super::placement::{check_placeable, is_assignment};
 use super::space::{partitions_bytes, Refusal, Space};
 use crate::api::*;
 use crate::config::Config;
@@ -62,18 +62,50 @@ pub(super) fn decide(
         Request::ElectLeaders(_) => request.outcome(ErrorCode::InvalidRequest, ""),
         _ => return None,
     };
-    let record = |(id, state): (PartitionId, _)| {
-        Record::Partitions(PartitionsRecord {
-            topic: id.topic,
-            first: id.index,
-            count: 1,
-            state,
-        })
+    Some((changes.records(), response))
+}
+
+/// The records of moves that the controller has planned itself. It leaves out those that a client would be refused. A
+/// partition whose replicas are only reordered gets its preferred leader at once.
+pub(crate) fn begin_moves<'a>(
+    image: &Image,
+    config: &Config,
+    targets: impl Iterator<Item = (PartitionId, &'a [NodeId])>,
+) -> Vec<Record> {
+    let mut changes = Changes {
+        image,
+        config,
+        most: usize::MAX,
+        states: BTreeMap::new(),
     };
-    Some((changes.states.into_iter().map(record).collect(), response))
+    for (id, target) in targets {
+        let asked = PartitionTarget {
+            index: id.index as i32,
+            replicas: Some(target.to_vec()),
+        };
+        let name = image.topic_of(id).map_or("", Topic::name);
+        changes.change(name, asked.index, |changes, topic, before| {
+            let state = changes.moved(topic, before, &asked, false)?;
+            let elected = changes.preferred(&state).ok();
+            Ok(elected.filter(|it| it.target.is_empty()).unwrap_or(state))
+        });
+    }
+    changes.records()
 }
 
 impl Changes<'_> {
+    fn records(self) -> Vec<Record> {
+        let record = |(id, state): (PartitionId, _)| {
+            Record::Partitions(PartitionsRecord {
+                topic: id.topic,
+                first: id.index,
+                count: 1,
+                state,
+            })
+        };
+        self.states.into_iter().map(record).collect()
+    }
+
     /// A partition becomes what `next` makes of it. Returns what its client is told.
     fn change(
         &mut self,
@@ -147,6 +179,9 @@ impl Changes<'_> {
             Some(it) => it,
         };
         let adding = Vec::from_iter(target.iter().copied().filter(|it| !former.contains(it)));
+        // A larger factor could keep a decommissioning from ending.
+        let grows = target.len() > former.len().max(before.final_replicas().len());
+        check_placeable(self.image, if grows { target } else { &adding }.iter())?;
         let mut state = before.clone();
         if adding.is_empty() && target.len() == former.len() {
             state.set_replicas(target.to_vec());

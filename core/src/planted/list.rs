@@ -357,4 +357,10 @@ bugs! {
     ResendUndoneRequest = 746, [Test("a_creation_that_was_undone_is_not_sent_again")], "A broker sends an admin request again after another client has undone its effect.";
     EmptyBatchKeepsTimestamp = 747, [ClusterSeeds], "A follower indexes a batch that compaction has emptied under its old timestamp.";
     DivergeAtLogStart = 748, [Test("a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged")], "A leader that began anew at its log start tells a consumer there to truncate.";
+    RemovedBeforeDrained = 749, [ClusterSeeds], "The controller removes a decommissioning broker that still has replicas.";
+    PlacesOnDecommissioning = 750, [Test("a_decommissioning_broker_gets_no_new_partition")], "The controller places new partitions on a decommissioning broker.";
+    RemovedDirectoryRegisters = 751, [Test("a_decommissioned_directory_cannot_register_again")], "The controller registers a directory that it has removed.";
+    BlockedLeadersAlternate = 752, [Test("two_replicas_that_reach_only_each_other_resign_for_the_other_three")], "Two replicas below min ISR pass the leadership to each other for ever.";
+    DamagedLeaderYieldsToFullDisk = 753, [Test("a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk")], "A damaged leader that can write hands over to a replica whose disk is full.";
+    CopyOfLastRunPasses = 754, [Test("a_copy_from_the_last_run_loses_its_vote_and_its_eligibility")], "A directory that was copied during its last run keeps its vote.";
 }

@@ -6,6 +6,7 @@ use crate::api::*;
 use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
+use crate::image::balancing::{is_balancing, BALANCING_SINCE};
 use crate::image::{LevelRecord, MemberRecord, Record, UnregisterRecord, FEATURE, LEVEL};
 use crate::metadata::brokers;
 
@@ -118,12 +119,7 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
     if view.voters().contains(&node) || next_voters.contains(&node) {
         return refuse("the node is a voter: remove it from the voters first");
     }
-    let mut topics = image.topics().values();
-    if let Some(topic) = topics.find(|it| {
-        it.ranges()
-            .iter()
-            .any(|it| it.state.replicas.contains(&node))
-    }) {
+    if let Some(topic) = image.topic_with_replica_on(node) {
         return refuse(&format!(
             "the broker has replicas of topic '{}': reassign them first",
             topic.name()
@@ -170,11 +166,12 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             node.0
         ));
     }
-    if let Some(why) = (level == 1)
-        .then(|| needs_level_2(view, next_voters))
-        .flatten()
-    {
-        return refuse(format!("level 1 has no {why}"));
+    let lost = match level {
+        1 => needs_level_2(view, next_voters).map(String::from),
+        _ => None,
+    };
+    if let Some(why) = lost.or_else(|| needs_level_4(view).filter(|_| level < BALANCING_SINCE)) {
+        return refuse(format!("level {level} has no {why}"));
     }
     let has_listeners = |it: &&MemberRecord| level < LISTENERS_SINCE && !it.listeners.is_empty();
     if let Some(it) = image.members().values().find(has_listeners) {
@@ -201,6 +198,18 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
     Ok(members
         .chain([Record::Level(LevelRecord { level })])
         .collect())
+}
+
+/// What of decommissioning, automatic rebalancing and recovery a downgrade would lose.
+fn needs_level_4(view: &View) -> Option<String> {
+    if view.recovery.epoch > 0 {
+        return Some("recoveries, and this cluster has had one".into());
+    }
+    let (image, members) = (view.image, view.image.members().keys());
+    let of_brokers = members.flat_map(|it| image.broker_configs(&it.0.to_string()));
+    let mut configs = of_brokers.chain(image.cluster_configs());
+    let set = configs.find(|it| is_balancing(&it.key))?;
+    Some(format!("{}: delete that config first", set.key))
 }
 
 /// What a downgrade would lose, beside what nodes say of themselves.

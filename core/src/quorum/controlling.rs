@@ -1,11 +1,12 @@
 //! Orders the work of the active controller: broker sessions first, then the resulting leader changes, then ISR
-//! proposals, and admin requests last.
+//! proposals, then admin requests, and its own moves of replicas last.
 //!
 //! A controller may have been deposed without knowing it. So a response that appended nothing, such as a refusal, waits
 //! until a later record is committed or a majority has answered a later heartbeat (Ongaro's dissertation, 6.4).
 
 use std::collections::BTreeMap;
 
+use super::balancing::{Balancing, Step};
 use super::election::{Election, Vote};
 use super::forwarding::Incoming;
 use super::view::View;
@@ -39,8 +40,9 @@ pub struct Controlling {
     isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
     /// No broker was fenced or has come back since all partitions were looked at.
     is_reconciled: bool,
-    /// With the number of its request, and the answer once it is made.
+    /// With the number of its request, or 0 if no client has asked, and the answer once it is made.
     change: Option<(Change, u64, Response)>,
+    balancing: Balancing,
 }
 
 /// How the controller goes on with a request.
@@ -91,6 +93,7 @@ impl Controlling {
         self.unconfirmed.clear();
         self.isr_changes.clear();
         self.change = None;
+        self.balancing = Balancing::default();
     }
 
     /// See [`Incoming::answer`].
@@ -166,12 +169,16 @@ impl Controlling {
 
     /// What is to be decided next, and who waits for that.
     pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<Caller>, Command)> {
-        let records = self.next_records(view, brokers::changes_in(view.turn.config, space));
+        let most = brokers::changes_in(view.turn.config, space);
+        let records = self.next_records(view, most);
         if !records.is_empty() {
             return Some((None, Command::Append(records)));
         }
         loop {
-            let (number, request) = self.incoming.next_request()?;
+            let Some((number, request)) = self.incoming.next_request() else {
+                // The record of a partition that moves has up to twice the size.
+                return self.balance(view, most.div_ceil(2)).map(|it| (None, it));
+            };
             // DescribeQuorum names its epoch, and is needed most when voters do not answer. An only voter has no successor.
             let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
                 && view.voters() != [view.turn.config.node]
@@ -202,6 +209,18 @@ impl Controlling {
                 }),
                 command,
             ));
+        }
+    }
+
+    /// Takes the next step of a decommissioning or of automatic rebalancing.
+    fn balance(&mut self, view: &View, most: usize) -> Option<Command> {
+        let may_change_voters = self.change.is_none();
+        match self.balancing.next_step(view, most, may_change_voters)? {
+            Step::Append(records) => Some(Command::Append(records)),
+            Step::Voters(nodes) => {
+                self.change = Some((Change::new(view.turn, nodes), 0, Response::Nothing));
+                None
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use super::controlling::{Controlling, Plan};
 use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
+use super::lineage::{has_later_start, progress_of, Lineage};
 use super::view::{Process, View};
 use crate::api::{Listener, Request, Response};
 use crate::broker::NodeState;
@@ -103,6 +104,7 @@ pub struct Member {
     rounds: u64,
     sequence: u64,
     lease: Lease,
+    lineage: Lineage,
     outgoing: Outgoing,
     controlling: Controlling,
 }
@@ -147,6 +149,11 @@ impl Member {
                 is_broker: config.is_broker,
                 wants_fence: false,
                 listeners,
+                // Further starts must not hide a restored copy that has not been admitted yet.
+                restored_start: match facts.restored_start {
+                    1.. if !facts.is_voter => facts.incarnation,
+                    start => start,
+                },
             },
             applied: 0,
             committed: 0,
@@ -163,6 +170,7 @@ impl Member {
             rounds: 0,
             sequence: 0,
             lease: Lease::default(),
+            lineage: Lineage::new(turn, &facts),
             outgoing: Outgoing::default(),
             controlling: Controlling::default(),
         }
@@ -268,20 +276,28 @@ impl Member {
                 false => Ok(()),
             };
         }
-        let is_later = status.applied >= self.registered_at
-            && ![0, me.incarnation].contains(&known.incarnation)
-            && (known.directory != self.registration.directory
-                || known.starts >= self.registration.starts);
-        if is_later
+        if !self.lineage.meet(turn, from.node, &status.recovery)? {
+            return Ok(());
+        }
+        let is_restored = has_later_start(&status, me, &self.registration, self.registered_at)
+            || (to == me && self.lineage.has_forgotten(turn, &status));
+        if is_restored
             && vote.is_voter
             && !self.is_registered()
             && !planted!(turn, RestoredDirectoryKeepsVote)
         {
             self.election.expel();
+            self.registration.restored_start = self.registration.starts;
             turn.out.notes.push(ShardEvent::Restored);
         }
         self.locate(turn, status.leader, &status.leader_address);
+        let known = self.election.address_of(from.node);
+        let last = self.election.status_of(from.node).map(progress_of);
         self.election.receive(turn, from, to, status);
+        // A late status of an earlier process replaces nothing.
+        if let Some(last) = last.filter(|_| self.election.address_of(from.node) != known) {
+            self.lineage.remember(from.node, last);
+        }
         Ok(())
     }
 
@@ -396,6 +412,7 @@ impl Member {
         let (before, mut may_act) = (self.state, false);
         if self.stage != Stage::Left {
             let log = (replica.log().last_epoch(), replica.log().end());
+            self.lineage.advance(turn, log, stored.as_ref());
             self.committed = replica.high_watermark();
             self.controlling
                 .change_voters(turn, &mut self.election, &self.durable, self.committed);
@@ -420,18 +437,26 @@ impl Member {
             }
         }
         self.stand(turn, may_act);
-        let vote = self.election.vote();
-        let is_stored =
-            |it: &NodeState| *vote == self.durable && it.registered_at == self.registered_at;
-        let wanted = stored.filter(|it| !is_stored(it)).map(|it| NodeState {
+        let wanted = stored.and_then(|it| self.to_store(it));
+        (wanted, Some(self.state).filter(|it| *it != before))
+    }
+
+    /// What the local store is to hold, if `stored` lacks something.
+    fn to_store(&self, stored: NodeState) -> Option<NodeState> {
+        let (vote, recovery) = (self.election.vote(), self.lineage.recovery());
+        let is_stored = *vote == self.durable
+            && stored.registered_at == self.registered_at
+            && stored.recovery == *recovery;
+        (!is_stored).then(|| NodeState {
             vote_epoch: vote.epoch,
             voted_for: vote.voted_for,
             is_voter: vote.is_voter,
             voter_set: vote.voters.clone(),
             registered_at: self.registered_at,
-            ..it
-        });
-        (wanted, Some(self.state).filter(|it| *it != before))
+            restored_start: self.registration.restored_start,
+            recovery: recovery.clone(),
+            ..stored
+        })
     }
 
     /// It leads or follows anew only once its vote is durable.
@@ -500,6 +525,7 @@ impl Member {
             .chain(self.registered.keys())
             .chain(first);
         let mut all = Vec::from_iter(known.copied().chain(heard));
+        all.extend(self.lineage.outdated(turn));
         all.retain(|it| *it != turn.config.node);
         all.sort_unstable();
         all.dedup();
@@ -547,6 +573,8 @@ impl Member {
                 leader_address: leader
                     .map(|it| it.registration.peer_address.clone())
                     .unwrap_or_default(),
+                recovery: self.lineage.durable().clone(),
+                receiver_before: self.lineage.former(node),
                 ..stance.into()
             };
             turn.send(self.state.me, to, PeerMessage::Status(status));
@@ -583,6 +611,9 @@ impl Member {
         }
         if image.controller().is_none() && !planted!(turn, PublishPartialSnapshot) {
             return Ok(false);
+        }
+        if image.is_removed(turn.config.node, self.registration.directory) {
+            return Err(HaltCause::Decommissioned(turn.config.node));
         }
         let starts = image.members().iter().filter_map(|(node, member)| {
             let start = image.brokers().get(node)?;
@@ -701,6 +732,7 @@ impl Member {
             turn,
             image,
             election: &self.election,
+            durable: &self.durable,
             own: Process {
                 incarnation: self.state.me.incarnation,
                 registration: &self.registration,
@@ -708,6 +740,7 @@ impl Member {
             },
             committed: self.committed,
             is_unhealthy: self.is_unhealthy,
+            recovery: self.lineage.durable(),
         }
     }
 

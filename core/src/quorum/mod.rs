@@ -6,12 +6,14 @@
 //! single broker is a cluster with one voter. Start at `member.rs`.
 
 mod admin;
+mod balancing;
 mod controlling;
 mod election;
 #[cfg(test)]
 mod exploration;
 mod forwarding;
 pub(crate) mod lease;
+mod lineage;
 mod member;
 mod view;
 mod voters;

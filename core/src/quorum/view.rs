@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::election::Election;
-use crate::contract::peer::Registration;
+use super::election::{Election, Vote};
+use crate::contract::peer::{Recovery, Registration};
 use crate::ids::NodeId;
 use crate::image::{Image, LevelRecord, Record, LEVEL};
-use crate::metadata::brokers;
+use crate::metadata::{brokers, removal};
 use crate::turn::Turn;
 
 /// A running node, as its last heartbeat describes it.
@@ -25,11 +25,15 @@ pub struct View<'a> {
     /// With all that was appended.
     pub image: &'a Image,
     pub election: &'a Election,
+    /// The election's state in the local store.
+    pub durable: &'a Vote,
     pub own: Process<'a>,
     /// The high watermark of the metadata log.
     pub committed: i64,
     /// The disk of that log is full or damaged.
     pub is_unhealthy: bool,
+    /// The last recovery of the cluster.
+    pub recovery: &'a Recovery,
 }
 
 impl View<'_> {
@@ -43,6 +47,10 @@ impl View<'_> {
             return Some(self.own);
         }
         let (incarnation, status) = self.election.follower(self.turn, node)?;
+        let is_removed = self.image.is_removed(node, status.registration.directory);
+        if is_removed && !planted!(self.turn, RemovedDirectoryRegisters) {
+            return None;
+        }
         Some(Process {
             incarnation,
             registration: &status.registration,
@@ -124,6 +132,9 @@ impl View<'_> {
         let founders = self.voters().iter().map(founder);
         let mut records = brokers::begin_epoch(config, image, epoch, founders);
         let last = image.controller();
+        if last.is_some_and(|it| it.epoch < self.recovery.epoch) {
+            records.extend(removal::begin_recovery(image, &self.recovery.lost));
+        }
         if last.is_some_and(|it| it.epoch == epoch) || !self.is_only_node() {
             return records;
         }
@@ -162,8 +173,10 @@ impl View<'_> {
                 most,
             ))
         });
+        let recovery = || removal::next_of_recovery(image, turn.config.node, most);
         let mut each = [self.begin_epoch()]
             .into_iter()
+            .chain(std::iter::once_with(recovery))
             .chain(fences)
             .chain(registrations);
         each.find(|it| !it.is_empty()).unwrap_or_default()

@@ -3,7 +3,8 @@
 //!
 //! An unhealthy leader names a successor. An unhealthy follower leaves the ISR until it recovers, unless the ISR would
 //! become too small; that is safe, because what it accepts is durable and what it cannot read is never reported as
-//! absent. If all replicas are unhealthy, a readable one leads.
+//! absent. If all replicas are unhealthy, a damaged leader that can write stays. One that cannot hands over to a
+//! readable replica.
 
 use crate::contract::peer::{IsrChange, Progress};
 use crate::ids::{NodeId, PartitionId};
@@ -16,11 +17,13 @@ pub fn needs_unhealthy(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
         || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
 }
 
-/// What a leader proposes, given the replica and process that it `would` name if all were fit.
+/// What a leader proposes, given the replica and process that it `would` name if all were fit, and whether its own disk
+/// takes writes.
 pub fn propose(
     turn: &Turn,
     id: PartitionId,
     would: Option<(NodeId, u64)>,
+    can_write: bool,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<IsrChange> {
     let (state, me) = (turn.image.partition(id)?, turn.config.node);
@@ -54,7 +57,9 @@ pub fn propose(
         None if is_unfit(me) == Some(true) => {
             let is_faulty =
                 progress(me)?.is_faulty && !planted!(turn, DamagedLeaderStaysOnFullDisks);
-            let readable = || first(|it| !it.is_faulty).filter(|_| is_faulty);
+            // A replica that is unhealthy without damage takes no writes, and a repair can read from it as a follower.
+            let keeps_writes = can_write && !planted!(turn, DamagedLeaderYieldsToFullDisk);
+            let readable = || first(|it| !it.is_faulty).filter(|_| is_faulty && !keeps_writes);
             let successor = first(|it| !it.is_unfit).or_else(readable)?;
             Some(IsrChange {
                 successor,

@@ -39,6 +39,8 @@ struct Watch {
     chased: Option<(u64, i64)>,
     /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
     in_the_way_since: Option<u64>,
+    /// The leader's own disk takes writes.
+    can_write: bool,
     /// DeleteRecords: who has asked, and the log start.
     deletes: Vec<(PartId, i64)>,
 }
@@ -64,7 +66,7 @@ impl Watch {
         let leaves =
             late.or_else(|| is_outdated(turn, replica, state, progress).then_some(NodeId::NONE));
         let change = joins.or(leaves.map(|node| (node, 0)));
-        self.proposal = health::propose(turn, replica.log().id(), change, progress);
+        self.proposal = health::propose(turn, replica.log().id(), change, self.can_write, progress);
         let unthrottled = |node| timely(node).filter(|it| !is_throttled(turn, it.id, node));
         let holds = |end| joiner(turn, replica, state, end, unthrottled);
         let chased = self.chased.filter(|it| it.0 == sweep);
@@ -160,6 +162,14 @@ impl InSync {
         }
     }
 
+    /// Takes what a partition waits for, if anything, out of the table.
+    fn watch(&mut self, storage: &Storage, id: PartitionId) -> Watch {
+        Watch {
+            can_write: storage.can_write(id),
+            ..self.watched.remove(&id).unwrap_or_default()
+        }
+    }
+
     /// This replica has changed, or what is known of its followers. Returns one that counts from now on.
     pub fn poll(
         &mut self,
@@ -169,7 +179,7 @@ impl InSync {
         id: PartitionId,
     ) -> Option<NodeId> {
         self.await_fenced(turn, id);
-        let mut watch = self.watched.remove(&id).unwrap_or_default();
+        let mut watch = self.watch(storage, id);
         let led = storage.replica(id).filter(|it| it.leader_epoch() >= 0);
         let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {
             let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));

@@ -1,5 +1,8 @@
 //! Limits the bytes per second that a shard replicates for replicas outside the ISR (KIP-73).
 //!
+//! Kafka's configs name the throttled replicas. Every other replica that a reassignment adds has
+//! `replica.rebalance.throttled.rate`, whose default applies only while the controller may move replicas by itself.
+//!
 //! A response is charged after it is built, and throttled partitions wait until the debt is paid. No timer is needed,
 //! because every session causes a turn each [`KEEPALIVE_MS`](super::fetcher::KEEPALIVE_MS).
 
@@ -7,6 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::contract::peer::Continuation;
 use crate::ids::{NodeId, PartitionId};
+use crate::image::balancing::{self, REBALANCE_RATE, REBALANCE_RATE_DEFAULT};
 use crate::image::ThrottleKeys;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -19,6 +23,20 @@ fn rate_at(turn: &Turn, keys: ThrottleKeys, node: NodeId) -> Option<u64> {
         .or(keys.rate_in(turn.image.cluster_configs()))
 }
 
+fn rebalance_rate(turn: &Turn) -> Option<u64> {
+    let rate = balancing::number(turn.image.cluster_configs(), REBALANCE_RATE);
+    rate.or_else(|| {
+        turn.image
+            .is_rebalancing()
+            .then_some(REBALANCE_RATE_DEFAULT)
+    })
+}
+
+fn is_added(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
+    let state = turn.image.partition(id);
+    state.is_some_and(|it| it.added_replicas().contains(&follower))
+}
+
 /// What this follower gets of a partition that is led here may be held back, at either end.
 pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
     let configs = turn.image.topic_of(id).map_or(&[][..], |it| it.configs());
@@ -28,6 +46,7 @@ pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
     ]
     .into_iter()
     .any(|(keys, node)| keys.names(configs, id.index, node) && rate_at(turn, keys, node).is_some())
+        || (is_added(turn, id, follower) && rebalance_rate(turn).is_some())
 }
 
 /// One direction of one shard.
@@ -35,6 +54,8 @@ pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
 pub struct Throttle {
     /// This shard's part of its broker's rate, if one is set, and the direction's configs.
     rate: Option<(u64, ThrottleKeys)>,
+    /// Its part of the rate for all added replicas, if one applies.
+    rebalance_rate: Option<u64>,
     /// The metadata that says so.
     offset: i64,
     /// When all that was charged is paid for, and what is left over of less than a millisecond, in bytes * 1,000.
@@ -50,9 +71,10 @@ impl Throttle {
         // One that has joined the ISR must not hold back commits.
         let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
         if is_new {
-            let rate =
-                rate_at(turn, keys, config.node).map(|it| it.div_ceil(config.shards.max(1).into()));
-            if rate != self.rate.map(|it| it.0) {
+            let [rate, rebalance_rate] = [rate_at(turn, keys, config.node), rebalance_rate(turn)]
+                .map(|rate| rate.map(|it| it.div_ceil(config.shards.max(1).into())));
+            if (rate, rebalance_rate) != (self.rate.map(|it| it.0), self.rebalance_rate) {
+                self.rebalance_rate = rebalance_rate;
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
             }
         }
@@ -68,15 +90,13 @@ impl Throttle {
 
     /// The rate, if it holds for what this follower gets of this partition.
     fn rate_of(&self, turn: &Turn, id: PartitionId, follower: NodeId) -> Option<u64> {
-        let (rate, keys) = self.rate?;
-        let is_behind = !turn.image.partition(id)?.isr.contains(&follower);
-        (is_behind
-            && keys.names(
-                turn.image.topic_of(id)?.configs(),
-                id.index,
-                turn.config.node,
-            ))
-        .then_some(rate)
+        let named = self.rate.filter(|(_, keys)| {
+            let topic = turn.image.topic_of(id);
+            topic.is_some_and(|it| keys.names(it.configs(), id.index, turn.config.node))
+        });
+        let added = self.rebalance_rate.filter(|_| is_added(turn, id, follower));
+        let rate = named.map(|it| it.0).or(added)?;
+        (!turn.image.partition(id)?.isr.contains(&follower)).then_some(rate)
     }
 
     /// True if it is to wait for [`Throttle::release`].

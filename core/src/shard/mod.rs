@@ -16,6 +16,7 @@ mod requests;
 mod settle;
 
 pub use crate::broker::{standalone_local_store, LOCAL_STORE, OTHER_VOTERS};
+pub use crate::broker::{RecoveryRefusal, Takeover};
 #[doc(hidden)]
 pub use crate::legacy::storage::shard::*;
 pub use crate::storage::shards_to_run;

@@ -10,6 +10,7 @@ use crate::config::listeners::ListenerError;
 use crate::config::units::NotNameValue;
 use crate::disk::data_dir::DataDirError;
 use crate::offline::check::CheckError;
+use crate::offline::recovery::RecoveryError;
 use crate::random::RandomError;
 use crate::server::error::ServerError;
 
@@ -28,6 +29,8 @@ pub enum CommandError {
     Key(#[from] KeyError),
     #[error(transparent)]
     Check(#[from] CheckError),
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
     #[error(transparent)]
     Random(#[from] RandomError),
     #[error(transparent)]

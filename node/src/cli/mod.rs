@@ -19,6 +19,7 @@ mod position;
 mod produce;
 mod record_json;
 mod record_text;
+mod recover;
 mod serve;
 mod target;
 mod topic;
@@ -93,6 +94,9 @@ enum Command {
     /// Write the records of a stopped broker as JSON lines for `produce --format json`, without changing its data
     /// directory. Exits with 1 if some are unreadable.
     Export(export::Export),
+    /// Make a stopped node the only voter of its cluster, after half of the voters or more are lost for good. First says
+    /// what may be lost, and asks.
+    Recover(recover::Recover),
     /// List, create, alter, describe and delete topics.
     Topic {
         #[command(subcommand)]
@@ -180,6 +184,7 @@ pub fn run() -> ExitCode {
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
         Command::Doctor(options) => doctor::run(&options),
         Command::Export(options) => export::run(&options),
+        Command::Recover(options) => recover::run(&options),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -99,6 +99,15 @@ pub fn progress(total: Option<u64>) -> ProgressBar {
         ),
         None => (ProgressBar::no_length(), "{human_pos} records in {elapsed}"),
     };
-    let style = ProgressStyle::with_template(template).expect("both are well formed");
+    styled(bar, template)
+}
+
+/// Like [`progress`], for anything that has a total. `template` is indicatif's.
+pub fn bar_of(total: u64, template: &'static str) -> ProgressBar {
+    styled(ProgressBar::new(total), template)
+}
+
+fn styled(bar: ProgressBar, template: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("it is well formed");
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }

@@ -60,6 +60,14 @@ fn has_error(response: &Response) -> bool {
     }
 }
 
+/// A broker's address, as `--bootstrap` takes it.
+pub fn join_host_port(host: &str, port: i32) -> String {
+    match host.contains(':') {
+        true => format!("[{host}]:{port}"),
+        false => format!("{host}:{port}"),
+    }
+}
+
 impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
     pub fn connect(addresses: &str) -> Result<Client, ClientError> {
@@ -195,14 +203,12 @@ impl Client {
 
     fn learn(&mut self, metadata: &MetadataResponse) {
         if metadata.brokers.len() > usize::from(self.brokers.is_empty()) {
-            let each =
-                metadata
-                    .brokers
-                    .iter()
-                    .map(|it| match it.host.as_deref().unwrap_or_default() {
-                        host if host.contains(':') => (it.node, format!("[{host}]:{}", it.port)),
-                        host => (it.node, format!("{host}:{}", it.port)),
-                    });
+            let each = metadata.brokers.iter().map(|it| {
+                (
+                    it.node,
+                    join_host_port(it.host.as_deref().unwrap_or_default(), it.port),
+                )
+            });
             self.brokers = each.collect();
         }
         for topic in &metadata.topics {

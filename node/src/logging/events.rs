@@ -64,6 +64,7 @@ fn level(note: &ShardEvent) -> Level {
         | ShardEvent::DiskFullOver => Level::INFO,
         ShardEvent::LossyRestart
         | ShardEvent::Restored
+        | ShardEvent::Recovery { .. }
         | ShardEvent::ListenersUnregistered
         | ShardEvent::SettingOverridden { .. }
         | ShardEvent::Foreign(_)
@@ -305,6 +306,12 @@ fn cluster_text(note: &ShardEvent) -> Option<String> {
             wanted,
             in_force,
         } => overridden(name, wanted, in_force),
+        ShardEvent::Recovery { survivor, lost } => format!(
+            "node {} has recovered the cluster without nodes {:?}; `seedlog cluster status` lists the partitions that \
+             may have lost records",
+            survivor.0,
+            Vec::from_iter(lost.iter().map(|it| it.0))
+        ),
         ShardEvent::Restored => String::from(
             "the data directory was restored from an older copy; the broker rejoins as a new replica, and votes \
              again once the other voters have admitted it",

@@ -2,7 +2,7 @@
 //!
 //! Partitions with the same change share one line, so a failover of thousands of partitions takes a few lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_core::image::{Image, MemberRecord, PartitionsRecord, Topic};
@@ -164,6 +164,7 @@ pub struct MetadataLog {
     offset: Option<i64>,
     level: i16,
     members: BTreeMap<NodeId, MemberRecord>,
+    decommissioning: BTreeSet<NodeId>,
     topics: BTreeMap<Uuid, (String, Vec<Range>)>,
 }
 
@@ -181,6 +182,7 @@ impl MetadataLog {
         is_verbose: bool,
     ) -> Vec<Line> {
         let mut lines = self.follow_nodes(image, why_fenced);
+        lines.extend(self.follow_decommissioning(image));
         if std::mem::replace(&mut self.level, image.level()) != image.level() {
             let text = format!("the cluster's feature level is {}", self.level);
             lines.push(
@@ -242,6 +244,22 @@ impl MetadataLog {
             gone.map(|node| line(Level::INFO, "broker_unregistered", node, "is unregistered")),
         );
         lines
+    }
+
+    fn follow_decommissioning(&mut self, image: &Image) -> Vec<Line> {
+        let before =
+            std::mem::replace(&mut self.decommissioning, image.decommissioning().collect());
+        let changed = before.symmetric_difference(&self.decommissioning);
+        let lines = changed.map(|node| {
+            let (event, text) = match image.members().contains_key(node) {
+                true if before.contains(node) => ("decommission_cancelled", "stays after all"),
+                true => ("decommission_began", "is being decommissioned"),
+                false => ("decommission_ended", "is decommissioned"),
+            };
+            Line::event(Level::INFO, event, format!("broker {} {text}", node.0))
+                .with("node", node.0)
+        });
+        lines.collect()
     }
 
     fn follow_topics(&mut self, image: &Image) -> Vec<Line> {

@@ -2,6 +2,7 @@
 //!
 //! This file tests a single broker's process: its directory lock, signals, damaged journals and client connections.
 
+mod balance;
 mod bench;
 mod check;
 mod cluster;
@@ -22,6 +23,7 @@ mod mistakes;
 mod operate;
 mod ports;
 mod process;
+mod recover;
 mod refusals;
 mod repair;
 mod sole_voter;

@@ -13,7 +13,7 @@ use seedlog_core::ids::NodeId;
 use crate::cluster::{address, consumed, member, produce, scraped};
 use crate::process::*;
 
-fn run(broker: &Broker, line: &str) -> String {
+pub fn run(broker: &Broker, line: &str) -> String {
     client(broker, &words(line))
 }
 
@@ -34,7 +34,7 @@ pub fn tried(broker: &Broker, line: &str) -> std::process::Output {
 }
 
 /// Repeat a command that is refused until the controller has a fresh status of every node that it concerns.
-fn succeeds(broker: &Broker, line: &str) {
+pub fn succeeds(broker: &Broker, line: &str) {
     let poll = || {
         let done = tried(broker, line);
         format!("{} {done:?}", done.status.success())

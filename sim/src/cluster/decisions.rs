@@ -67,7 +67,12 @@ impl Decisions {
             let Some(before) = old.partition(id).filter(|it| it.loss == state.loss) else {
                 continue;
             };
-            let has_left = |it: &&NodeId| state.replicas.contains(it) && !state.isr.contains(it);
+            // One move may have removed a replica, and the next may have added it again.
+            let is_added =
+                |it: &NodeId| state.added_at >= old.offset() && state.added_replicas().contains(it);
+            let has_left = |it: &&NodeId| {
+                state.replicas.contains(it) && !state.isr.contains(it) && !is_added(*it)
+            };
             let left = before.isr.iter().find(has_left);
             require!(
                 left.is_none() || has_any(proposed, &before.replicas),

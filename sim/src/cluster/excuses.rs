@@ -39,6 +39,11 @@ impl World {
                 }
             }
         }
+        // The voters may change at any moment, and the node's process may end.
+        for node in self.monitor.newest().decommissioning() {
+            troubles.disturb(node.0 as usize, until_us);
+            troubles.disturb_quorum(until_us);
+        }
         for wound in &self.damage.wounds {
             troubles.damage(wound.node, wound.id, until_us);
         }

@@ -142,6 +142,8 @@ pub struct History {
     pub frozen: u8,
     /// Those for which UnregisterBroker was sent.
     pub unregistered: BTreeSet<NodeId>,
+    /// Those of them whose decommissioning was asked for. The controller then changes the voters by itself.
+    pub decommissioned: BTreeSet<NodeId>,
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
     pub troubles: Troubles,

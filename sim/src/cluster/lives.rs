@@ -135,7 +135,9 @@ impl World {
             }
         }
         let node = &mut self.nodes[place.node];
-        let refusal = match node.shards[place.shard].halt_cause() {
+        let cause = node.shards[place.shard].halt_cause();
+        let is_removed = cause == Some(&HaltCause::Decommissioned(node.id));
+        let refusal = match cause {
             Some(HaltCause::ShardCountFixed(stored)) => Some(*stored),
             _ => None,
         };
@@ -149,6 +151,11 @@ impl World {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
             Halt::Again => (node.was_resharded, "resharded", 100),
             Halt::Fatal(_) if refusal.is_some() => (has_uncommitted, "shards-refused", 10_000),
+            Halt::Fatal(_) if is_removed => (
+                self.history.decommissioned.contains(&node.id),
+                "decommissioned",
+                200_000,
+            ),
             Halt::Fatal(reason) if reason.ends_with("was unregistered") => (
                 self.history.unregistered.contains(&node.id),
                 "halted-unregistered",
@@ -161,6 +168,10 @@ impl World {
             node.has_stopped_cleanly = *halt == Halt::Clean;
             self.findings.count(counter);
             self.kill(place.node, self.now_us + down_us);
+        }
+        if is_removed {
+            // The operator uses its id again, so a new broker joins.
+            self.wipe(place.node);
         }
         Ok(())
     }

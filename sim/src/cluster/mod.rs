@@ -12,6 +12,7 @@
 
 mod atlas;
 mod audit;
+mod balance;
 mod calls;
 mod clients;
 mod commits;

@@ -71,7 +71,10 @@ pub fn topic_number(name: &str) -> Option<usize> {
 impl History {
     pub fn of(plan: &Plan) -> History {
         let mut history = History::default();
-        history.troubles = Troubles::new(plan.brokers as usize, plan.observers + plan.operator > 0);
+        history.troubles = Troubles::new(
+            plan.brokers as usize,
+            plan.observers + plan.operator + plan.balancer > 0,
+        );
         history.has_drills = true;
         let load = &mut history.load;
         load.is_replicated = true;

@@ -4,6 +4,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 
+use super::balance;
 use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::monitor::min_isr;
@@ -32,6 +33,8 @@ const STOP_WITHIN_US: u64 = 10_000_000;
 const EVENTS_MAX: u64 = 100_000;
 /// For so long a cluster at rest must stay so, with the same metadata: longer than any timeout of the quorum.
 const CALM_US: u64 = 2_000_000;
+/// A controller that plans nothing for so long is done: it waits up to 3 s for a broker whose disk was full.
+const BALANCED_US: u64 = 4_000_000;
 
 impl World {
     pub fn is_over(&self) -> bool {
@@ -375,6 +378,7 @@ impl World {
             require!(node.serves(), "not-ready", "{:?}", node.id);
         }
         self.is_whole()?;
+        self.is_balanced()?;
         let sets = &self.monitor.voters;
         require!(
             sets.all(|it| it == sets.newest()),
@@ -414,6 +418,17 @@ impl World {
             );
         }
         Ok(())
+    }
+
+    /// The controller has nothing left to move.
+    fn is_balanced(&self) -> Verdict {
+        let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
+        require!(
+            self.plan.balancer == 0 || self.now_us >= since_us + BALANCED_US,
+            "no-rest",
+            "the metadata keeps changing"
+        );
+        balance::is_reached(self.monitor.newest())
     }
 
     /// These replicas hold all that is committed, know so, and hold no more.

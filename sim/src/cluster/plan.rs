@@ -308,6 +308,8 @@ header! {
     nap_ms = 0, 0..=60_000;
     /// Clients do nothing for so long after the faults. For more than an hour, the brokers are without power.
     idle_s = 0, 0..=200_000;
+    /// An operator decommissions nodes and switches automatic rebalancing, so many times slower than the pace; 0 for none.
+    balancer = 0, 0..=40;
     /// madsim schedules the shards as its tasks, and kills and starts the processes.
     tasks = 0, 0..=1;
 }
@@ -346,7 +348,7 @@ impl Plan {
     /// Nothing in it keeps a heartbeat from being heard, or asks for another controller.
     pub(super) fn is_mild(&self) -> bool {
         use Kind::{ClockJump, Duplicate, Oracle, SlowDisk};
-        self.operator == 0
+        self.operator + self.balancer == 0
             && self
                 .faults
                 .iter()

@@ -37,6 +37,7 @@ impl Plan {
             sustained: Choices::new(seed, "cluster-sustained", 0)
                 .chance(1, 3)
                 .into(),
+            balancer: balancer(seed, brokers),
             tasks: (seed % TASKS_ONE_IN == 5).into(),
             ..Plan::with_clients(seed)
         }
@@ -186,7 +187,8 @@ impl Plan {
         let fault = |(at_ms, kind, target, for_ms)| {
             Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
         };
-        (self.operator, self.faults) = (0, steps.into_iter().map(fault).collect());
+        (self.operator, self.balancer) = (0, 0);
+        self.faults = steps.into_iter().map(fault).collect();
     }
 
     /// n0 leaves every ISR, and is back just after n1 has gone. Only an unclean election can then make it lead.
@@ -205,15 +207,16 @@ impl Plan {
 
     fn vary(&mut self, draw: &mut Choices) {
         self.take_rare_shape(draw);
-        // Its topic may be down to one copy.
-        self.unclean &= u64::from(!self.loses_folders() && self.holders() > 1);
+        // Its topic may be down to one copy, and must stay on its two brokers.
+        self.unclean &=
+            u64::from(!self.loses_folders() && self.holders() > 1 && self.balancer == 0);
         if self.unclean > 0 && self.faults.len() > 4 {
             self.strand_first_replica(draw);
         }
-        // Those two move leaders all the time, and writes fail for that.
-        self.sustained &= u64::from(self.operator + self.mover == 0);
+        // Those move leaders all the time, and writes fail for that.
+        self.sustained &= u64::from(self.operator + self.mover + self.balancer == 0);
         if self.seed % 25 == 7 {
-            self.operator = 0;
+            (self.operator, self.balancer) = (0, 0);
             for fault in self.faults.iter_mut().filter(|it| it.kind != Kind::Oracle) {
                 fault.kind = draw.pick(&[
                     Kind::SlowDisk,
@@ -225,6 +228,13 @@ impl Plan {
             }
         }
     }
+}
+
+/// Three brokers can spare none, so larger clusters have a balancer more often.
+fn balancer(seed: u64, brokers: u64) -> u64 {
+    let mut draw = Choices::new(seed, "cluster-balancer", 0);
+    let has_one = draw.chance(if brokers > 3 { 4 } else { 1 }, 8);
+    draw.pick(&[5, 20]) * u64::from(has_one)
 }
 
 /// In some seeds disks rot more than anything else happens.

@@ -4,8 +4,10 @@
 //! There are no other clients, and the white box watches. A verb is a request, `start`, `heal`, `wait`, or a fault that lasts until
 //! `heal`; half a second passes after each, and six after `wait`.
 
+mod blocked_leaders;
 mod forwarding;
 mod full_disks;
+mod leaving;
 mod retention;
 mod write_through;
 
@@ -16,7 +18,6 @@ use seedlog_core::partition::Replica;
 use seedlog_net::records;
 
 use super::findings::readable;
-use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::world::{Event, Options, World};
 use crate::choices::Choices;
@@ -136,11 +137,19 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
             }],
             validate_only: false,
         }),
-        _ => of_config(verb),
+        "grow" => Request::CreatePartitions(CreatePartitionsRequest {
+            topics: vec![TopicGrowth {
+                name: TOPIC.into(),
+                total: 10,
+                assignments: None,
+            }],
+            ..Default::default()
+        }),
+        _ => of_config(verb, nodes),
     }
 }
 
-fn of_config(verb: &str) -> Request {
+fn of_config(verb: &str, nodes: &[NodeId]) -> Request {
     let (name, value) = match verb {
         "compact" => ("cleanup.policy", "compact"),
         "compact-soon" => ("max.compaction.lag.ms", "1"),
@@ -152,10 +161,12 @@ fn of_config(verb: &str) -> Request {
         "need-three" => ("min.insync.replicas", "3"),
         "throttle-followers" => ("follower.replication.throttled.replicas", "*"),
         "throttle-rate" => ("follower.replication.throttled.rate", "100"),
+        "decommission" => ("broker.decommissioning", "true"),
         other => panic!("no such verb: {other}"),
     };
     let (resource_type, resource_name) = match verb {
         "throttle-rate" => (RESOURCE_BROKER, String::new()),
+        "decommission" => (RESOURCE_BROKER, nodes[1].0.to_string()),
         _ => (RESOURCE_TOPIC, TOPIC.into()),
     };
     let configs = vec![ConfigChange {
@@ -187,6 +198,7 @@ fn answer(response: &Response) -> String {
             told => told.error,
         },
         Response::CreateTopics(it) => it.topics[0].error,
+        Response::CreatePartitions(it) => it.topics[0].error,
         Response::DeleteTopics(it) => it.topics[0].error,
         Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
         Response::ElectLeaders(it) => it.topics[0].partitions[0].error,
@@ -401,42 +413,6 @@ fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
         replicas.any(|it| it.log().id() != METADATA && it.log().start() >= 30)
     };
     assert_eq!([(0, 0), (0, 1), (727, 0)].map(deletes), [true, true, false]);
-}
-
-/// Seed 13005692.
-#[test]
-fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps() {
-    let plan = plan_of("brokers 5");
-    let outcome = |bug| {
-        let mut world = without_clients(&plan, bug);
-        for line in ["wait", "create n1 n0 n2 n3", "need-three n0", "produce n1"] {
-            world.verb(line, 1_000);
-        }
-        world.history.troubles.disturb(1, 1 << 50);
-        world.links.troubles.push(Trouble {
-            kind: Kind::CutBulk,
-            near: 0b10,
-            far: 0b1100,
-            percent: 100,
-            until_us: u64::MAX,
-        });
-        let answers = world.verb("produce n1", 13_000);
-        assert!(
-            bug != 0 || !answers.concat().contains("BROKEN"),
-            "{answers:?}"
-        );
-        let changes = world
-            .monitor
-            .partitions()
-            .map(|it| it.1.partition_epoch)
-            .sum::<i32>();
-        (
-            changes <= 6,
-            world.verb("produce n0", 500) == ["acknowledged at 2"],
-        )
-    };
-    assert_eq!(outcome(0), (true, true));
-    assert!(!outcome(730).0 && !outcome(731).1);
 }
 
 /// Seeds seldom show bug 722: rot has to strike the few offsets of such a tail, and its fenced broker is asked last.

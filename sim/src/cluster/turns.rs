@@ -7,6 +7,7 @@ use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note};
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
 use seedlog_core::time::Instant;
 
+use super::balance;
 use super::findings::{require, Verdict};
 use super::node::Place;
 use super::world::{Event, World};
@@ -27,7 +28,12 @@ impl World {
         let mut verdict = self.monitor.look(place, shard, &mut self.findings);
         if self.monitor.newest().offset() > newest {
             if let Some(old) = self.monitor.images.get(&newest) {
-                verdict = verdict.and(self.decisions.check(old, self.monitor.newest(), replaced));
+                let (new, keeps_factors) = (
+                    self.monitor.newest(),
+                    self.plan.balancer > 0 && self.plan.mover == 0,
+                );
+                verdict = verdict.and(self.decisions.check(old, new, replaced));
+                verdict = verdict.and(balance::check(old, new, keeps_factors));
             }
             self.note_metadata();
         }
@@ -222,6 +228,7 @@ impl World {
             | Note::CannotRepair { .. }
             | Note::LossyRestart
             | Note::Restored
+            | Note::Recovery { .. }
             | Note::Foreign(_)
             | Note::Quarantined { .. } => {
                 return self.inside(Err(("alarm", format!("{place:?}: {note:?}"))))

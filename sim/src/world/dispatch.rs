@@ -97,6 +97,7 @@ impl View<'_> {
             | Note::PeerAddress { .. }
             | Note::Voters(_)
             | Note::Restored
+            | Note::Recovery { .. }
             | Note::SettingOverridden { .. }
             | Note::Foreign(_)
             | Note::ListenersUnregistered

@@ -32,6 +32,11 @@ impl Storage {
         self.scrubber.full_until.is_some()
     }
 
+    /// Whether the disk has space, and this replica's directory can be written.
+    pub fn can_write(&self, id: PartitionId) -> bool {
+        !self.is_out_of_space() && !self.write_behind.is_failing(id)
+    }
+
     /// Whether this replica is known to have unreadable records.
     pub fn is_faulty(&self, id: PartitionId) -> bool {
         self.scrubber.unmarked.contains(&id)

@@ -3,6 +3,7 @@
 use seedlog_core::api::DescribedBroker;
 use serde_json::{json, Value};
 
+use super::model;
 use crate::cli::error::CommandError;
 use crate::cli::output::{or_dash, print_json, print_line, print_table, Output};
 use crate::client::cluster;
@@ -18,6 +19,7 @@ struct Member<'a> {
     broker: Option<&'a DescribedBroker>,
     replicas: usize,
     leads: usize,
+    is_decommissioning: bool,
 }
 
 impl Member<'_> {
@@ -51,6 +53,7 @@ impl Member<'_> {
             );
         }
         line.extend(self.rack().map(|it| format!(" rack={}", escape::line(it))));
+        line.extend(self.is_decommissioning.then_some(" decommissioning"));
         line
     }
 
@@ -59,7 +62,12 @@ impl Member<'_> {
             self.id.to_string(),
             self.role.into(),
             or_dash(self.lag),
-            or_dash(self.state()),
+            or_dash(self.state())
+                + if self.is_decommissioning {
+                    ", decommissioning"
+                } else {
+                    ""
+                },
             or_dash(self.address()),
             self.replicas.to_string(),
             self.leads.to_string(),
@@ -77,6 +85,7 @@ impl Member<'_> {
             "replicas": self.replicas,
             "leads": self.leads,
             "rack": self.rack(),
+            "decommissioning": self.is_decommissioning,
         })
     }
 }
@@ -88,6 +97,7 @@ pub fn members(client: &mut Client, output: Output) -> Result<(), CommandError> 
         cluster::cluster(client)?.brokers,
         cluster::partitions(client)?,
     );
+    let decommissioning = model::decommissioning(client)?;
     let role = |node| {
         if node == quorum.leader {
             "controller"
@@ -108,6 +118,7 @@ pub fn members(client: &mut Client, output: Output) -> Result<(), CommandError> 
             .filter(|it| it.replicas.contains(&member.node))
             .count(),
         leads: all.values().filter(|it| it.leader == member.node).count(),
+        is_decommissioning: decommissioning.contains(&member.node),
     });
     let headings = [
         "ID", "ROLE", "LAG", "STATE", "ADDRESS", "REPLICAS", "LEADS", "RACK",

@@ -1,10 +1,12 @@
 //! `seedlog cluster`: shows the cluster's state, changes its voters and feature level, and moves partitions.
 
+mod decommission;
 mod findings;
 mod health;
 mod members;
-mod plan;
+mod model;
 mod reassign;
+mod rebalance;
 mod status;
 mod why;
 
@@ -60,6 +62,10 @@ enum Command {
     },
     /// Move partitions to other brokers, or change their replication factor.
     Reassign(reassign::Reassign),
+    /// Move as few replicas as it takes to even out the brokers' replicas, bytes and leaders. Shows the plan first.
+    Rebalance(rebalance::Rebalance),
+    /// Take a node out of the cluster for good: move its replicas away, remove its vote, and unregister it.
+    Decommission(decommission::Decommission),
     /// Elect the preferred leader of each partition, if that replica is in sync.
     Elect {
         /// Topics or partitions. The default is all.
@@ -99,6 +105,11 @@ pub fn run(options: &Cluster) -> Result<(), CommandError> {
         Command::Health(_) => unreachable!("it connects by itself"),
         Command::Members => return members::members(client, output),
         Command::Reassign(options) => return reassign::reassign(client, options, output),
+        Command::Rebalance(options) => return rebalance::rebalance(client, options, output),
+        Command::Decommission(options) => {
+            member(client, options.node)?;
+            return decommission::decommission(client, options, output);
+        }
         Command::Elect {
             partitions,
             unclean,

@@ -13,7 +13,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::ThrottleKeys;
 use serde_json::json;
 
-use super::plan::Plan;
+use super::model::{self, Model};
 use crate::cli::error::CommandError;
 use crate::cli::output::{ids, print_json, print_line, Output};
 use crate::client::cluster::{
@@ -59,7 +59,7 @@ pub struct Reassign {
 }
 
 /// The target replicas of each partition. `None` cancels its reassignment.
-type Moves = BTreeMap<TopicPartition, Option<Vec<NodeId>>>;
+pub type Moves = BTreeMap<TopicPartition, Option<Vec<NodeId>>>;
 
 /// Runs `cluster reassign`.
 pub fn reassign(
@@ -105,18 +105,26 @@ pub fn reassign(
     {
         std::thread::sleep(POLL_INTERVAL);
     }
-    let now = cluster::partitions(client)?;
     if options.throttle.is_some() {
         throttle(client, &selected, None)?;
     }
+    arrived(client, &moves)?;
+    print_line(match moves.len() {
+        0 => "no partition had to be changed; all have arrived",
+        _ => "all have arrived",
+    })
+}
+
+/// Returns all partitions, or fails if one that has stopped moving is not at its target.
+pub fn arrived(client: &mut Client, moves: &Moves) -> Result<Partitions, CommandError> {
+    let now = cluster::partitions(client)?;
     match moves.iter().find(|(key, target)| {
         target.is_some() && now.get(key).map(|it| &it.replicas) != target.as_ref()
     }) {
         Some((key, _)) => Err(CommandError::failed(format!(
             "{key}: another command changed or cancelled the reassignment"
         ))),
-        None if moves.is_empty() => print_line("no partition had to be changed; all have arrived"),
-        None => print_line("all have arrived"),
+        None => Ok(now),
     }
 }
 
@@ -165,37 +173,37 @@ fn plan(
     all: &Partitions,
     selected: &Partitions,
 ) -> Result<Moves, CommandError> {
-    let (targets, mut brokers) = (cluster::targets(client)?, cluster::cluster(client)?.brokers);
     if options.cancel {
-        return Ok(targets
+        return Ok(cluster::targets(client)?
             .into_keys()
             .filter(|it| selected.contains_key(it))
             .map(|it| (it, None))
             .collect());
     }
-    brokers.retain(|it| !options.without.contains(&it.node.0));
-    let bound_for = |key| {
-        &targets
-            .get(key)
-            .map_or(&all[key].replicas, |it| &it.replicas)[..]
-    };
-    let (mut plan, mut moves) = (Plan::new(brokers, all.keys().map(bound_for)), Moves::new());
-    for key in selected.keys() {
-        let factor = options
-            .replication_factor
-            .map_or(bound_for(key).len(), usize::from);
-        let too_few = || {
-            CommandError::failed(format!(
-                "{key}: too few brokers are up for {factor} replicas"
-            ))
-        };
-        let target = match &options.replicas[..] {
-            [] => plan.replicas(bound_for(key), factor).ok_or_else(too_few)?,
-            named => named.iter().copied().map(NodeId).collect(),
-        };
-        moves.extend((target != bound_for(key)).then(|| (key.clone(), Some(target))));
+    let brokers = model::brokers(client, &options.without)?;
+    let mut model = Model::new(client, brokers, all, &BTreeMap::new())?;
+    let partitions = model.partitions.iter().enumerate();
+    let partitions = partitions.filter(|(_, it)| selected.contains_key(&it.0));
+    let named = Vec::from_iter(options.replicas.iter().copied().map(NodeId));
+    if !named.is_empty() {
+        let changed = partitions.filter(|(_, it)| it.1.replicas != named);
+        return Ok(changed
+            .map(|(_, it)| (it.0.clone(), Some(named.clone())))
+            .collect());
     }
-    Ok(moves)
+    for (index, (key, it)) in partitions {
+        let factor = options.replication_factor;
+        let factor = factor.map_or(it.replicas.len(), usize::from);
+        if !model.planner.place(index, factor) {
+            return Err(CommandError::failed(format!(
+                "{key}: too few brokers are up for {factor} replicas"
+            )));
+        }
+    }
+    let changes = model.planner.changes();
+    let named =
+        |(index, to): (usize, &[NodeId])| (model.partitions[index].0.clone(), Some(to.to_vec()));
+    Ok(changes.map(named).collect())
 }
 
 /// Prints the result for one partition. An error becomes the command's `outcome`, and the other partitions continue.
@@ -221,6 +229,21 @@ fn print_result(
 
 fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), CommandError> {
     let mut outcome = Ok(());
+    for ((key, target), result) in moves.iter().zip(send(client, moves)?) {
+        let done = target
+            .as_ref()
+            .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
+        print_result(&mut outcome, key, result.map(|()| &done[..]), output)?;
+    }
+    outcome
+}
+
+/// Asks the controller for these moves, and returns its answer to each.
+pub fn send(
+    client: &mut Client,
+    moves: &Moves,
+) -> Result<Vec<Result<(), ClientError>>, ClientError> {
+    let mut results = Vec::new();
     for some in Vec::from_iter(moves).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|&(key, replicas)| TopicTargets {
             name: key.topic.clone(),
@@ -240,18 +263,12 @@ fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Comma
             "reassignments",
             response.error_message.as_deref(),
         )?;
-        for ((key, target), it) in some
-            .iter()
-            .zip(response.topics.into_iter().flat_map(|it| it.partitions))
-        {
-            let done = target
-                .as_ref()
-                .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
-            let result = check_code(it.error, &key.to_string(), it.error_message.as_deref());
-            print_result(&mut outcome, key, result.map(|()| &done[..]), output)?;
-        }
+        let answers = response.topics.into_iter().flat_map(|it| it.partitions);
+        results.extend(some.iter().zip(answers).map(|((key, _), it)| {
+            check_code(it.error, &key.to_string(), it.error_message.as_deref())
+        }));
     }
-    outcome
+    Ok(results)
 }
 
 /// Sets the throttle rate for all brokers and for these partitions' topics, or removes it.
@@ -296,7 +313,25 @@ pub fn elect(
     } else {
         Ok(())
     };
-    for some in Vec::from_iter(selected.keys()).chunks(CHUNK_SIZE) {
+    let answers = request_elections(client, &selected, election_type)?;
+    for (key, (error, why)) in selected.keys().zip(answers) {
+        let result = match error {
+            ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
+            error => check_code(error, &key.to_string(), why.as_deref()).map(|()| done),
+        };
+        print_result(&mut outcome, key, result, output)?;
+    }
+    outcome
+}
+
+/// Asks the controller for an election in each of these partitions, and returns its code and message for each.
+pub fn request_elections(
+    client: &mut Client,
+    partitions: &Partitions,
+    election_type: i8,
+) -> Result<Vec<(ErrorCode, Option<String>)>, ClientError> {
+    let mut answers = Vec::new();
+    for some in Vec::from_iter(partitions.keys()).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|it| TopicElections {
             name: it.topic.clone(),
             partitions: vec![it.index],
@@ -308,20 +343,10 @@ pub fn elect(
         };
         let response = call!(client, ElectLeaders, request);
         check_code(response.error, "elections", None)?;
-        for (key, it) in some
-            .iter()
-            .zip(response.topics.into_iter().flat_map(|it| it.partitions))
-        {
-            let result = match it.error {
-                ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
-                error => {
-                    check_code(error, &key.to_string(), it.error_message.as_deref()).map(|()| done)
-                }
-            };
-            print_result(&mut outcome, key, result, output)?;
-        }
+        let each = response.topics.into_iter().flat_map(|it| it.partitions);
+        answers.extend(each.map(|it| (it.error, it.error_message)));
     }
-    outcome
+    Ok(answers)
 }
 
 /// Reorders the replicas so that an unclean election picks the best log.

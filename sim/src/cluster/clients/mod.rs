@@ -4,6 +4,7 @@ mod abuser;
 mod admin;
 mod answers;
 mod auditor;
+mod balancer;
 mod committer;
 mod consumer;
 mod creator;
@@ -149,6 +150,10 @@ impl Client {
                 unclean::Unclean::default(),
                 1,
             ));
+        }
+        if plan.balancer > 0 {
+            let script = balancer::Balancer::default();
+            all.push(Client::new("balancer".into(), script, plan.balancer));
         }
         for (nth, script) in mixed::Mixed::all(plan).into_iter().enumerate() {
             all.push(Client::new(format!("mixed {nth}"), script, 2));

@@ -89,7 +89,9 @@ impl Mover {
         // A late request may have been meant for an earlier topic of another one's name.
         let lasting = scene.plan.workload.topic_names();
         let name = &self.partitions[&self.id].0[..];
-        if *open == 0 && (lasting.contains(&name) || name == OFFSETS_TOPIC) {
+        let is_lasting = lasting.contains(&name) || name == OFFSETS_TOPIC;
+        // With a balancer, the controller may have moved it on already.
+        if *open == 0 && is_lasting && scene.plan.balancer == 0 {
             let promise = Promise::Reassigned(self.id, self.target.clone());
             scene.history.promises.push(promise);
         }

@@ -105,6 +105,9 @@ impl Script for Operator {
             self.is_voter
                 .extend((error == ErrorCode::None).then_some((self.asked.1, self.asked.2)));
         }
+        if !scene.history.decommissioned.is_empty() {
+            self.is_voter.clear();
+        }
         for (node, was) in &self.is_voter {
             if !self.maybe.iter().any(|it| (it.1, it.2) == (*node, !was)) {
                 scene.history.promises.push(Promise::Voter(*node, *was));

@@ -69,6 +69,10 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
         let why = "unclean does not go with a lost folder, which may hold its topic's only copy";
         refuse_above_zero(text, "unclean", why)?;
     }
+    if plan.balancer > 0 {
+        let why = "unclean does not go with a balancer, which would move its topic";
+        refuse_above_zero(text, "unclean", why)?;
+    }
     set_clocks_for_retention(text, &mut plan)?;
     if is_open_ended {
         let fault_ends = plan.faults.iter().map(|it| match it.for_ms {

@@ -56,3 +56,26 @@ fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
         );
     }
 }
+
+#[test]
+fn a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk() {
+    // The scrubber hurries in a plan with rot.
+    let plan = plan_of("brokers 5\nobservers 2\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
+    let changes_of_leader = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(&["wait", "create n0 n1", "need-one n0"], 2_000);
+        world.verbs(&["produce-much n0"; 40], 50);
+        world.verbs(&["full-disk n1"], 0);
+        world.verbs(&["produce-much n0"; 8], 50);
+        world.verbs(&["wait"], 2_000);
+        let state = |world: &World| {
+            let (id, it) = world.monitor.partitions().next().expect("it was made");
+            (id, it.leader_epoch)
+        };
+        let (id, epoch) = state(&world);
+        assert!(world.wound(0, (id, 0, 0), false));
+        world.verbs(&["wait"], 20_000);
+        state(&world).1 - epoch
+    };
+    assert_eq!([0, 753].map(|it| changes_of_leader(it) > 0), [false, true]);
+}

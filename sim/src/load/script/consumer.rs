@@ -51,6 +51,7 @@ impl Member {
             me.retried_us = Some(scene.at.now_us);
         }
         me.since_missed = me.since_missed.map(|it| it + 1);
+        me.open_heartbeats += 1;
         let says = (
             me.topics.clone(),
             me.by_regex,
@@ -85,6 +86,11 @@ impl Member {
         ),
         scene: &mut Scene,
     ) -> ErrorCode {
+        match told.error {
+            ErrorCode::None => me.open_heartbeats = 0,
+            ErrorCode::CoordinatorLoadInProgress => me.open_heartbeats -= 1,
+            _ => {}
+        }
         if told.error != ErrorCode::None || me.phase == Phase::Leaves {
             return told.error;
         }

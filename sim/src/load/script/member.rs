@@ -287,6 +287,8 @@ impl Member {
                 .retried_us
                 .is_some_and(|at_us| scene.at.sent_us < at_us + SLOW_US);
         let is_wrong = match &scene.history.groups.drill {
+            // Two earlier heartbeats may each have raised its epoch unseen, and Kafka forgives only one.
+            _ if error == ErrorCode::FencedMemberEpoch && me.open_heartbeats > 2 => false,
             Some(_) if error == ErrorCode::UnreleasedInstanceId => false,
             // An id that a consumer group has given out is in no record, and ends with its last member of that kind.
             Some(drill)

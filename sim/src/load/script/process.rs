@@ -68,6 +68,8 @@ pub(super) struct Process {
     pub since_missed: Option<u64>,
     /// When it sent the first of those, microseconds.
     pub retried_us: Option<u64>,
+    /// Its heartbeats since the last accepted one, but for those that a loading coordinator has refused.
+    pub open_heartbeats: u64,
 }
 
 /// What a process subscribes to by name.

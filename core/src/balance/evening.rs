@@ -1,0 +1,184 @@
+//! The steps that balance brokers: racks first, then the number of replicas, then bytes, then preferred leaders.
+//!
+//! No step undoes an earlier one. The first two move the fewest replicas that reach their aim, unless racks are in the
+//! way. Even bytes with the fewest moves is a bin packing problem, so that step takes the best exchange each time.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::{BrokerState, Load, Planner};
+use crate::ids::NodeId;
+
+/// A move chooses among at most this many partitions, so that a plan's time is linear in its moves.
+const SAMPLE: usize = 256;
+/// Brokers are even in bytes if they differ by no more than this part of the larger.
+const BYTES_TOLERANCE: u64 = 20;
+/// A smaller difference is never worth a move.
+const BYTES_MIN: u64 = 1 << 20;
+/// An exchange must shift at least this part of the larger replica.
+const GAIN_MIN: u64 = 10;
+
+impl Planner {
+    /// Moves replicas until the brokers that are up hold as many as each other, and about as many bytes.
+    pub fn balance_replicas(&mut self) {
+        self.spread_over_racks();
+        self.even_out(|it| it.replicas, |_| 1, Planner::move_one);
+        let tolerance = |bytes: u64| (bytes / BYTES_TOLERANCE).max(BYTES_MIN);
+        self.even_out(|it| it.bytes, tolerance, Planner::exchange);
+    }
+
+    /// Reorders replicas until the brokers that are up are the preferred leader of as many partitions. It copies nothing.
+    pub fn balance_leaders(&mut self) {
+        self.even_out(|it| it.leaders, |_| 1, Planner::hand_over_one);
+    }
+
+    fn up(&self) -> Vec<NodeId> {
+        let up = self.brokers.iter();
+        up.filter_map(|(node, it)| (it.state == BrokerState::Up).then_some(*node))
+            .collect()
+    }
+
+    /// Takes steps between the two brokers that differ most, until no pair that differs by more than the tolerance has one.
+    fn even_out(
+        &mut self,
+        measure: fn(&Load) -> u64,
+        tolerance: impl Fn(u64) -> u64,
+        step: fn(&mut Planner, NodeId, NodeId) -> bool,
+    ) {
+        let up = self.up();
+        // A search that finds no step reads all of a broker's partitions, so it is repeated only once for each round.
+        let (mut stuck, mut has_stepped) = (BTreeSet::new(), false);
+        while !self.is_full() {
+            let pairs = up
+                .iter()
+                .flat_map(|from| up.iter().map(move |to| (*from, *to)));
+            let uneven = pairs.filter(|it| !stuck.contains(it)).filter_map(|pair| {
+                let [more, less] = [pair.0, pair.1].map(|it| measure(&self.brokers[&it].load));
+                (more > less + tolerance(more)).then(|| (more - less, pair))
+            });
+            match uneven.min_by_key(|it| Reverse(it.0)) {
+                Some((_, (from, to))) if step(self, from, to) => has_stepped = true,
+                Some((_, pair)) => drop(stuck.insert(pair)),
+                None if std::mem::take(&mut has_stepped) => stuck.clear(),
+                None => return,
+            }
+        }
+    }
+
+    /// Gives each partition a replica in every rack before any rack has two (KIP-36).
+    fn spread_over_racks(&mut self) {
+        let up = self.up();
+        // While racks are being set one broker at a time, every partition would move to the first.
+        if up.iter().any(|it| self.brokers[it].rack.is_none()) {
+            return;
+        }
+        for index in 0..self.partitions.len() {
+            while self.partitions[index].is_settled && !self.is_full() {
+                let replicas = &self.partitions[index].replicas;
+                let held = |node: &&NodeId| self.brokers[*node].load.replicas;
+                let in_rack = |node: &NodeId| self.in_rack_of(*node, replicas);
+                let crowded = replicas.iter().filter(|it| in_rack(it) > 1);
+                let vacant = up.iter().filter(|it| in_rack(it) == 0);
+                match crowded.max_by_key(held).zip(vacant.min_by_key(held)) {
+                    Some((&from, &to)) => self.replace(index, from, to),
+                    None => break,
+                }
+            }
+        }
+    }
+
+    /// Whether this replica of a partition may move, and leave the partition spread over racks no worse.
+    fn may_move(&self, index: usize, from: NodeId, to: NodeId) -> bool {
+        let partition = &self.partitions[index];
+        let in_rack = |node| self.in_rack_of(node, &partition.replicas);
+        partition.is_settled
+            && !partition.replicas.contains(&to)
+            && (self.brokers[&from].rack == self.brokers[&to].rack || in_rack(to) < in_rack(from))
+    }
+
+    fn replace(&mut self, index: usize, from: NodeId, to: NodeId) {
+        let replicas = self.partitions[index].replicas.iter();
+        let replicas = replicas.map(|it| if *it == from { to } else { *it });
+        self.set(index, replicas.collect());
+    }
+
+    /// Up to [`SAMPLE`] of a broker's partitions that are `wanted`. Successive samples begin at scattered places.
+    fn sample(&mut self, node: NodeId, wanted: impl Fn(&Planner, usize) -> bool) -> Vec<usize> {
+        // A large prime visits every index before it repeats one.
+        self.cursor = (self.cursor + 1_000_003) % self.partitions.len().max(1);
+        let held = &self.brokers[&node].partitions;
+        let all = held.range(self.cursor..).chain(held.range(..self.cursor));
+        let wanted = all.copied().filter(|it| wanted(self, *it));
+        wanted.take(SAMPLE).collect()
+    }
+
+    /// How much more of this partition's topic `from` has than `to`.
+    fn topic_surplus(&self, index: usize, pair: [NodeId; 2], measure: fn(&Load) -> u64) -> i64 {
+        let topic = self.partitions[index].topic;
+        let [from, to] = pair.map(|it| self.brokers[&it].by_topic.get(&topic).map_or(0, measure));
+        from as i64 - to as i64
+    }
+
+    /// Moves one replica, of the size that would also even out the bytes if all further moves between the two had it.
+    fn move_one(&mut self, from: NodeId, to: NodeId) -> bool {
+        let [more, less] = [from, to].map(|it| self.brokers[&it].load);
+        let ideal = more.bytes.saturating_sub(less.bytes) / (more.replicas - less.replicas);
+        let candidates = self.sample(from, |planner, it| planner.may_move(it, from, to));
+        let best = candidates.into_iter().min_by_key(|index| {
+            let surplus = self.topic_surplus(*index, [from, to], |it| it.replicas);
+            let misfit = self.partitions[*index].bytes.abs_diff(ideal) / BYTES_MIN;
+            (misfit, Reverse(surplus))
+        });
+        best.map(|index| self.replace(index, from, to)).is_some()
+    }
+
+    /// Exchanges a replica of `from` for a smaller one of `to`, or for none if `from` has more replicas.
+    fn exchange(&mut self, from: NodeId, to: NodeId) -> bool {
+        let [more, less] = [from, to].map(|it| self.brokers[&it].load);
+        let movable = |from: NodeId, to| {
+            let held = self.brokers[&from].partitions.iter().copied();
+            let movable = held.filter(|it| self.may_move(*it, from, to));
+            Vec::from_iter(movable.map(|it| (self.partitions[it].bytes, Some(it))))
+        };
+        let (gap, mut returns) = (more.bytes - less.bytes, movable(to, from));
+        returns.extend((more.replicas > less.replicas).then_some((0, None)));
+        returns.sort_unstable();
+        let exchanges = movable(from, to).into_iter().flat_map(|(bytes, index)| {
+            let at = returns.partition_point(|it| it.0 + gap / 2 < bytes);
+            let nearest = returns.iter().skip(at.saturating_sub(1)).take(2);
+            nearest.filter_map(move |(back_bytes, back)| {
+                let gain = bytes.checked_sub(*back_bytes)?;
+                let is_worth = (1..gap).contains(&gain) && gain >= bytes / GAIN_MIN;
+                is_worth.then_some((gap.abs_diff(2 * gain), bytes, index?, *back))
+            })
+        });
+        let Some((_, _, index, back)) = exchanges.min() else {
+            return false;
+        };
+        if back.is_some() && self.originals.len() + 2 > self.changes_max {
+            return false;
+        }
+        self.replace(index, from, to);
+        back.into_iter().for_each(|it| self.replace(it, to, from));
+        true
+    }
+
+    /// Makes `to` the preferred leader of one partition in place of `from`.
+    fn hand_over_one(&mut self, from: NodeId, to: NodeId) -> bool {
+        let candidates = self.sample(from, |planner, index| {
+            let it = &planner.partitions[index];
+            it.is_settled && it.replicas[0] == from && it.replicas.contains(&to)
+        });
+        let best = candidates.into_iter().max_by_key(|index| {
+            let surplus = self.topic_surplus(*index, [from, to], |it| it.leaders);
+            (surplus, self.originals.contains_key(index))
+        });
+        let Some(index) = best else {
+            return false;
+        };
+        let mut replicas = self.partitions[index].replicas.clone();
+        replicas.sort_by_key(|it| *it != to);
+        self.set(index, replicas);
+        true
+    }
+}

@@ -1,0 +1,209 @@
+//! Chooses which replicas to move, for `seedlog cluster reassign`, `seedlog cluster rebalance` and the controller.
+//!
+//! A [`Planner`] holds a model of the cluster, and each of its steps changes replica lists in that model. Every step is
+//! greedy, and none leaves a partition in fewer racks than it needs to. `evening.rs` has the steps that balance the load.
+
+mod evening;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ids::NodeId;
+
+/// What a plan may do with a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerState {
+    /// It takes replicas and gives them up.
+    Up,
+    /// It keeps its replicas, and takes no more.
+    Down,
+    /// It is to lose all its replicas.
+    Draining,
+}
+
+/// A broker of the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Broker {
+    /// Its id.
+    pub node: NodeId,
+    /// Its `broker.rack`.
+    pub rack: Option<String>,
+    /// What a plan may do with it.
+    pub state: BrokerState,
+}
+
+/// A partition of the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Partition {
+    /// Any number that the partitions of one topic share.
+    pub topic: usize,
+    /// The preferred leader is first. For a partition that is being reassigned, this is the target.
+    pub replicas: Vec<NodeId>,
+    /// The size of one replica, or 0 if it is unknown.
+    pub bytes: u64,
+    /// All replicas are in sync, and no reassignment is under way. Only such a partition moves for balance.
+    pub is_settled: bool,
+}
+
+/// What a broker holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    /// The number of its replicas.
+    pub replicas: u64,
+    /// The partitions whose preferred leader it is.
+    pub leaders: u64,
+    /// The size of its replicas.
+    pub bytes: u64,
+}
+
+impl Load {
+    /// This load with one more replica, or one fewer.
+    fn counting(self, is_leader: bool, bytes: u64, adds: bool) -> Load {
+        let change = |total: u64, by| if adds { total + by } else { total - by };
+        Load {
+            replicas: change(self.replicas, 1),
+            leaders: change(self.leaders, is_leader.into()),
+            bytes: change(self.bytes, bytes),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Holder {
+    rack: Option<String>,
+    state: BrokerState,
+    load: Load,
+    by_topic: BTreeMap<usize, Load>,
+    partitions: BTreeSet<usize>,
+}
+
+impl Holder {
+    fn new(rack: Option<String>, state: BrokerState) -> Holder {
+        Holder {
+            rack,
+            state,
+            load: Load::default(),
+            by_topic: BTreeMap::new(),
+            partitions: BTreeSet::new(),
+        }
+    }
+}
+
+/// A plan in the making. It names a partition by its index in the list that it was made with.
+#[derive(Clone, Debug)]
+pub struct Planner {
+    brokers: BTreeMap<NodeId, Holder>,
+    partitions: Vec<Partition>,
+    /// The first replica lists of the partitions that have changed.
+    originals: BTreeMap<usize, Vec<NodeId>>,
+    changes_max: usize,
+    /// Where the next sample of a broker's partitions begins.
+    cursor: usize,
+}
+
+impl Planner {
+    /// Begins a plan that changes at most `changes_max` partitions. A broker that only a partition names is draining.
+    pub fn new(brokers: Vec<Broker>, partitions: Vec<Partition>, changes_max: usize) -> Planner {
+        let holders = brokers.into_iter();
+        let mut planner = Planner {
+            brokers: holders
+                .map(|it| (it.node, Holder::new(it.rack, it.state)))
+                .collect(),
+            partitions,
+            originals: BTreeMap::new(),
+            changes_max,
+            cursor: 0,
+        };
+        (0..planner.partitions.len()).for_each(|index| planner.count(index, true));
+        planner
+    }
+
+    /// The partitions that the plan changes, with their new replicas.
+    pub fn changes(&self) -> impl Iterator<Item = (usize, &[NodeId])> {
+        let each = self.originals.keys();
+        each.map(|index| (*index, &self.partitions[*index].replicas[..]))
+    }
+
+    /// What each broker holds once the plan is carried out.
+    pub fn loads(&self) -> BTreeMap<NodeId, Load> {
+        let each = self.brokers.iter();
+        each.map(|(node, it)| (*node, it.load)).collect()
+    }
+
+    /// Gives a partition `factor` replicas, none of them on a draining broker. It copies as little as it can, then spreads
+    /// over racks, then prefers brokers with little load. Returns false if too few brokers are up or the plan is full.
+    pub fn place(&mut self, index: usize, factor: usize) -> bool {
+        let before = self.partitions[index].replicas.clone();
+        let drains = |node: &NodeId| self.brokers[node].state == BrokerState::Draining;
+        if before.len() == factor && !before.iter().any(drains) {
+            return true;
+        }
+        if self.is_full() {
+            return false;
+        }
+        self.count(index, false);
+        let picked = self.pick(&before, factor);
+        self.count(index, true);
+        picked.map(|it| self.set(index, it)).is_some()
+    }
+
+    fn pick(&self, before: &[NodeId], factor: usize) -> Option<Vec<NodeId>> {
+        let mut picked = Vec::new();
+        while picked.len() < factor {
+            let may_hold = |(node, it): &(&NodeId, &Holder)| match it.state {
+                _ if picked.contains(*node) => false,
+                BrokerState::Up => true,
+                BrokerState::Down => before.contains(node),
+                BrokerState::Draining => false,
+            };
+            let rank = |(node, it): &(&NodeId, &Holder)| {
+                let (is_new, is_down) = (!before.contains(node), it.state == BrokerState::Down);
+                let load = (it.load.replicas, it.load.bytes);
+                (is_new, is_down, self.in_rack_of(**node, &picked), load)
+            };
+            picked.push(*self.brokers.iter().filter(may_hold).min_by_key(rank)?.0);
+        }
+        picked.sort_by_key(|node| {
+            let broker = &self.brokers[node];
+            (broker.state == BrokerState::Down, broker.load.leaders)
+        });
+        Some(picked)
+    }
+
+    /// How many of these replicas are in the rack of `node`.
+    fn in_rack_of(&self, node: NodeId, replicas: &[NodeId]) -> usize {
+        let rack = &self.brokers[&node].rack;
+        let each = replicas.iter();
+        each.filter(|it| self.brokers[it].rack == *rack).count()
+    }
+
+    fn is_full(&self) -> bool {
+        self.originals.len() >= self.changes_max
+    }
+
+    fn set(&mut self, index: usize, replicas: Vec<NodeId>) {
+        self.count(index, false);
+        let before = std::mem::replace(&mut self.partitions[index].replicas, replicas);
+        if *self.originals.entry(index).or_insert(before) == self.partitions[index].replicas {
+            self.originals.remove(&index);
+        }
+        self.count(index, true);
+    }
+
+    /// Adds a partition to the loads of its brokers, or takes it from them.
+    fn count(&mut self, index: usize, adds: bool) {
+        let partition = &self.partitions[index];
+        for (nth, node) in partition.replicas.iter().enumerate() {
+            let broker = self.brokers.entry(*node);
+            let broker = broker.or_insert_with(|| Holder::new(None, BrokerState::Draining));
+            let of_topic = broker.by_topic.entry(partition.topic).or_default();
+            *of_topic = of_topic.counting(nth == 0, partition.bytes, adds);
+            broker.load = broker.load.counting(nth == 0, partition.bytes, adds);
+            match adds {
+                true => broker.partitions.insert(index),
+                false => broker.partitions.remove(&index),
+            };
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Checks each peer's status for signs that this data directory, or the peer's, no longer belongs to the quorum's history.
+//!
+//! Two operations cut that history. A directory that is restored from an older copy has forgotten its promises. And
+//! `seedlog recover` begins a new quorum from one survivor, which may lack what the former voters have committed.
+
+use std::collections::BTreeMap;
+
+use super::election::{within, SESSION_MS};
+use crate::broker::NodeState;
+use crate::contract::peer::{Address, FormerProcess, Recovery, Registration, Status};
+use crate::contract::{HaltCause, ShardEvent};
+use crate::ids::NodeId;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// What this node knows of recoveries, and of its own and its peers' earlier processes.
+#[derive(Clone, Debug)]
+pub struct Lineage {
+    /// The last recovery that this node is part of, and the one in its local store.
+    recovery: Recovery,
+    durable: Recovery,
+    /// The nodes that do not know that recovery, and when they were last heard.
+    outdated: BTreeMap<NodeId, Instant>,
+    /// The last epoch and the end of the metadata log, once it is open.
+    log: Option<(i32, i64)>,
+    /// How far the directory was at this start.
+    at_start: FormerProcess,
+    /// How far each peer's previous process had come.
+    former: BTreeMap<NodeId, FormerProcess>,
+}
+
+impl Lineage {
+    pub fn new(turn: &Turn, state: &NodeState) -> Lineage {
+        Lineage {
+            recovery: state.recovery.clone(),
+            durable: state.recovery.clone(),
+            outdated: BTreeMap::new(),
+            log: None,
+            at_start: FormerProcess {
+                directory: turn.config.directory_id,
+                epoch: state.vote_epoch,
+                has_voted: state.voted_for != NodeId::NONE,
+                applied: 0,
+            },
+            former: BTreeMap::new(),
+        }
+    }
+
+    /// The recovery that the local store is to hold.
+    pub fn recovery(&self) -> &Recovery {
+        &self.recovery
+    }
+
+    /// The recovery that a status names.
+    pub fn durable(&self) -> &Recovery {
+        &self.durable
+    }
+
+    /// Records the metadata log's last epoch and end, and what the local store holds unless it is being written.
+    pub fn advance(&mut self, turn: &mut Turn, log: (i32, i64), stored: Option<&NodeState>) {
+        if self.log.replace(log).is_none() {
+            self.at_start.applied = log.1;
+            let is_unfinished = log.0 < self.recovery.epoch && self.recovery.epoch > 0;
+            turn.out
+                .notes
+                .extend(is_unfinished.then(|| event_of(&self.recovery)));
+        }
+        if let Some(stored) = stored.filter(|it| it.recovery != self.durable) {
+            self.durable = stored.recovery.clone();
+        }
+    }
+
+    /// Whether the sender of a status that names `theirs` is in the same quorum. This node joins a newer recovery if its
+    /// log holds nothing that the survivor lacked.
+    ///
+    /// # Errors
+    /// The cause of the halt if it cannot join.
+    pub fn meet(
+        &mut self,
+        turn: &mut Turn,
+        from: NodeId,
+        theirs: &Recovery,
+    ) -> Result<bool, HaltCause> {
+        let Some(log) = self.log else {
+            return Ok(false);
+        };
+        let age = |it: &Recovery| (it.epoch, it.directory);
+        if age(theirs) < age(&self.recovery) {
+            self.outdated.insert(from, turn.now.mono);
+            return Ok(false);
+        }
+        if age(theirs) > age(&self.recovery) {
+            let is_new = log.1 == 0;
+            if !is_new && theirs.lost.contains(&turn.config.node) {
+                return Err(HaltCause::LostInRecovery(theirs.survivor));
+            }
+            let is_ahead = log > (theirs.last_epoch, theirs.end);
+            if !is_new && (is_ahead || theirs.previous_epoch != self.recovery.epoch) {
+                return Err(HaltCause::AheadOfRecovery(theirs.survivor));
+            }
+            self.recovery = theirs.clone();
+            turn.out.notes.push(event_of(theirs));
+        }
+        Ok(true)
+    }
+
+    /// The nodes that must be told of the recovery, although nothing else counts them.
+    pub fn outdated<'a>(&'a self, turn: &'a Turn) -> impl Iterator<Item = NodeId> + 'a {
+        let heard = self.outdated.iter();
+        heard.filter_map(|(node, at)| within(Some(*at), SESSION_MS, turn).then_some(*node))
+    }
+
+    /// Remembers how far a peer's process had come, because another process of that peer is heard.
+    pub fn remember(&mut self, node: NodeId, former: FormerProcess) {
+        self.former.insert(node, former);
+    }
+
+    /// How far the previous process of `node` had come, if this process has heard it.
+    pub fn former(&self, node: NodeId) -> FormerProcess {
+        self.former.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Whether a peer's status shows that an earlier process had more on its disk than this one found there. Everything that
+    /// a status names is durable before it is sent.
+    pub fn has_forgotten(&self, turn: &Turn, status: &Status) -> bool {
+        let (then, now) = (status.receiver_before, self.at_start);
+        let has_forgotten_vote = (then.epoch, then.has_voted) > (now.epoch, now.has_voted);
+        then.directory == now.directory
+            && (has_forgotten_vote || then.applied > now.applied)
+            && !planted!(turn, CopyOfLastRunPasses)
+    }
+}
+
+/// Whether a peer's metadata has a start of this node that its own directory does not count. `registered_at` is the offset
+/// of the last registration that the directory knows.
+pub fn has_later_start(
+    status: &Status,
+    me: Address,
+    own: &Registration,
+    registered_at: i64,
+) -> bool {
+    let known = status.receiver;
+    status.applied >= registered_at
+        && ![0, me.incarnation].contains(&known.incarnation)
+        && (known.directory != own.directory || known.starts >= own.starts)
+}
+
+/// What the sender of a status had on its disk.
+pub fn progress_of(status: &Status) -> FormerProcess {
+    FormerProcess {
+        directory: status.registration.directory,
+        epoch: status.epoch,
+        has_voted: status.voted_for != NodeId::NONE,
+        applied: status.applied,
+    }
+}
+
+fn event_of(recovery: &Recovery) -> ShardEvent {
+    ShardEvent::Recovery {
+        survivor: recovery.survivor,
+        lost: recovery.lost.clone(),
+    }
+}

@@ -1,0 +1,161 @@
+//! `seedlog cluster decommission`: marks a node, and watches while the controller drains and removes it.
+
+use std::time::Duration;
+
+use clap::Args;
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
+use serde_json::json;
+
+use super::model;
+use super::rebalance::{delete, rate, set};
+use crate::cli::error::CommandError;
+use crate::cli::output::{bar_of, ids, Output};
+use crate::client::cluster::{self, call, Partitions};
+use crate::client::error::{check_code, with_retries, ClientError};
+use crate::client::routing::{join_host_port, Client};
+use crate::client::topics::alter_configs;
+use crate::logging::writer::report_error;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Args, Debug)]
+pub struct Decommission {
+    /// Node id.
+    pub node: i32,
+    /// Limit the traffic of each broker for moves, in bytes per second. The cluster keeps the value. Without one, the
+    /// controller uses 100MiB.
+    #[arg(long, value_name = "BYTES", value_parser = rate)]
+    throttle: Option<u64>,
+    /// Return at once. The controller goes on without the command.
+    #[arg(long)]
+    no_wait: bool,
+    /// Keep the node after all. The moves that have begun go on.
+    #[arg(long, conflicts_with_all = ["throttle", "no_wait"])]
+    cancel: bool,
+}
+
+/// Runs `cluster decommission` for a node that the controller knows.
+pub fn decommission(
+    client: &mut Client,
+    options: &Decommission,
+    output: Output,
+) -> Result<(), CommandError> {
+    let (node, id) = (NodeId(options.node), options.node);
+    let say = |text: &str| output.print_line(text, json!({"message": text}));
+    if options.cancel {
+        mark(client, node, delete(DECOMMISSIONING))?;
+        return say(&format!("node {id} stays in the cluster"));
+    }
+    if let Some(rate) = options.throttle {
+        alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
+    }
+    mark(client, node, set(DECOMMISSIONING, true))?;
+    say(&format!(
+        "node {id} is being decommissioned; the controller goes on if this command ends"
+    ))?;
+    if options.no_wait {
+        return Ok(());
+    }
+    let voters = wait(client, node)?;
+    say(&format!(
+        "node {id} is decommissioned, and its process ends; the voters are {}",
+        ids(&voters)
+    ))
+}
+
+fn mark(client: &mut Client, node: NodeId, change: ConfigChange) -> Result<(), ClientError> {
+    let resource = ConfigChanges {
+        resource_type: RESOURCE_BROKER,
+        resource_name: node.0.to_string(),
+        configs: vec![change],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        validate_only: false,
+    };
+    let results = call!(client, IncrementalAlterConfigs, request).results;
+    let what = format!("node {}", node.0);
+    let mut results = results.iter();
+    results.try_for_each(|it| check_code(it.error, &what, it.error_message.as_deref()))
+}
+
+fn address_of(broker: &DescribedBroker) -> String {
+    join_host_port(broker.host.as_deref().unwrap_or_default(), broker.port)
+}
+
+/// Whether the node is marked, and then the quorum and all partitions. In this order, a node that has lost its mark and is
+/// still in the quorum has been kept.
+fn look(
+    client: &mut Client,
+    node: NodeId,
+) -> Result<(bool, DescribedQuorum, Partitions), ClientError> {
+    let is_marked = model::decommissioning(client)?.contains(&node);
+    Ok((
+        is_marked,
+        cluster::quorum(client)?,
+        cluster::partitions(client)?,
+    ))
+}
+
+/// Waits until the controller no longer knows the node. Returns the voters then.
+fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> {
+    let bar = bar_of(0, "{wide_bar} {pos} of {len} replicas moved, {eta} left");
+    let (mut was_marked, mut reported) = (false, None);
+    let brokers = cluster::cluster(client)?.brokers.into_iter();
+    let others = Vec::from_iter(
+        brokers
+            .filter(|it| it.node != node)
+            .map(|it| address_of(&it)),
+    );
+    loop {
+        // The controller may change, and the broker that this command asks may be the one that goes.
+        let (is_marked, quorum, mut left) = with_retries(|| {
+            look(client, node).map_err(|error| {
+                if let Some(Ok(other)) = error
+                    .is_unreachable()
+                    .then(|| Client::connect(&others.join(",")))
+                {
+                    *client = other;
+                }
+                error.retriable()
+            })
+        })?;
+        let mut nodes = quorum.voters.iter().chain(&quorum.observers);
+        if nodes.all(|it| it.node != node) {
+            return Ok(quorum.voters.iter().map(|it| it.node).collect());
+        }
+        if was_marked && !is_marked {
+            return Err(CommandError::failed(
+                "another command has cancelled the decommissioning",
+            ));
+        }
+        was_marked = is_marked;
+        left.retain(|_, it| it.replicas.contains(&node));
+        let total = bar.length().unwrap_or(0).max(left.len() as u64);
+        bar.set_length(total);
+        bar.set_position(total - left.len() as u64);
+        let obstacle = obstacle(&left, node);
+        if let Some(text) = obstacle.as_ref().filter(|_| obstacle != reported) {
+            bar.suspend(|| report_error(text));
+        }
+        reported = obstacle;
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// What keeps one of the node's partitions from moving, and needs the operator.
+fn obstacle(left: &Partitions, node: NodeId) -> Option<String> {
+    left.iter().find_map(|(key, it)| {
+        let is_awaited = |other: &&NodeId| **other != node && it.isr.len() < 2;
+        match it.offline_replicas.iter().find(is_awaited) {
+            _ if it.leader == NodeId::NONE => Some(format!(
+                "{key} has no leader to copy from: start one of its brokers, or give its records up with \
+                 `seedlog cluster elect {key} --unclean`"
+            )),
+            Some(NodeId(down)) => Some(format!("{key} may have to wait for broker {down}, which is down")),
+            None => None,
+        }
+    })
+}

@@ -1,0 +1,82 @@
+//! Tests of `seedlog cluster rebalance` and `seedlog cluster decommission` on real processes.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::cluster::{consumed, member, produce};
+use crate::operate::{run, wait_for_output};
+use crate::process::*;
+
+fn node(data: &Path, ports: usize, id: usize) -> Command {
+    let more = "--cluster-id test --format-if-empty --shards 1";
+    member(&data.join(id.to_string()), ports, id, more)
+}
+
+fn wait_for_members(broker: &Broker, wanted: &str, count: usize) {
+    let members = || run(broker, "cluster members");
+    until(members, |it| it.matches(wanted).count() == count);
+}
+
+#[test]
+fn a_fourth_broker_is_filled_and_then_takes_the_place_of_a_voter() {
+    let data = scratch_dir("rebalance");
+    let [first, second, _third] = [1, 2, 3]
+        .map(|id| spawned(&mut node(&data, 8200, id)))
+        .map(ready);
+    run(&first, "topic create t --partitions 8");
+    produce(&first, 0..100);
+    let refusal = client_refused(&first, &words("cluster decommission 1"));
+    assert!(
+        refusal.contains("topic 't' has 3 replicas, and only 2"),
+        "{refusal}"
+    );
+    let fourth = started(&mut node(&data, 8200, 4));
+    wait_for_output(&first, "cluster status", "8 of 8");
+    wait_for_members(&first, "\tup\t", 4);
+
+    let plan = run(&first, "cluster rebalance --dry-run");
+    assert!(
+        plan.contains("broker 4\tup\treplicas=0->6 leaders=0->2"),
+        "{plan}"
+    );
+    assert!(plan.contains(": 6 replicas with"), "{plan}");
+    assert!(run(&first, "cluster members").contains("replicas=0"));
+    assert!(run(&first, "cluster rebalance").ends_with("the cluster is balanced\n"));
+    wait_for_members(&second, "replicas=6 leads=2", 4);
+    assert!(run(&first, "cluster rebalance").contains("no move would improve"));
+
+    // The command's own broker is the one that goes.
+    assert!(run(&first, "cluster decommission 1").contains("the voters are 2,3,4"));
+    wait_for_members(&second, "replicas=8", 3);
+    assert_eq!(consumed(&fourth, ""), Vec::from_iter(0..100));
+    drop(first);
+    assert!(failed(&output_of(&mut node(&data, 8200, 1))).contains("was decommissioned"));
+    fs::remove_dir_all(data.join("1")).expect("removed");
+    let again = started(&mut node(&data, 8200, 1));
+    wait_for_members(&again, "replicas=0", 1);
+    drop((again, second, _third, fourth));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn the_controller_fills_a_broker_that_joins_and_replaces_one_that_is_gone() {
+    let data = scratch_dir("auto-rebalance");
+    let voters = [1, 2, 3]
+        .map(|id| spawned(&mut node(&data, 8220, id)))
+        .map(ready);
+    let any = &voters[0];
+    run(any, "topic create t --partitions 8");
+    produce(any, 0..100);
+    let refusal = client_refused(any, &words("cluster rebalance --auto on --auto-delay soon"));
+    assert!(refusal.contains("must be a number"), "{refusal}");
+    run(any, "cluster rebalance --auto on --auto-delay 1s");
+    assert!(client_refused(any, &words("cluster downgrade --to 3")).contains("auto.replica"));
+    let mut fourth = started(&mut node(&data, 8220, 4));
+    wait_for_members(any, "replicas=6 leads=2", 4);
+    assert_eq!(stop(&mut fourth, "-KILL"), None);
+    wait_for_members(any, "replicas=8", 3);
+    assert_eq!(consumed(any, ""), Vec::from_iter(0..100));
+    drop(voters);
+    fs::remove_dir_all(&data).expect("removed");
+}
