@@ -167,6 +167,8 @@ def a_full_disk(prometheus: Prometheus) -> None:
         ballast.write_bytes(bytes(64 << 20))
     except OSError as error:
         assert error.errno == errno.ENOSPC
+    warning = "the disk of broker 3 is full"
+    wait_until("a warning of `cluster status`", lambda: warning in attempt("cluster status").stderr)
     keyed = "".join(f"{key}:{'x' * 5_000}\n" for key in range(40))
 
     def has_failed_to_write() -> bool:
@@ -186,6 +188,8 @@ def a_full_disk(prometheus: Prometheus) -> None:
 def a_broker_down(prometheus: Prometheus) -> None:
     seedlog("topic create lonely -p 1 -r 1")
     seedlog("cluster reassign lonely --replicas 3 --wait")
+    seedlog("produce lonely", "click\n")
+    seedlog("consume lonely -g loners --until-end")
     THREE.stop(signal.SIGKILL)
     health("broker-down", "broker 3")
     health("offline", "lonely/0")
@@ -193,6 +197,7 @@ def a_broker_down(prometheus: Prometheus) -> None:
     prometheus.wait_for_alert("SeedlogBrokerFenced", broker="3")
     prometheus.wait_for_alert("SeedlogOfflinePartitions")
     prometheus.wait_for_alert("SeedlogUnderReplicated")
+    prometheus.wait_for_alert("SeedlogGroupLagUnknown")
     for survivor in (ONE, TWO):
         logged([survivor], "broker_fenced", node=3, level="WARN")
         logged([survivor], "partition_offline", partitions=["lonely/0"])

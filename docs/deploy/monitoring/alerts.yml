@@ -129,6 +129,14 @@ groups:
           summary: "Group {{ $labels.group }} lags by {{ $value }} records"
           runbook: docs/monitoring.md#seedloggrouplagging
 
+      - alert: SeedlogGroupLagUnknown
+        expr: seedlog_group_scraped == 0 unless seedlog_quorum_leader == -1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot report the lag of some groups"
+          runbook: docs/monitoring.md#seedloggrouplagunknown
+
       - alert: SeedlogPoolFull
         expr: max by (job, instance, pool) (seedlog_pool_used_bytes / seedlog_pool_max_bytes) > 0.7
         for: 10m

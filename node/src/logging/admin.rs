@@ -22,7 +22,8 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// What a request asks for.
 #[derive(Debug)]
 pub enum Action {
-    Change(String),
+    /// Two descriptions: for a request that has succeeded, and for any other.
+    Change { done: String, failed: String },
     /// A Metadata request names these unknown topics, and allows the broker to create them.
     AutoCreate(Vec<String>),
 }
@@ -39,34 +40,37 @@ fn of_each<T>(verb: &str, items: &[T], describe: impl Fn(&T) -> String) -> Strin
     format!("{verb} {}", listed(items.iter().map(describe), items.len()))
 }
 
-/// A config as `name=value`. The broker has no secret configs, but a user may try to set one of Kafka's.
-fn config(name: &str, operator: &str, value: Option<&str>) -> String {
-    let is_secret = ["password", "secret", "jaas", "ssl."]
+/// Whether a description has the values of configs. The broker accepts no secret config, but a user may try to set one.
+#[derive(Clone, Copy)]
+enum Values {
+    Shown,
+    Hidden,
+}
+
+impl Values {
+    /// A config as `name=value`.
+    fn config(self, name: &str, operator: &str, value: Option<&str>) -> String {
+        let value = match self {
+            Values::Shown => value.unwrap_or("null"),
+            Values::Hidden => "[hidden]",
+        };
+        format!("{}{operator}{}", shortened(name), shortened(value))
+    }
+}
+
+fn new_configs(configs: &[NewConfig], values: Values) -> String {
+    let each = configs
         .iter()
-        .any(|it| name.contains(it));
-    let value = if is_secret {
-        "[hidden]"
-    } else {
-        value.unwrap_or("null")
-    };
-    format!("{}{operator}{}", shortened(name), shortened(value))
+        .map(|it| values.config(&it.name, "=", it.value.as_deref()));
+    listed(each, configs.len())
 }
 
-fn new_configs(configs: &[NewConfig]) -> String {
-    listed(
-        configs
-            .iter()
-            .map(|it| config(&it.name, "=", it.value.as_deref())),
-        configs.len(),
-    )
-}
-
-fn changed_configs(changes: &[ConfigChange]) -> String {
+fn changed_configs(changes: &[ConfigChange], values: Values) -> String {
     let each = changes.iter().map(|it| match it.operation {
         OPERATION_DELETE => format!("delete {}", shortened(&it.name)),
-        OPERATION_APPEND => config(&it.name, "+=", it.value.as_deref()),
-        OPERATION_SUBTRACT => config(&it.name, "-=", it.value.as_deref()),
-        _ => config(&it.name, "=", it.value.as_deref()),
+        OPERATION_APPEND => values.config(&it.name, "+=", it.value.as_deref()),
+        OPERATION_SUBTRACT => values.config(&it.name, "-=", it.value.as_deref()),
+        _ => values.config(&it.name, "=", it.value.as_deref()),
     });
     listed(each, changes.len())
 }
@@ -82,7 +86,7 @@ fn resource(kind: i8, name: &str, configs: &str) -> String {
     format!("{kind} {} ({configs})", shortened(name))
 }
 
-fn new_topic(topic: &NewTopic) -> String {
+fn new_topic(topic: &NewTopic, values: Values) -> String {
     let numbers = [
         (
             "partitions",
@@ -92,7 +96,7 @@ fn new_topic(topic: &NewTopic) -> String {
     ];
     let numbers = numbers.iter().filter(|it| it.1 > 0);
     let mut given = Vec::from_iter(numbers.map(|(name, value)| format!("{name}={value}")));
-    given.extend((!topic.configs.is_empty()).then(|| new_configs(&topic.configs)));
+    given.extend((!topic.configs.is_empty()).then(|| new_configs(&topic.configs, values)));
     match given.is_empty() {
         true => shortened(&topic.name),
         false => format!("{} ({})", shortened(&topic.name), given.join(", ")),
@@ -100,10 +104,10 @@ fn new_topic(topic: &NewTopic) -> String {
 }
 
 /// Describes a request that changes topics, configs or groups.
-fn data_change(request: &Request, image: &Image) -> Option<String> {
+fn data_change(request: &Request, image: &Image, values: Values) -> Option<String> {
     Some(match request {
         Request::CreateTopics(it) if !it.validate_only => {
-            of_each("create topic", &it.topics, new_topic)
+            of_each("create topic", &it.topics, |it| new_topic(it, values))
         }
         Request::DeleteTopics(it) => of_each("delete topic", &it.topics, |topic| {
             let known = image.topics().get(&topic.id).map(|it| it.name());
@@ -132,7 +136,7 @@ fn data_change(request: &Request, image: &Image) -> Option<String> {
                 resource(
                     it.resource_type,
                     &it.resource_name,
-                    &new_configs(&it.configs),
+                    &new_configs(&it.configs, values),
                 )
             })
         }
@@ -141,7 +145,7 @@ fn data_change(request: &Request, image: &Image) -> Option<String> {
                 resource(
                     it.resource_type,
                     &it.resource_name,
-                    &changed_configs(&it.configs),
+                    &changed_configs(&it.configs, values),
                 )
             })
         }
@@ -208,9 +212,14 @@ pub fn action(request: &Request, image: &Image) -> Option<Action> {
             let unknown = Vec::from_iter(unknown.take(ITEMS_MAX).map(shortened));
             (!unknown.is_empty()).then_some(Action::AutoCreate(unknown))
         }
-        _ => data_change(request, image)
-            .or_else(|| cluster_change(request))
-            .map(Action::Change),
+        _ => {
+            let text =
+                |values| data_change(request, image, values).or_else(|| cluster_change(request));
+            Some(Action::Change {
+                done: text(Values::Shown)?,
+                failed: text(Values::Hidden)?,
+            })
+        }
     }
 }
 
@@ -246,7 +255,7 @@ impl AdminLog {
         let pending = Pending {
             action,
             api,
-            client_id: client_id.into(),
+            client_id: shortened(client_id),
             address,
         };
         self.pending.entry(conn).or_default().insert(call, pending);
@@ -262,8 +271,8 @@ impl AdminLog {
         let Some(pending) = self.pending.get_mut(&conn).and_then(|it| it.remove(&call)) else {
             return;
         };
-        let (text, mut errors) = match &pending.action {
-            Action::Change(text) => (text.clone(), Vec::new()),
+        let (done, failed) = match &pending.action {
+            Action::Change { done, failed } => (done, failed),
             Action::AutoCreate(names) => {
                 let exists = |name: &&String| image.named(name).is_some();
                 let created = Vec::from_iter(names.iter().filter(exists));
@@ -274,25 +283,26 @@ impl AdminLog {
                 return;
             }
         };
+        let mut errors = Vec::new();
         for_each_error(response, |code| {
             if !errors.contains(&code.name()) {
                 errors.push(code.name());
             }
         });
         match errors.is_empty() {
-            true => self.done.log_line(pending.line(&text, "ok").of(self.label)),
+            true => self.done.log_line(pending.line(done, "ok").of(self.label)),
             false => self
                 .failed
-                .log_line(pending.line(&text, &errors.join(",")).of(self.label)),
+                .log_line(pending.line(failed, &errors.join(",")).of(self.label)),
         }
     }
 
     /// Logs the requests of a connection that has closed. They may still take effect.
     pub fn close(&mut self, conn: ConnId) {
         for pending in self.pending.remove(&conn).unwrap_or_default().values() {
-            if let Action::Change(text) = &pending.action {
+            if let Action::Change { failed, .. } = &pending.action {
                 self.failed
-                    .log_line(pending.line(text, "unknown").of(self.label));
+                    .log_line(pending.line(failed, "unknown").of(self.label));
             }
         }
     }
@@ -323,7 +333,7 @@ mod tests {
             partitions: 3,
             configs: vec![
                 NewConfig::new("ssl.key.password", "hunter2"),
-                NewConfig::new("x", &"y".repeat(30_000)),
+                NewConfig::new(&"x".repeat(30_000), "y"),
             ],
             ..Default::default()
         };
@@ -331,10 +341,13 @@ mod tests {
             topics: vec![topic; 100],
             ..Default::default()
         };
-        let text =
-            data_change(&Request::CreateTopics(request.clone()), &Image::NONE).expect("a change");
+        let Some(Action::Change { failed: text, .. }) =
+            action(&Request::CreateTopics(request.clone()), &Image::NONE)
+        else {
+            panic!("no change");
+        };
         assert!(
-            text.starts_with("create topic t (partitions=3, ssl.key.password=[hidden], x=y"),
+            text.starts_with("create topic t (partitions=3, ssl.key.password=[hidden], xx"),
             "{text}"
         );
         assert!(
@@ -343,5 +356,14 @@ mod tests {
         );
         request.validate_only = true;
         assert!(action(&Request::CreateTopics(request), &Image::NONE).is_none());
+    }
+
+    #[test]
+    fn a_huge_client_id_is_cut() {
+        let (mut log, call) = (AdminLog::new(None), (ConnId(1), RequestId(1)));
+        let (action, address) = (Action::AutoCreate(Vec::new()), ([127, 0, 0, 1], 1).into());
+        log.begin(call, "Metadata", action, &"c".repeat(32_000), address);
+        let line = log.pending[&call.0][&call.1].line("", "ok").text("T");
+        assert!(line.len() < 500, "{line}");
     }
 }

@@ -10,6 +10,9 @@ use tracing::Level;
 
 use crate::logging::line::{listed, Line, ITEMS_MAX};
 
+/// The most debug lines for one image. The metadata shard writes them, and must not miss its heartbeats.
+const DETAILS_MAX: usize = 1_000;
+
 /// What the log remembers of adjacent partitions that are alike.
 #[derive(Clone, Debug, PartialEq)]
 struct Range {
@@ -174,7 +177,7 @@ impl MetadataLog {
         self.offset == Some(image.offset())
     }
 
-    /// The lines for what is new in this image. With `is_verbose`, each partition also gets a debug line of its own.
+    /// The lines for what is new in this image. With `is_verbose`, the first partitions also get a debug line each.
     pub fn follow(
         &mut self,
         image: &Image,
@@ -263,6 +266,9 @@ impl MetadataLog {
     }
 
     fn follow_topics(&mut self, image: &Image) -> Vec<Line> {
+        if self.topics.keys().eq(image.topics().keys()) {
+            return Vec::new();
+        }
         let (mut deleted, mut created) = (Vec::new(), Vec::new());
         self.topics.retain(|id, (name, _)| {
             let exists = image.topics().contains_key(id);
@@ -296,6 +302,7 @@ impl MetadataLog {
 
     fn follow_partitions(&mut self, image: &Image, is_verbose: bool) -> Vec<Line> {
         let (mut folded, mut details) = (BTreeMap::<Change, Affected>::new(), Vec::new());
+        let details_max = if is_verbose { DETAILS_MAX } else { 0 };
         // `follow_topics` has given both maps the same keys.
         for ((name, known), topic) in self.topics.values_mut().zip(image.topics().values()) {
             let mut pairs = known.iter().zip(topic.ranges());
@@ -313,7 +320,7 @@ impl MetadataLog {
                     affected
                         .names
                         .extend(names.clone().take(ITEMS_MAX - affected.names.len()));
-                    details.extend(names.take_while(|_| is_verbose).map(|name| {
+                    details.extend(names.take(details_max - details.len()).map(|name| {
                         let mut line = change
                             .line(&name)
                             .with("isr", Vec::from_iter(new.isr.iter().map(|it| it.0)));
@@ -414,5 +421,9 @@ mod tests {
             ["t/7: broker 1 joined the ISR"]
         );
         assert_eq!(apply(&[led(100_000, 5, 1, &[1])]), [""; 0]);
+        image.apply(&[led(0, 60_000, 3, &[2, 3])], image.offset() + 1);
+        let verbose = log.follow(&image, |_| String::new(), true);
+        let details = verbose.iter().filter(|it| it.level == Level::DEBUG);
+        assert_eq!(details.count(), DETAILS_MAX);
     }
 }

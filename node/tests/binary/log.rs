@@ -119,6 +119,10 @@ fn admin_requests_name_their_client_and_rebalances_their_cause() {
         json!({"api": "CreateTopics", "result": "TOPIC_ALREADY_EXISTS"}),
     );
 
+    client_refused(&broker, &words("topic create u -c s3.access.key=hunter2"));
+    let line = event(&log, json!({"result": "INVALID_CONFIG"})).to_string();
+    assert!(line.contains("s3.access.key=[hidden]"), "{line}");
+
     let mut consumer = seedlog();
     let consumer = spawned(
         consumer

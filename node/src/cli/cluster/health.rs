@@ -20,6 +20,8 @@ use crate::logging::line::listed;
 use crate::logging::writer::report_error;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const CLOSED_PORT: &str = "the broker is down, or still waits for its peers: ask it with \
+    `seedlog cluster health --metrics HOST:PORT`, or give another address with -b HOST:PORT";
 
 #[derive(Args, Debug)]
 pub struct Health {
@@ -39,13 +41,17 @@ pub struct Health {
 
 /// Advises on a client port that refuses connections, which a starting node's port does too.
 pub fn closed_port(error: ClientError) -> CommandError {
-    match &error.kind {
-        ClientErrorKind::Unreachable { source: ConnectionError::Socket(it), .. } if it.kind() == ErrorKind::ConnectionRefused => CommandError::Unreachable {
+    let is_refused = matches!(
+        &error.kind,
+        ClientErrorKind::Unreachable { source: ConnectionError::Socket(it), .. }
+            if it.kind() == ErrorKind::ConnectionRefused
+    );
+    match is_refused {
+        true => CommandError::Unreachable {
             source: error,
-            advice: "the broker is down, or still waits for its peers: ask it with `seedlog cluster health --metrics HOST:PORT`, \
-                     or give another address with -b HOST:PORT",
+            advice: CLOSED_PORT,
         },
-        _ => error.into(),
+        false => error.into(),
     }
 }
 

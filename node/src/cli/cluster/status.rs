@@ -14,6 +14,7 @@ use crate::cli::error::CommandError;
 use crate::cli::output::{ids, json_ids, print_json, print_line, Output};
 use crate::client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use crate::client::routing::Client;
+use crate::logging::writer::report_error;
 
 /// What can be wrong with a partition, worst first.
 const KINDS: [&str; 5] = [
@@ -95,7 +96,19 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
         Output::Json => print_json(&status.json())?,
         _ => status.print_line(output)?,
     }
+    if outcome.is_ok() {
+        warn_of_full_disks(client, &status.brokers(false));
+    }
     outcome
+}
+
+/// A partition shows a full disk only after one of its writes has failed.
+fn warn_of_full_disks(client: &mut Client, brokers: &[NodeId]) {
+    for &node in brokers {
+        if cluster::problems(|it| client.call_at(node, it)).is_ok_and(|it| it.is_disk_full) {
+            report_error(&format!("warning: the disk of broker {} is full", node.0));
+        }
+    }
 }
 
 /// The partitions that are unhealthy or being reassigned, each with the worst of [`KINDS`] that applies.

@@ -64,7 +64,7 @@ pub struct BrokerFlags {
     /// Format of the log on standard error. json writes one object per line.
     #[arg(long, default_value = "text")]
     log_format: Style,
-    /// Least severe level to log. debug adds a line for each partition whose leader or ISR changes.
+    /// Least severe level to log. debug adds lines for single partitions whose leader or ISR changes.
     #[arg(long, default_value = "info", ignore_case = true)]
     log_level: LogLevel,
     /// Log a group that lags by 10,000 records and by this many seconds. 0 turns the check off.
