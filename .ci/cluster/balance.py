@@ -78,11 +78,13 @@ def story(binary: str, root: str, _seconds: float) -> None:
     finally:
         traffic.runs = False
     for topic, mib in BACKLOG_MIB.items():
-        keys = [line.split(":")[0] for line in first.run("consume", topic, "--until-end", "--key-separator", ":").split()]
+        records = first.run("consume", topic, "--until-end", "--key-separator", ":").split()
+        keys = [it.split(":")[0] for it in records]
         assert sorted(map(int, keys)) == list(range(mib * 256)), topic
     for it in brokers:
         it.stop(signal.SIGTERM)
-    print(f"   decommission | {said} | longest stall {traffic.stall(PARTITIONS, 0):.2f} s | {judge(history, root)} | held")
+    stall = traffic.stall(PARTITIONS, 0)
+    print(f"   decommission | {said} | longest stall {stall:.2f} s | {judge(history, root)} | held")
 
 
 if __name__ == "__main__":

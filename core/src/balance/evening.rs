@@ -102,14 +102,19 @@ impl Planner {
         self.set(index, replicas.collect());
     }
 
-    /// Up to [`SAMPLE`] of a broker's partitions that are `wanted`. Successive samples begin at scattered places.
-    fn sample(&mut self, node: NodeId, wanted: impl Fn(&Planner, usize) -> bool) -> Vec<usize> {
+    /// Up to `size` of a broker's partitions that are `wanted`. Successive samples begin at scattered places.
+    fn sample(
+        &mut self,
+        node: NodeId,
+        size: usize,
+        wanted: impl Fn(&Planner, usize) -> bool,
+    ) -> Vec<usize> {
         // A large prime visits every index before it repeats one.
         self.cursor = (self.cursor + 1_000_003) % self.partitions.len().max(1);
         let held = &self.brokers[&node].partitions;
         let all = held.range(self.cursor..).chain(held.range(..self.cursor));
         let wanted = all.copied().filter(|it| wanted(self, *it));
-        wanted.take(SAMPLE).collect()
+        wanted.take(size).collect()
     }
 
     /// How much more of this partition's topic `from` has than `to`.
@@ -123,7 +128,7 @@ impl Planner {
     fn move_one(&mut self, from: NodeId, to: NodeId) -> bool {
         let [more, less] = [from, to].map(|it| self.brokers[&it].load);
         let ideal = more.bytes.saturating_sub(less.bytes) / (more.replicas - less.replicas);
-        let candidates = self.sample(from, |planner, it| planner.may_move(it, from, to));
+        let candidates = self.sample(from, SAMPLE, |planner, it| planner.may_move(it, from, to));
         let best = candidates.into_iter().min_by_key(|index| {
             let surplus = self.topic_surplus(*index, [from, to], |it| it.replicas);
             let misfit = self.partitions[*index].bytes.abs_diff(ideal) / BYTES_MIN;
@@ -134,16 +139,24 @@ impl Planner {
 
     /// Exchanges a replica of `from` for a smaller one of `to`, or for none if `from` has more replicas.
     fn exchange(&mut self, from: NodeId, to: NodeId) -> bool {
+        // A sample may miss the few large partitions.
+        self.exchange_among(from, to, SAMPLE) || self.exchange_among(from, to, usize::MAX)
+    }
+
+    fn exchange_among(&mut self, from: NodeId, to: NodeId, sample: usize) -> bool {
         let [more, less] = [from, to].map(|it| self.brokers[&it].load);
-        let movable = |from: NodeId, to| {
-            let held = self.brokers[&from].partitions.iter().copied();
-            let movable = held.filter(|it| self.may_move(*it, from, to));
-            Vec::from_iter(movable.map(|it| (self.partitions[it].bytes, Some(it))))
-        };
-        let (gap, mut returns) = (more.bytes - less.bytes, movable(to, from));
+        let [offers, returns] = [(from, to), (to, from)].map(|(from, to)| {
+            let movable = self.sample(from, sample, |planner, it| planner.may_move(it, from, to));
+            Vec::from_iter(
+                movable
+                    .into_iter()
+                    .map(|it| (self.partitions[it].bytes, Some(it))),
+            )
+        });
+        let (gap, mut returns) = (more.bytes - less.bytes, returns);
         returns.extend((more.replicas > less.replicas).then_some((0, None)));
         returns.sort_unstable();
-        let exchanges = movable(from, to).into_iter().flat_map(|(bytes, index)| {
+        let exchanges = offers.into_iter().flat_map(|(bytes, index)| {
             let at = returns.partition_point(|it| it.0 + gap / 2 < bytes);
             let nearest = returns.iter().skip(at.saturating_sub(1)).take(2);
             nearest.filter_map(move |(back_bytes, back)| {
@@ -165,7 +178,7 @@ impl Planner {
 
     /// Makes `to` the preferred leader of one partition in place of `from`.
     fn hand_over_one(&mut self, from: NodeId, to: NodeId) -> bool {
-        let candidates = self.sample(from, |planner, index| {
+        let candidates = self.sample(from, SAMPLE, |planner, index| {
             let it = &planner.partitions[index];
             it.is_settled && it.replicas[0] == from && it.replicas.contains(&to)
         });

@@ -24,7 +24,7 @@ pub enum RecoveryRefusal {
     #[error("this node is the only voter already, so it needs no recovery: start it")]
     SoleVoter,
     /// This node is to be kept, and is not one of the other voters.
-    #[error("node {} is not one of the other voters; observers are always kept", .0.0)]
+    #[error("node {} is not one of the other voters; observers are kept unless --lost names them", .0.0)]
     NoVoter(NodeId),
     /// The nodes that are left are a majority of the voters.
     #[error("the nodes that are left are a majority of the voters, so they need no recovery: start them")]
@@ -34,7 +34,7 @@ pub enum RecoveryRefusal {
 /// The change of the local store that makes a node the only voter.
 #[derive(Clone, Debug)]
 pub struct Takeover {
-    /// The former voters that are given up.
+    /// The nodes that are given up.
     pub lost: Vec<NodeId>,
     /// The last epoch and the end of the node's metadata log.
     pub log: (i32, i64),
@@ -43,7 +43,8 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// Plans it for the node whose local store has the bytes `file`. The voters in `keep` become observers.
+    /// Plans it for the node whose local store has the bytes `file`. The voters in `keep` become observers, and
+    /// the observers in `also_lost` are given up like the other voters.
     ///
     /// # Errors
     /// If the store cannot be used, or no recovery is needed.
@@ -53,6 +54,7 @@ impl Takeover {
         directory: Uuid,
         log: (i32, i64),
         keep: &[NodeId],
+        also_lost: &[NodeId],
     ) -> Result<Takeover, RecoveryRefusal> {
         let page = |nth: usize| {
             let bound = |nth: usize| file.len().min(nth * PAGE as usize);
@@ -60,7 +62,10 @@ impl Takeover {
         };
         let (stored, trusted) = Stored::newest([page(0), page(1)], directory)?;
         let before = stored.state;
-        let lost = lost_voters(&before.voter_set, node, keep)?;
+        let mut lost = lost_voters(&before.voter_set, node, keep)?;
+        lost.extend(also_lost);
+        lost.sort();
+        lost.dedup();
         let epoch = before.vote_epoch.saturating_add(EPOCH_MARGIN);
         let state = NodeState {
             vote_epoch: epoch,

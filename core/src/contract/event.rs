@@ -136,7 +136,7 @@ pub enum ShardEvent {
     Recovery {
         /// The node that became the only voter.
         survivor: crate::ids::NodeId,
-        /// The former voters that are given up.
+        /// The nodes that are given up.
         lost: Vec<crate::ids::NodeId>,
     },
     /// This shard or its disk has stalled, and the broker asks to be fenced. `None` once all shards make progress

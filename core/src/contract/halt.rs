@@ -164,7 +164,7 @@ pub enum HaltCause {
         .0.0
     )]
     Decommissioned(NodeId),
-    /// The given node has recovered the cluster without this former voter.
+    /// The given node has recovered the cluster without this one.
     #[error(
         "node {} has recovered the cluster without this data directory: save its records with `seedlog export` if you need them, and start with an empty one",
         .0.0
@@ -176,6 +176,12 @@ pub enum HaltCause {
         .0.0
     )]
     AheadOfRecovery(NodeId),
+    /// The given node has recovered the cluster, after an earlier recovery that this node has had no part in.
+    #[error(
+        "node {} has recovered the cluster, and this data directory has missed the recovery before that: save its records with `seedlog export` if you need them, and start with an empty one",
+        .0.0
+    )]
+    MissedRecovery(NodeId),
     /// Another process has registered with this broker's id.
     #[error("another process has registered as broker {}", .0.0)]
     Superseded(NodeId),

@@ -81,7 +81,7 @@ schema! {
         last_epoch: i32;
         /// The end of that log.
         end: i64;
-        /// The former voters that are given up.
+        /// The nodes that are given up.
         lost: Vec<NodeId>;
     }
 

@@ -22,7 +22,7 @@ pub const REBALANCE_DELAY_MS_DEFAULT: u64 = 15 * 60_000;
 /// The default of [`REBALANCE_RATE`], during a decommissioning and with [`AUTO_REBALANCE`]. Otherwise there is none.
 pub const REBALANCE_RATE_DEFAULT: u64 = 100 << 20;
 
-/// The broker resource that has the directory id of each removed node, by node id. No request can name it, and builds of
+/// The broker resource that has an entry for each removed directory: its node id and its id. No request can name it, and builds of
 /// every feature level keep it.
 pub(crate) const REMOVED: &str = "removed";
 

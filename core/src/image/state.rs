@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
-use super::record::{value_of, DeletedEpochRecord, DELETED_EPOCH_SINCE};
+use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -236,9 +236,8 @@ impl Image {
 
     /// Whether a decommissioning or a recovery has removed this directory of this node for good.
     pub fn is_removed(&self, node: NodeId, directory: Uuid) -> bool {
-        let removed = self.broker_configs(balancing::REMOVED);
-        !removed.is_empty()
-            && value_of(removed, &node.0.to_string()) == Some(&directory.to_base64())
+        let mut removed = self.broker_configs(balancing::REMOVED).iter();
+        removed.any(|it| it.key.parse() == Ok(node.0) && it.value == directory.to_base64())
     }
 
     /// A topic of which this node has a replica.

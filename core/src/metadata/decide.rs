@@ -592,6 +592,12 @@ fn check_growth(
     {
         return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }
+    let (factor, brokers) = (factor_in(image, id), image.placeable_ids(config).len());
+    if factor > brokers {
+        let text =
+            format!("replication factor {factor}, and only {brokers} brokers take new replicas");
+        return Err((ErrorCode::InvalidReplicationFactor, text));
+    }
     let assigned = assignment.into_iter().flatten();
     check_placeable(image, assigned.flat_map(|it| &it.brokers))?;
     Ok((id, added))

@@ -50,9 +50,7 @@ pub(super) fn check_decommission(
 fn bar(image: &Image, nodes: &[NodeId]) -> Record {
     let mut configs = image.broker_configs(REMOVED).to_vec();
     for node in nodes {
-        let key = node.0.to_string();
-        configs.retain(|it| it.key != key);
-        let value = image.directory_of(*node).to_base64();
+        let (key, value) = (node.0.to_string(), image.directory_of(*node).to_base64());
         configs.push(ConfigEntry { key, value });
     }
     Record::Configs(ConfigsRecord {
@@ -97,9 +95,10 @@ pub(crate) fn next_of_recovery(image: &Image, survivor: NodeId, most: usize) -> 
 
 /// What a recovery by `survivor` makes of a partition.
 ///
-/// It keeps the replicas that are not lost, so that its min ISR can be met. If several are left, they elect as usual.
-/// A single one leads whether it was in sync or not, and the partition records a loss. So does a partition with none
-/// left, which begins empty on the survivor, or on another broker if the survivor is only a controller.
+/// It keeps the replicas that are not lost, so that its min ISR can be met. A single one leads whether it was
+/// in sync or not, and the partition records a loss. So does a partition with none left, which begins empty on the
+/// survivor, or on another broker if the survivor is only a controller. Several wait for an unclean election of the
+/// longest log: a lost leader may have committed more to one of them, under metadata that is lost too.
 pub fn after_recovery(
     image: &Image,
     survivor: NodeId,
@@ -115,9 +114,7 @@ pub fn after_recovery(
     state.leader_epoch = before.leader_epoch.saturating_add(EPOCH_MARGIN);
     if left.len() > 1 {
         state.set_replicas(left);
-        if !state.isr.contains(&state.leader) {
-            state.leader = state.first_in_sync();
-        }
+        (state.leader, state.isr, state.elr) = (NodeId::NONE, Vec::new(), Vec::new());
         return state;
     }
     let brokers = image.members().values();
@@ -204,7 +201,7 @@ mod tests {
         let expected = [
             (1, 1, true),
             (1, 1, true),
-            (2, 4, false),
+            (2, -1, false),
             (2, -1, false),
             (1, 4, false),
         ];

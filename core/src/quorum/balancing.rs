@@ -17,6 +17,8 @@ use crate::time::Instant;
 
 /// The controller plans at most this often, because a plan reads every partition, ms.
 const INTERVAL_MS: u64 = 500;
+/// After a plan without moves it waits a millisecond longer for so many partitions.
+const PARTITIONS_PER_MS: u64 = 10;
 /// It begins no more moves while this many are under way.
 const MOVES_MAX: usize = 64;
 /// A decommissioning leaves this many voters if it can promote others, because fewer survive no failure.
@@ -64,6 +66,9 @@ impl Balancing {
                 return Some(Step::Append(records));
             }
             self.idle_at = Some(seen);
+            self.due_at = self
+                .due_at
+                .plus_millis(image.partitions() / PARTITIONS_PER_MS);
         }
         // An older set could elect a leader that gives a removed node its vote back.
         let is_settled = view.election.are_voters_committed(view.turn, view.durable);
@@ -112,7 +117,7 @@ fn partitions(image: &Image) -> impl Iterator<Item = (usize, PartitionId, &Parti
     })
 }
 
-/// The records of the next moves. The controller knows no sizes, so it spreads each topic instead of bytes.
+/// The records of the next moves. The controller knows no sizes, so it prefers moves that spread a topic.
 fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
     let (image, config) = (view.image, view.turn.config);
     let all = Vec::from_iter(partitions(image));
@@ -129,6 +134,9 @@ fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
         is_settled: state.target.is_empty() && state.isr.len() == state.replicas.len(),
     });
     let room = MOVES_MAX.saturating_sub(moving).min(most);
+    if room == 0 {
+        return Vec::new();
+    }
     let mut planner = Planner::new(brokers.to_vec(), model.collect(), room);
     for (index, (_, _, state)) in all.iter().enumerate() {
         if state.leader != NodeId::NONE {

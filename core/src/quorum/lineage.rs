@@ -94,9 +94,12 @@ impl Lineage {
             if !is_new && theirs.lost.contains(&turn.config.node) {
                 return Err(HaltCause::LostInRecovery(theirs.survivor));
             }
-            let is_ahead = log > (theirs.last_epoch, theirs.end);
-            if !is_new && (is_ahead || theirs.previous_epoch != self.recovery.epoch) {
+            if log > (theirs.last_epoch, theirs.end) {
                 return Err(HaltCause::AheadOfRecovery(theirs.survivor));
+            }
+            // Its log may have been ahead of that one.
+            if !is_new && theirs.previous_epoch != self.recovery.epoch {
+                return Err(HaltCause::MissedRecovery(theirs.survivor));
             }
             self.recovery = theirs.clone();
             turn.out.notes.push(event_of(theirs));

@@ -46,7 +46,9 @@ pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
     ]
     .into_iter()
     .any(|(keys, node)| keys.names(configs, id.index, node) && rate_at(turn, keys, node).is_some())
-        || (is_added(turn, id, follower) && rebalance_rate(turn).is_some())
+        // The default rate delays a commit only briefly, and an unattended move must end.
+        || (is_added(turn, id, follower)
+            && rebalance_rate(turn).is_some_and(|it| it < REBALANCE_RATE_DEFAULT))
 }
 
 /// One direction of one shard.

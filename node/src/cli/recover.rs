@@ -20,6 +20,9 @@ pub struct Recover {
     /// Former voters that have survived too. They rejoin as observers, and keep their replicas.
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     keep: Vec<i32>,
+    /// Observers that are lost for good too. All others count as survivors.
+    #[arg(long, value_delimiter = ',', value_name = "NODES")]
+    lost: Vec<i32>,
     /// Say what may be lost, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -44,7 +47,8 @@ struct Row {
     loss: Loss,
     topic: String,
     index: u32,
-    /// The replicas after the recovery.
+    /// The replicas before the recovery, and after it.
+    former: Vec<NodeId>,
     replicas: Vec<NodeId>,
     held: Option<Held>,
 }
@@ -73,6 +77,7 @@ impl Row {
             loss,
             topic: image.topic_of(id)?.name().into(),
             index: id.index,
+            former: before.replicas.clone(),
             replicas: after_recovery(image, survivor.node, lost, before).replicas,
             held: survivor.replicas.get(&id).copied(),
         })
@@ -85,11 +90,12 @@ impl Row {
         });
         let text = match self.loss {
             Loss::All => "loses ALL its records".into(),
-            Loss::OutOfSync if self.replicas.len() > 1 => {
-                "has no leader until `cluster elect --unclean`".into()
-            }
             Loss::OutOfSync => format!("probably loses acknowledged records {end}"),
             Loss::InSync => format!("may lose records {end}, if the lost nodes went on alone"),
+        };
+        let text = match self.replicas.len() {
+            1 => text,
+            _ => text + "; needs `cluster elect --unclean`",
         };
         match self.held {
             Some(Held {
@@ -105,7 +111,7 @@ impl Row {
             self.loss.name().into(),
             self.held
                 .map_or("-".into(), |it| format!("{}..{}", it.start, it.end)),
-            ids(&self.replicas),
+            format!("{} -> {}", ids(&self.former), ids(&self.replicas)),
             self.consequence(),
         ]
     }
@@ -118,6 +124,7 @@ impl Row {
             "start": self.held.map(|it| it.start),
             "end": self.held.map(|it| it.end),
             "damaged": self.held.is_some_and(|it| it.is_damaged),
+            "former_replicas": json_ids(&self.former),
             "replicas": json_ids(&self.replicas),
         })
     }
@@ -137,11 +144,14 @@ fn rows(survivor: &Survivor) -> Vec<Row> {
 fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
     let (rows, node, lost) = (rows(survivor), survivor.node.0, &survivor.takeover.lost);
     let (epoch, end) = survivor.takeover.log;
+    let nodes = survivor.image.members().keys().copied();
+    let others = Vec::from_iter(nodes.filter(|it| *it != survivor.node && !lost.contains(it)));
     match output {
         Output::Json => {
             return print_json(&json!({
                 "node": node,
                 "lost": json_ids(lost),
+                "other_survivors": json_ids(&others),
                 "metadata": {"epoch": epoch, "end": end},
                 "partitions": Value::from_iter(rows.iter().map(Row::json)),
             }))
@@ -152,7 +162,7 @@ fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
                 "PARTITION",
                 "WAS",
                 "OFFSETS HERE",
-                "STAYS ON",
+                "REPLICAS",
                 "CONSEQUENCE",
             ];
             print_table(headings, rows.iter().map(Row::cells))?;
@@ -160,6 +170,12 @@ fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
         Output::Piped => rows
             .iter()
             .try_for_each(|it| print_line(&it.cells().join("\t")))?,
+    }
+    if !others.is_empty() {
+        print_line(&format!(
+            "This counts on the data directories of nodes {}. Name those that are lost too with --lost.",
+            ids(&others)
+        ))?;
     }
     let count = |loss| rows.iter().filter(|it| it.loss == loss).count();
     print_line(&format!(
@@ -188,8 +204,12 @@ fn is_confirmed() -> io::Result<bool> {
 
 /// Runs `recover`.
 pub fn run(options: &Recover) -> Result<(), CommandError> {
-    let (keep, output) = (options.keep.iter().copied(), options.printing.output());
-    let survivor = Survivor::open(&options.data, &Vec::from_iter(keep.map(NodeId)))?;
+    let [keep, lost] =
+        [&options.keep, &options.lost].map(|it| Vec::from_iter(it.iter().copied().map(NodeId)));
+    let (survivor, output) = (
+        Survivor::open(&options.data, &keep, &lost)?,
+        options.printing.output(),
+    );
     // A closed pipe ends other commands with success, but nothing is recovered then.
     report(&survivor, output).map_err(|error| match error {
         CommandError::OutputClosed if !options.dry_run => {
@@ -208,7 +228,7 @@ pub fn run(options: &Recover) -> Result<(), CommandError> {
     }
     survivor.take_over()?;
     let text = format!(
-        "node {} is the only voter now; start it as before",
+        "node {} is the only voter now; start it as before, and name it in the --voters of every other node",
         survivor.node.0
     );
     output.print_line(&text, json!({"message": text}))

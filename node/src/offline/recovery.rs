@@ -29,6 +29,8 @@ pub enum RecoveryError {
     OldFormat(PathBuf),
     #[error("this node's copy of the metadata is {0}: recover another node, or save the records with `seedlog export`")]
     Metadata(String),
+    #[error("--lost {0}: that is this node, one that is kept, or no node of the cluster")]
+    NotLost(i32),
     #[error("{path}: {source}")]
     Store { path: PathBuf, source: io::Error },
 }
@@ -53,8 +55,9 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Reads the directory without changing it. The voters in `keep` stay in the cluster, as observers.
-    pub fn open(data: &Path, keep: &[NodeId]) -> Result<Survivor, RecoveryError> {
+    /// Reads the directory without changing it. The voters in `keep` stay in the cluster, as observers, and the observers
+    /// in `lost` do not.
+    pub fn open(data: &Path, keep: &[NodeId], lost: &[NodeId]) -> Result<Survivor, RecoveryError> {
         let (data_dir, _) = DataDir::open_read_only(data).map_err(CheckError::from)?;
         if data_dir.format != Format::Current {
             return Err(RecoveryError::OldFormat(data_dir.path));
@@ -66,7 +69,7 @@ impl Survivor {
         let (log, path) = (replica.log(), data_dir.path.join(LOCAL_STORE));
         let store = std::fs::read(&path).map_err(|source| RecoveryError::Store { path, source })?;
         let (stamp, end) = (&data_dir.stamp, (log.last_epoch(), log.end()));
-        let takeover = Takeover::new(store.into(), stamp.node, stamp.directory, end, keep)?;
+        let takeover = Takeover::new(store.into(), stamp.node, stamp.directory, end, keep, lost)?;
         let (image, faults) = metadata::replay(log, &mut broker.disk);
         if let Some(Fault { from, reason, .. }) = faults.first() {
             let why = format!("unreadable from offset {from} on ({reason})");
@@ -75,6 +78,12 @@ impl Survivor {
         // Without the last record of its snapshot, the missing topics would seem deleted.
         if image.controller().is_none() {
             return Err(RecoveryError::Metadata("incomplete".into()));
+        }
+        let is_other = |it: &NodeId| {
+            *it != stamp.node && !keep.contains(it) && image.members().contains_key(it)
+        };
+        if let Some(node) = lost.iter().find(|it| !is_other(it)) {
+            return Err(RecoveryError::NotLost(node.0));
         }
         let replicas = broker.shards.iter().flat_map(Shard::replicas).map(|it| {
             let held = Held {

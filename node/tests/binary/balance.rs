@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{consumed, member, produce};
-use crate::operate::{run, wait_for_output};
+use crate::operate::{run, succeeds, wait_for_output};
 use crate::process::*;
 
 fn node(data: &Path, ports: usize, id: usize) -> Command {
@@ -77,6 +77,9 @@ fn the_controller_fills_a_broker_that_joins_and_replaces_one_that_is_gone() {
     assert_eq!(stop(&mut fourth, "-KILL"), None);
     wait_for_members(any, "replicas=8", 3);
     assert_eq!(consumed(any, ""), Vec::from_iter(0..100));
+    run(any, "cluster rebalance --auto off");
+    run(any, "cluster decommission 4");
+    succeeds(any, "cluster downgrade --to 3");
     drop(voters);
     fs::remove_dir_all(&data).expect("removed");
 }

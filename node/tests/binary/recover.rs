@@ -52,7 +52,7 @@ fn one_survivor_of_three_brings_back_all_that_it_held_and_grows_again() {
     let before = contents(&first);
     let report = text(&recover(&first, "--dry-run"));
     assert!(
-        report.contains("elsewhere/0\tno-replica\t-\t1\tloses ALL"),
+        report.contains("elsewhere/0\tno-replica\t-\t2,3 -> 1\tloses ALL"),
         "{report}"
     );
     assert_eq!(report.matches("\tin-sync\t0..").count(), 5, "{report}");
@@ -131,5 +131,40 @@ fn brokers_follow_a_recovered_controller_unless_their_metadata_is_newer() {
     let refusal = failed(&output_of(&mut command(5)));
     assert!(refusal.contains("from older metadata"), "{refusal}");
     drop((controller, broker));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn an_observer_takes_over_with_a_kept_voter_and_without_a_lost_observer() {
+    let data = scratch_dir("recover-observer");
+    let command = |id: usize| node(&data.join(id.to_string()), 8140, id, "");
+    let mut nodes = [1, 2, 3, 4, 5]
+        .map(|id| spawned(&mut command(id)))
+        .map(ready);
+    run(&nodes[0], "topic create t --partitions 2");
+    run(&nodes[0], "cluster reassign t/0 --replicas 2,1,4 --wait");
+    run(&nodes[0], "cluster reassign t/1 --replicas 5,3,4 --wait");
+    produce(&nodes[0], 0..50);
+    // Node 4 must have all the metadata that node 1 had.
+    assert_eq!(stop(&mut nodes[0], "-KILL"), None);
+    succeeds(&nodes[3], "topic create later --replication-factor 1");
+    drop(nodes);
+
+    let fourth = data.join("4");
+    assert!(text(&recover(&fourth, "--keep 1 --dry-run")).contains("directories of nodes 1,5."));
+    assert!(refused(&recover(&fourth, "--keep 1 --lost 1")).contains("--lost 1"));
+    let report = text(&recover(&fourth, "--keep 1 --lost 5 --yes"));
+    assert!(
+        report.contains("5,3,4 -> 4\t") && report.contains("--unclean"),
+        "{report}"
+    );
+    let (survivor, kept) = (started(&mut command(4)), started(&mut command(1)));
+    assert!(run(&kept, "cluster members").contains("1\tobserver"));
+    succeeds(&kept, "cluster elect --all --unclean");
+    assert_eq!(consumed(&kept, ""), Vec::from_iter(0..50));
+    assert!(
+        failed(&output_of(&mut command(5))).contains("node 4 has recovered the cluster without")
+    );
+    drop((survivor, kept));
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -71,7 +71,7 @@ impl Decisions {
             let is_added =
                 |it: &NodeId| state.added_at >= old.offset() && state.added_replicas().contains(it);
             let has_left = |it: &&NodeId| {
-                state.replicas.contains(it) && !state.isr.contains(it) && !is_added(*it)
+                state.replicas.contains(it) && !state.isr.contains(it) && !is_added(it)
             };
             let left = before.isr.iter().find(has_left);
             require!(

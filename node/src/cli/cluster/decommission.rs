@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use clap::Args;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
@@ -9,6 +10,7 @@ use seedlog_core::image::balancing::{DECOMMISSIONING, REBALANCE_RATE};
 use serde_json::json;
 
 use super::model;
+use super::obstacles::{awaited_broker, of_drain, Obstacles};
 use super::rebalance::{delete, rate, set};
 use crate::cli::error::CommandError;
 use crate::cli::output::{bar_of, ids, Output};
@@ -16,7 +18,6 @@ use crate::client::cluster::{self, call, Partitions};
 use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::{join_host_port, Client};
 use crate::client::topics::alter_configs;
-use crate::logging::writer::report_error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -48,6 +49,7 @@ pub fn decommission(
         mark(client, node, delete(DECOMMISSIONING))?;
         return say(&format!("node {id} stays in the cluster"));
     }
+    check_space(client, node)?;
     if let Some(rate) = options.throttle {
         alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
     }
@@ -63,6 +65,33 @@ pub fn decommission(
         "node {id} is decommissioned, and its process ends; the voters are {}",
         ids(&voters)
     ))
+}
+
+/// Refuses a drain for which the other brokers together have too little space.
+fn check_space(client: &mut Client, node: NodeId) -> Result<(), CommandError> {
+    let others = model::brokers(client, &[node.0])?;
+    let disks = model::disks(client, &others)?;
+    let all = cluster::partitions(client)?;
+    let own = model::disk(client, node).unwrap_or_default();
+    let held = all.iter().filter(|it| it.1.replicas.contains(&node));
+    let size = |key| {
+        disks
+            .values()
+            .chain([&own])
+            .filter_map(|it| it.sizes.get(key))
+            .max()
+    };
+    let needed: u64 = held.filter_map(|it| size(it.0)).sum();
+    let free: Option<u64> = disks.values().map(|it| it.free_bytes).sum();
+    match free.filter(|it| *it < needed && !disks.is_empty()) {
+        Some(free) => Err(CommandError::failed(format!(
+            "node {} holds {}, and the other brokers have only {} free; nothing was changed",
+            node.0,
+            ByteSize(needed),
+            ByteSize(free)
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn mark(client: &mut Client, node: NodeId, change: ConfigChange) -> Result<(), ClientError> {
@@ -102,7 +131,7 @@ fn look(
 /// Waits until the controller no longer knows the node. Returns the voters then.
 fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> {
     let bar = bar_of(0, "{wide_bar} {pos} of {len} replicas moved, {eta} left");
-    let (mut was_marked, mut reported) = (false, None);
+    let (mut was_marked, mut obstacles) = (false, Obstacles::default());
     let brokers = cluster::cluster(client)?.brokers.into_iter();
     let others = Vec::from_iter(
         brokers
@@ -136,26 +165,15 @@ fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> 
         let total = bar.length().unwrap_or(0).max(left.len() as u64);
         bar.set_length(total);
         bar.set_position(total - left.len() as u64);
-        let obstacle = obstacle(&left, node);
-        if let Some(text) = obstacle.as_ref().filter(|_| obstacle != reported) {
-            bar.suspend(|| report_error(text));
-        }
-        reported = obstacle;
+        // Another look follows, so a failed one costs nothing.
+        let brokers = model::brokers(client, &[]).unwrap_or_default();
+        let targets = cluster::targets(client).unwrap_or_default();
+        let obstacle = of_drain(&left, &brokers).or_else(|| awaited_broker(&targets, &brokers));
+        let is_last_voter = matches!(&quorum.voters[..], [it] if it.node == node);
+        let needs_voter = (left.is_empty() && is_last_voter).then(|| {
+            "the node is the last voter: unless the controller promotes another, run `seedlog cluster add-voter`".into()
+        });
+        obstacles.report(&bar, obstacle.or(needs_voter));
         std::thread::sleep(POLL_INTERVAL);
     }
-}
-
-/// What keeps one of the node's partitions from moving, and needs the operator.
-fn obstacle(left: &Partitions, node: NodeId) -> Option<String> {
-    left.iter().find_map(|(key, it)| {
-        let is_awaited = |other: &&NodeId| **other != node && it.isr.len() < 2;
-        match it.offline_replicas.iter().find(is_awaited) {
-            _ if it.leader == NodeId::NONE => Some(format!(
-                "{key} has no leader to copy from: start one of its brokers, or give its records up with \
-                 `seedlog cluster elect {key} --unclean`"
-            )),
-            Some(NodeId(down)) => Some(format!("{key} may have to wait for broker {down}, which is down")),
-            None => None,
-        }
-    })
 }

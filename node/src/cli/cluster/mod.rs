@@ -5,6 +5,7 @@ mod findings;
 mod health;
 mod members;
 mod model;
+mod obstacles;
 mod reassign;
 mod rebalance;
 mod status;
@@ -69,12 +70,15 @@ enum Command {
     /// Elect the preferred leader of each partition, if that replica is in sync.
     Elect {
         /// Topics or partitions. The default is all.
-        #[arg(value_name = "TOPIC[/PARTITION]")]
+        #[arg(value_name = "TOPIC[/PARTITION]", group = "which")]
         partitions: Vec<Selector>,
         /// For partitions without a leader, elect the live replica with the longest log. Acknowledged records that it
         /// lacks are lost permanently, because all other replicas delete their logs.
-        #[arg(long, requires = "partitions")]
+        #[arg(long, requires = "which")]
         unclean: bool,
+        /// All partitions. --unclean needs this said.
+        #[arg(long, group = "which")]
+        all: bool,
     },
     /// Raise the feature level. All nodes must run a build that supports it.
     Upgrade {
@@ -113,6 +117,7 @@ pub fn run(options: &Cluster) -> Result<(), CommandError> {
         Command::Elect {
             partitions,
             unclean,
+            ..
         } => return reassign::elect(client, partitions, *unclean, output),
         Command::AddVoter { node: id } => {
             let QuorumReplica {

@@ -8,7 +8,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::DECOMMISSIONING_BROKERS;
 
 use crate::client::cluster::{self, call, Partitions, TopicPartition};
-use crate::client::error::{check_code, ClientError};
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::Client;
 
 /// What one broker has on its disk.
@@ -39,6 +39,16 @@ pub fn disk(client: &mut Client, node: NodeId) -> Result<Disk, ClientError> {
         }
     }
     Ok(disk)
+}
+
+/// Asks every broker that is up.
+pub fn disks(
+    client: &mut Client,
+    brokers: &[Broker],
+) -> Result<BTreeMap<NodeId, Disk>, ClientError> {
+    let up = brokers.iter().filter(|it| it.state == BrokerState::Up);
+    up.map(|it| Ok((it.node, with_retries(|| disk(client, it.node))?)))
+        .collect()
 }
 
 /// The value of a config of the cluster, if it is set.

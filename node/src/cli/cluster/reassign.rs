@@ -229,21 +229,20 @@ fn print_result(
 
 fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), CommandError> {
     let mut outcome = Ok(());
-    for ((key, target), result) in moves.iter().zip(send(client, moves)?) {
-        let done = target
-            .as_ref()
-            .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
-        print_result(&mut outcome, key, result.map(|()| &done[..]), output)?;
-    }
+    send(client, moves, |key, result| {
+        let target = moves[key].as_ref();
+        let done = target.map_or("cancelled".into(), |it| format!("to {}", ids(it)));
+        print_result(&mut outcome, key, result.map(|()| &done[..]), output)
+    })?;
     outcome
 }
 
-/// Asks the controller for these moves, and returns its answer to each.
+/// Asks the controller for these moves, and passes its answer for each to `take`.
 pub fn send(
     client: &mut Client,
     moves: &Moves,
-) -> Result<Vec<Result<(), ClientError>>, ClientError> {
-    let mut results = Vec::new();
+    mut take: impl FnMut(&TopicPartition, Result<(), ClientError>) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
     for some in Vec::from_iter(moves).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|&(key, replicas)| TopicTargets {
             name: key.topic.clone(),
@@ -264,11 +263,14 @@ pub fn send(
             response.error_message.as_deref(),
         )?;
         let answers = response.topics.into_iter().flat_map(|it| it.partitions);
-        results.extend(some.iter().zip(answers).map(|((key, _), it)| {
-            check_code(it.error, &key.to_string(), it.error_message.as_deref())
-        }));
+        for ((key, _), it) in some.iter().zip(answers) {
+            take(
+                key,
+                check_code(it.error, &key.to_string(), it.error_message.as_deref()),
+            )?;
+        }
     }
-    Ok(results)
+    Ok(())
 }
 
 /// Sets the throttle rate for all brokers and for these partitions' topics, or removes it.
@@ -313,24 +315,23 @@ pub fn elect(
     } else {
         Ok(())
     };
-    let answers = request_elections(client, &selected, election_type)?;
-    for (key, (error, why)) in selected.keys().zip(answers) {
+    request_elections(client, &selected, election_type, |key, error, why| {
         let result = match error {
             ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
-            error => check_code(error, &key.to_string(), why.as_deref()).map(|()| done),
+            error => check_code(error, &key.to_string(), why).map(|()| done),
         };
-        print_result(&mut outcome, key, result, output)?;
-    }
+        print_result(&mut outcome, key, result, output)
+    })?;
     outcome
 }
 
-/// Asks the controller for an election in each of these partitions, and returns its code and message for each.
+/// Asks the controller for an election in each of these partitions, and passes its code and message for each to `take`.
 pub fn request_elections(
     client: &mut Client,
     partitions: &Partitions,
     election_type: i8,
-) -> Result<Vec<(ErrorCode, Option<String>)>, ClientError> {
-    let mut answers = Vec::new();
+    mut take: impl FnMut(&TopicPartition, ErrorCode, Option<&str>) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
     for some in Vec::from_iter(partitions.keys()).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|it| TopicElections {
             name: it.topic.clone(),
@@ -344,9 +345,11 @@ pub fn request_elections(
         let response = call!(client, ElectLeaders, request);
         check_code(response.error, "elections", None)?;
         let each = response.topics.into_iter().flat_map(|it| it.partitions);
-        answers.extend(each.map(|it| (it.error, it.error_message)));
+        for (key, it) in some.iter().zip(each) {
+            take(key, it.error, it.error_message.as_deref())?;
+        }
     }
-    Ok(answers)
+    Ok(())
 }
 
 /// Reorders the replicas so that an unclean election picks the best log.

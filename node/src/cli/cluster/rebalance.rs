@@ -13,6 +13,7 @@ use seedlog_core::image::balancing::*;
 use serde_json::{json, Value};
 
 use super::model::{self, Disk, Model};
+use super::obstacles::{awaited_broker, Obstacles};
 use super::reassign::{self, Moves};
 use crate::cli::error::CommandError;
 use crate::cli::output::{bar_of, ids, json_ids, print_json, print_line, print_table, Output};
@@ -35,7 +36,8 @@ pub struct Rebalance {
     /// command uses 100MiB.
     #[arg(long, value_name = "BYTES", value_parser = rate)]
     throttle: Option<u64>,
-    /// Let the controller keep the cluster balanced by itself, or stop that. The command then moves nothing itself.
+    /// Let the controller keep the cluster balanced by itself, or stop that and delete the delay and the throttle. The
+    /// command then moves nothing itself.
     #[arg(long, conflicts_with = "dry_run")]
     auto: Option<Switch>,
     /// With --auto: how long a broker must be down before its replicas are replaced, such as 30m. The default is 15m.
@@ -130,9 +132,11 @@ pub fn rebalance(
     }
     let moves = plan.moves.iter();
     let moves = Moves::from_iter(moves.map(|it| (it.key.clone(), Some(it.to.clone()))));
-    let refusal = reassign::send(client, &moves)?
-        .into_iter()
-        .find_map(Result::err);
+    let mut refusal = None;
+    reassign::send(client, &moves, |_, result| {
+        refusal = refusal.take().or(result.err());
+        Ok(())
+    })?;
     plan.wait(client, &moving)?;
     if default.is_some() && options.throttle.is_none() {
         with_retries(|| alter_configs(client, &[None], &[delete(REBALANCE_RATE)]))?;
@@ -151,12 +155,23 @@ fn set_auto(
     options: &Rebalance,
     switch: Switch,
 ) -> Result<&'static str, CommandError> {
-    let mut changes = vec![set(AUTO_REBALANCE, switch == Switch::On)];
+    let mut changes = vec![set(AUTO_REBALANCE, true)];
     changes.extend(options.throttle.map(|it| set(REBALANCE_RATE, it)));
     if let Some(delay) = &options.auto_delay {
         let config = format!("{REBALANCE_DELAY_MS}={delay}");
         let (name, value) = units::name_and_value(&config)?;
         changes.push(set(name, value));
+    }
+    if switch == Switch::Off {
+        if changes.len() > 1 {
+            return Err(CommandError::failed(
+                "--auto off takes neither --throttle nor --auto-delay",
+            ));
+        }
+        // Any value would stand in the way of a downgrade.
+        changes = [AUTO_REBALANCE, REBALANCE_DELAY_MS, REBALANCE_RATE]
+            .map(delete)
+            .into();
     }
     alter_configs(client, &[None], &changes)?;
     Ok(match switch {
@@ -168,23 +183,21 @@ fn set_auto(
 /// Reordering replicas moves no leader by itself. A preferred replica that is out of sync leads when it is back.
 fn elect_preferred(client: &mut Client, mut all: Partitions) -> Result<(), CommandError> {
     all.retain(|_, it| it.replicas.first() != Some(&it.leader));
-    let elected = reassign::request_elections(client, &all, ELECTION_PREFERRED)?;
-    for (key, it) in all.keys().zip(elected) {
-        use ErrorCode::{ElectionNotNeeded, PreferredLeaderNotAvailable};
-        if ![ElectionNotNeeded, PreferredLeaderNotAvailable].contains(&it.0) {
-            check_code(it.0, &key.to_string(), it.1.as_deref())?;
-        }
-    }
-    Ok(())
+    reassign::request_elections(
+        client,
+        &all,
+        ELECTION_PREFERRED,
+        |key, error, why| match error {
+            ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => Ok(()),
+            error => Ok(check_code(error, &key.to_string(), why)?),
+        },
+    )
 }
 
 impl Plan {
     fn new(client: &mut Client, all: &Partitions) -> Result<Plan, CommandError> {
-        let (brokers, mut disks) = (model::brokers(client, &[])?, BTreeMap::new());
-        for broker in brokers.iter().filter(|it| it.state == BrokerState::Up) {
-            let disk = with_retries(|| model::disk(client, broker.node))?;
-            disks.insert(broker.node, disk);
-        }
+        let brokers = model::brokers(client, &[])?;
+        let disks = model::disks(client, &brokers)?;
         let mut model = Model::new(client, brokers.clone(), all, &disks)?;
         let before = model.planner.loads();
         model.planner.balance_replicas();
@@ -241,12 +254,16 @@ impl Plan {
     ) -> Result<(), CommandError> {
         let template = "{wide_bar} {bytes} of {total_bytes}, {msg} partitions and {eta} left";
         let bar = bar_of(self.copied_bytes(), template);
+        let mut obstacles = Obstacles::default();
         loop {
             let mut left = with_retries(|| cluster::targets(client))?;
             left.retain(|key, _| moving.contains(key));
             if left.is_empty() {
                 return Ok(());
             }
+            // Another look follows, so a failed one costs nothing.
+            let brokers = model::brokers(client, &[]).unwrap_or_default();
+            obstacles.report(&bar, awaited_broker(&left, &brokers));
             if !bar.is_hidden() {
                 let open = self.moves.iter().filter(|it| left.contains_key(&it.key));
                 let (mut disks, mut missing) = (BTreeMap::new(), 0);
