@@ -57,6 +57,10 @@ class Pod:
         """Starts the container on a new address, as in a new pod, and waits for its startup probe."""
         self.address = next(ADDRESSES)
         containers.set_address(self.name, self.address)
+        self.start_container()
+        wait_until(f"the startup probe of {self.name}", lambda: self.passes("startupProbe"))
+
+    def start_container(self) -> None:
         fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE}
         env: dict[str, str] = {}
         for it in CONTAINER["env"]:
@@ -65,7 +69,6 @@ class Pod:
         command = json.loads(IMAGE["ENTRYPOINT"]) + [expanded(it, env) for it in CONTAINER["args"]]
         user = "{runAsUser}:{runAsGroup}".format(**POD["securityContext"])
         self.process = containers.inside(self.name, command, user, env)
-        wait_until(f"the startup probe of {self.name}", lambda: self.passes("startupProbe"))
 
     def passes(self, probe: str) -> bool:
         assert self.process.poll() is None, f"{self.name} has ended"

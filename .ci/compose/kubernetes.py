@@ -44,7 +44,7 @@ class Load:
     def __init__(self) -> None:
         bootstrap = f"{DOMAIN}:{PORTS['kafka']}"
         self.producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "log_level": 0})
-        self.acknowledged: list[tuple[int, int, str]] = []
+        self.acknowledged: list[tuple[int, int | None, str]] = []
         self.errors: list[Any] = []
         self.sent, self.stops = 0, threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
@@ -76,7 +76,9 @@ class Load:
         assert self.producer.flush(60) == 0 and not self.errors, self.errors
         lines = output_of(pod.name, "seedlog consume t --until-end -o json").splitlines()
         stored = sorted((it["partition"], it["offset"], it["value"]) for it in map(json.loads, lines))
-        assert stored == sorted(self.acknowledged) and len(stored) == self.sent
+        assert len(stored) == len(self.acknowledged) == self.sent
+        # librdkafka knows no offset for a batch that failed with a retriable error and that a later success confirms.
+        assert {it for it in self.acknowledged if it[1] is not None} <= set(stored)
         assert [int(it[2]) for it in stored] == sorted(range(self.sent), key=lambda it: it % PARTITIONS)
         held(f"all {self.sent} records were acknowledged, and are stored once and in order")
 
@@ -134,8 +136,27 @@ def scale(pods: list[Pod], load: Load) -> None:
     add_pod(pods, extra)
     wait_ready(pods)
     assert re.search(rf"(?m)^\D*{extra.ordinal}\b.*observer", output_of(first.name, "seedlog cluster members"))
+    output_of(first.name, "seedlog cluster rebalance")
+    wait_until("replicas on the new pod", lambda: partitions_with(extra, "isr", first) > 0)
     load.wait_for_writes()
-    held("a further pod joins as an observer")
+    held("a further pod joins as an observer, and gets replicas from `rebalance`")
+
+    output_of(first.name, f"seedlog cluster decommission {extra.ordinal}")
+    extra.process.wait(60)
+    wait_until("no replicas on it", lambda: partitions_with(extra, "replicas", first) == 0)
+    # The kubelet restarts the container until the operator scales down.
+    logged = len(log_of(extra.name))
+    extra.start_container()
+    extra.process.wait(60)
+    assert "was decommissioned" in log_of(extra.name)[logged:]
+    pods.pop()
+    update_dns(pods)
+    wait_ready(pods)
+    load.wait_for_writes()
+    extra.delete_claim()
+    add_pod(pods, extra)
+    wait_ready(pods)
+    held("after `decommission` it ends on its old volume and says why, and joins again on a new one")
 
 
 def main() -> None:
