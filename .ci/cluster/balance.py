@@ -15,7 +15,7 @@ BACKLOG_MIB = {"large": 48, "small": 9}
 BACKLOG_PARTITIONS = 9
 
 
-class Node(faults.Voter):  # type: ignore[misc]
+class Node(faults.Voter):
     hosts = dict.fromkeys(range(1, 6), "127.0.0.1")
 
     def run(self, *words: str) -> str:
@@ -42,6 +42,14 @@ def loads(broker: Node) -> dict[str, list[int]]:
 
 def is_even(found: dict[str, list[int]]) -> bool:
     return all(max(each) - min(each) <= max(each) / 10 for each in found.values())
+
+
+def without_implicit_acks(events: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """A move raises the leader epoch, which fails the batches that wait. If the next batch succeeds, librdkafka concludes
+    that they were written, and knows no offset. The judge needs one, so their records are looked for here."""
+    read = {(it["partition"], it["value"]) for it in events if it["op"] == "read" and it["by"] == "reader"}
+    assert all((it["partition"], it["value"]) in read for it in events if it["op"] == "ack")
+    return [it for it in events if it["op"] != "ack" or (it["offset"] is not None and it["offset"] >= 0)]
 
 
 def story(binary: str, root: str, _seconds: float) -> None:
@@ -74,7 +82,7 @@ def story(binary: str, root: str, _seconds: float) -> None:
             traffic.goes_on(f"without broker {leaving.node}")
         assert said.endswith("the voters are 1,3,4"), said
         assert len(set(loads(first)["replicas"])) == 1
-        history = traffic.finish()
+        history = without_implicit_acks(traffic.finish())
     finally:
         traffic.runs = False
     for topic, mib in BACKLOG_MIB.items():
