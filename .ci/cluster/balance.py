@@ -45,8 +45,8 @@ def is_even(found: dict[str, list[int]]) -> bool:
 
 
 def without_implicit_acks(events: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """A move raises the leader epoch, which fails the batches that wait. If the next batch succeeds, librdkafka concludes
-    that they were written, and knows no offset. The judge needs one, so their records are looked for here."""
+    """A move raises the leader epoch, which fails the batches that wait. If the next batch succeeds, librdkafka
+    concludes that they were written, and knows no offset. The judge needs one, so their records are looked for here."""
     read = {(it["partition"], it["value"]) for it in events if it["op"] == "read" and it["by"] == "reader"}
     assert all((it["partition"], it["value"]) in read for it in events if it["op"] == "ack")
     return [it for it in events if it["op"] != "ack" or (it["offset"] is not None and it["offset"] >= 0)]
