@@ -90,7 +90,11 @@ def run(bed: Testbed) -> str:
     writer.flush()
     bed.wait("commits at the topic's end", lambda: offsets.has_no_lag(TOPIC))
 
-    written = {f"{TOPIC}/{it.partition()}/{it.offset()}": it.value() for it in writer.acknowledged if it.value()}
+    # After a failover librdkafka may acknowledge a record without its offset, so the offsets are counted here.
+    written: dict[str, bytes | None] = {}
+    for index in {it.partition() for it in writer.acknowledged}:
+        values = [it.value() for it in writer.acknowledged if it.partition() == index]
+        written |= {f"{TOPIC}/{index}/{offset}": value for offset, value in enumerate(values) if value}
     stored = objects(f"{endpoint}/archive")
     wrong = sorted(name for name in written | stored if written.get(name) != stored.get(name))
     assert not wrong, f"{len(wrong)} objects are missing, unexpected or different, such as {wrong[:5]}"

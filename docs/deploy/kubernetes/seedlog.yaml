@@ -97,12 +97,12 @@ spec:
             - --peer-advertise=$(POD).$(DOMAIN):9093
             - --listen=0.0.0.0:9092
             - --advertise=$(POD).$(DOMAIN):9092
-            - --metrics-host=0.0.0.0
+            - "--metrics-host=0.0.0.0"
             - --metrics-port=9094
             - --data=/data
             # The kubelet starts no container before its volume is mounted, so an empty directory is a new volume.
             - --format-if-empty
-            # Match the CPU request. The default is one shard for each core of the host.
+            # Match the CPU request before the first start. The default is one shard for each core of the host.
             - --shards=2
             - --log-format=json
           ports:

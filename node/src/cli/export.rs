@@ -1,8 +1,8 @@
 //! `seedlog export`: writes the records of a stopped data directory as JSON lines, which `seedlog produce` reads.
 
-use std::fs::{DirBuilder, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -184,10 +184,17 @@ impl Exporter {
     fn topic_to_file(&mut self, topic: &Topic, dir: &Path) -> Result<(), CommandError> {
         let path = file_of(dir, topic);
         let mut write = || {
-            let file = File::create_new(&path)?;
+            // The operator may wipe the data directory next, so only a whole and durable file gets its name.
+            let draft = path.with_extension("part");
+            let _ = fs::remove_file(&draft);
+            let file = File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&draft)?;
             self.topic(topic, &file)?;
-            // The operator may wipe the data directory next.
             file.sync_all()?;
+            fs::rename(&draft, &path)?;
             File::open(dir)?.sync_all()
         };
         write().map_err(|error| CommandError::io(path.display(), error))

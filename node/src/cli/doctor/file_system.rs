@@ -17,6 +17,8 @@ const FREE_BYTES_MIN: u64 = 512 << 20;
 #[derive(Debug, Default)]
 struct Mount {
     point: String,
+    /// It shows only a part of its file system, as a container's volume does.
+    is_partial: bool,
     kind: String,
     /// Those of the mount and those of its file system.
     options: Vec<String>,
@@ -28,8 +30,9 @@ impl Mount {
             .lines()
             .find(|it| it.split(' ').next() == Some(id))?;
         let (own, shared) = line.split_once(" - ")?;
-        let (mut own, mut shared) = (own.split(' ').skip(4), shared.split(' '));
+        let (mut own, mut shared) = (own.split(' ').skip(3), shared.split(' '));
         Some(Mount {
+            is_partial: own.next()? != "/",
             point: own.next()?.replace(r"\040", " "),
             kind: shared.next()?.into(),
             options: [own.next()?, shared.nth(1)?]
@@ -124,7 +127,7 @@ impl FileSystem {
                 "Seedlog has not been tried on it, and relies on its syncs and locks. Use a local ext4 or XFS.",
             )
             .warning_if(
-                mount.point == "/",
+                mount.point == "/" || mount.is_partial,
                 "A checkpoint syncs the whole file system, so other writers delay acknowledgements. Give the broker its own.",
             )
     }
@@ -228,6 +231,11 @@ mod tests {
             (FINE, "btrfs at /my data")
         );
         assert_eq!(roomy("").findings(true)[0].verdict, Warning);
+        let volume = FileSystem {
+            mount: Mount::find("7 1 8:1 /volumes/a /data rw - ext4 /dev/sda rw", "7"),
+            ..roomy("")
+        };
+        assert_eq!(volume.findings(true)[0].verdict, Warning);
     }
 
     #[test]

@@ -76,7 +76,7 @@ impl Host {
             ),
             Finding::new("swap", swap.unwrap_or("off".into())).warning_if(
                 self.swappiness.is_some_and(|it| it > SWAPPINESS_MAX),
-                "A broker that waits 1.5 s for its pages is fenced. Run `sysctl vm.swappiness=1`, or set MemorySwapMax=0.",
+                "A broker that waits 1.5 s for its pages is fenced. Run `sysctl vm.swappiness=1`, unless its unit sets MemorySwapMax=0.",
             ),
             Finding::new("huge pages", self.huge_pages.as_deref().unwrap_or("unknown")).warning_if(
                 self.huge_pages.as_deref() == Some("never"),
