@@ -2,7 +2,7 @@
 
 overhead.py BEFORE AFTER [--runs N] [--records N]      needs librdkafka-dev and a C compiler
 
-Each run gives both binaries the same two loads, and the order of the binaries alternates. Nothing is asserted.
+Each run gives both binaries the same two loads at the same time, so that they meet the same noise. Nothing is asserted.
 """
 
 import argparse
@@ -14,6 +14,7 @@ import tempfile
 import threading
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 GB = 1_000_000_000
@@ -33,7 +34,7 @@ def scrape(url: str, done: threading.Event, sizes: list[int]) -> None:
         done.wait(1)
 
 
-def measure(binary: str, tool: str, records: int, requests: int) -> dict[str, float]:
+def measure(binary: str, tool: str, records: int, requests: int, both: threading.Barrier) -> dict[str, float]:
     """The broker's CPU seconds per GB, for each load."""
     with tempfile.TemporaryDirectory() as folder, open(Path(folder, "log"), "w+") as log:
         command = [binary, "dev", "--port", "0", "--metrics-port", "0", "--data", os.path.join(folder, "data")]
@@ -48,6 +49,7 @@ def measure(binary: str, tool: str, records: int, requests: int) -> dict[str, fl
             scraper.start()
 
             def run(*words: object) -> None:
+                both.wait(600)
                 subprocess.run(list(map(str, words)), stdout=subprocess.DEVNULL, check=True)
 
             run(binary, "topic", "create", "six", "-p", 6, "-b", address)
@@ -81,8 +83,11 @@ def main() -> None:
         tool = os.path.join(folder, "load")
         subprocess.run(["cc", "-O2", Path(__file__).with_name("load.c"), "-o", tool, "-lrdkafka"], check=True)
         for run in range(args.runs):
-            for side in sorted(runs, reverse=run % 2 == 0):
-                runs[side].append(measure(getattr(args, side), tool, args.records, args.requests))
+            load = (tool, args.records, args.requests, threading.Barrier(2))
+            with ThreadPoolExecutor() as pool:
+                jobs = {side: pool.submit(measure, getattr(args, side), *load) for side in runs}
+            for side, job in jobs.items():
+                runs[side].append(job.result())
                 for name, value in runs[side][-1].items():
                     print(f"run {run + 1}, {side}, {name}: {value:.3f} s/GB", flush=True)
     print("medians")
