@@ -154,9 +154,13 @@ impl World {
         }
         let node = &self.nodes[datagram.to.node.0 as usize];
         // A restored folder that hears only nodes which lag cannot tell what it is: that is beyond the contract.
-        if let (true, Some((_, starts)), PeerMessage::Status(status)) =
-            (node.is_restored, &node.backup, &datagram.message)
-        {
+        // A removed one has no registration that could tell it, and no vote to misuse.
+        let is_removed = self.monitor.newest().is_removed(node.id, node.directory());
+        if let (true, Some((_, starts)), PeerMessage::Status(status)) = (
+            node.is_restored && !is_removed,
+            &node.backup,
+            &datagram.message,
+        ) {
             if status.receiver.starts <= *starts && status.receiver.directory == node.directory()
                 || status.receiver.incarnation == 0
             {
