@@ -130,7 +130,11 @@ impl World {
         let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
-            if self.nodes[place.node].damaged_journal.is_some() && !has_failed {
+            let node = &self.nodes[place.node];
+            // That refusal comes after every journal was accepted.
+            let cause = node.shards[place.shard].halt_cause();
+            let is_of_shards = matches!(cause, Some(HaltCause::ShardCountFixed(_)));
+            if node.damaged_journal.is_some() && !has_failed && !is_of_shards {
                 return self.refused_journal(place.node, reason);
             }
         }
