@@ -292,10 +292,12 @@ warning  under-replicated  partitions with a replica out of sync (30): t/0, [..]
     );
 
     drop(two);
-    let page = until(
+    // The scrape during which the controller goes may have read the groups already.
+    until(
         || get(&address, "/metrics"),
         |it| it.contains("seedlog_quorum_leader -1"),
     );
+    let page = get(&address, "/metrics");
     assert!(
         !page.contains("offline_partitions") && !page.contains("under_min_isr"),
         "{page}"
