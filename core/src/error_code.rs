@@ -73,10 +73,16 @@ error_codes! {
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS";
     /// There is no room for these offsets.
     InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
-    /// The client may not touch this topic; nobody may touch the broker's own.
+    /// The client lacks a right on this topic.
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED";
+    /// The client lacks a right on this group.
+    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED";
+    /// The client lacks a right on the cluster.
+    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED";
     /// The record's timestamp is out of bounds.
     InvalidTimestamp = 32, "INVALID_TIMESTAMP";
+    /// The listener does not offer this SASL mechanism.
+    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM";
     /// A SASL message where none is expected.
     IllegalSaslState = 34, "ILLEGAL_SASL_STATE";
     /// The API version is not supported.
@@ -113,6 +119,8 @@ error_codes! {
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     /// The broker has no data folder of that path.
     LogDirNotFound = 57, "LOG_DIR_NOT_FOUND";
+    /// The login has failed.
+    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED";
     /// The broker has no state for this producer id.
     UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID";
     /// The group has members.
@@ -157,6 +165,8 @@ error_codes! {
     ResourceNotFound = 91, "RESOURCE_NOT_FOUND";
     /// A user is named twice.
     DuplicateResource = 92, "DUPLICATE_RESOURCE";
+    /// A SCRAM credential has an invalid name, size or number of iterations.
+    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL";
     /// The feature cannot have this level.
     InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION";
     /// The topic id is unknown.

@@ -16,7 +16,9 @@
 #[macro_use]
 pub mod planted;
 
+mod access;
 pub mod api;
+mod authorizer;
 pub mod balance;
 pub mod batch;
 mod broker;
@@ -39,11 +41,14 @@ pub mod log;
 pub mod metadata;
 pub mod partition;
 pub mod pools;
+pub mod principal;
 mod quorum;
 mod replication;
 mod requests;
+pub mod sasl;
 #[cfg(test)]
 mod search;
+pub mod secret;
 pub mod seed;
 pub mod shard;
 pub mod storage;

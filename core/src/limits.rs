@@ -17,6 +17,9 @@ use crate::work::PLAIN_BATCH_MAX;
 /// partitions.
 pub const PRODUCERS_MAX: usize = 5_000;
 
+/// The broker knows a client by so many characters of its client id, which may have 32 KiB.
+pub const CLIENT_ID_CHARS: usize = 128;
+
 /// The pools are divided among at most so many shards. With a smaller share, a shard could not serve a fetch across
 /// many shards, or a request of the largest size, beside other work.
 const SHARES_MAX: u16 = 8;

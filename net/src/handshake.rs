@@ -1,35 +1,16 @@
-//! Answers the requests that need no core: ApiVersions, and SASL on a listener without authentication.
-//!
-//! Like Kafka, the broker advertises both SASL requests and answers ILLEGAL_SASL_STATE, so that a client configured for
-//! SASL can tell its user why it failed. Otherwise librdkafka would send raw SASL bytes, and the connection would close
-//! without a reason.
+//! Answers ApiVersions, the one request that needs no core.
 
-use seedlog_core::api::table::{Api, ApiRequest, APIS, API_VERSIONS};
+use seedlog_core::api::table::{Api, ApiRequest, APIS};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{FEATURE, LEVEL};
 
-const SASL_HANDSHAKE: i16 = SaslHandshakeRequest::API.key;
-const SASL_AUTHENTICATE: i16 = SaslAuthenticateRequest::API.key;
-
 /// In a cluster: its level of [`FEATURE`], and the offset of the metadata that says so.
 pub type Finalized = Option<(i16, i64)>;
 
-/// Reads the body of a request, and writes that of its answer.
-pub type Handler = fn(&mut Reader, &mut Writer, Finalized) -> Result<(), Malformed>;
-
-/// What answers this API, unless the core does.
-pub fn handler(key: i16) -> Option<Handler> {
-    match key {
-        API_VERSIONS => Some(api_versions),
-        SASL_HANDSHAKE => Some(sasl_handshake),
-        SASL_AUTHENTICATE => Some(sasl_authenticate),
-        _ => None,
-    }
-}
-
-fn api_versions(
+/// Reads the body of a request, and writes that of its response.
+pub fn api_versions(
     reader: &mut Reader,
     writer: &mut Writer,
     level: Finalized,
@@ -101,29 +82,4 @@ fn is_client_name(name: &str) -> bool {
     let (name, outer) = (name.as_bytes(), |c: &u8| c.is_ascii_alphanumeric());
     let inner = |c: &u8| outer(c) || matches!(c, b'.' | b'-');
     name.first().is_some_and(outer) && name.last().is_some_and(outer) && name.iter().all(inner)
-}
-
-fn sasl_handshake(reader: &mut Reader, writer: &mut Writer, _: Finalized) -> Result<(), Malformed> {
-    SaslHandshakeRequest::read(reader)?;
-    let response = SaslHandshakeResponse {
-        error: ErrorCode::IllegalSaslState,
-        mechanisms: Vec::new(),
-    };
-    response.write(writer);
-    Ok(())
-}
-
-fn sasl_authenticate(
-    reader: &mut Reader,
-    writer: &mut Writer,
-    _: Finalized,
-) -> Result<(), Malformed> {
-    SaslAuthenticateRequest::read(reader)?;
-    let response = SaslAuthenticateResponse {
-        error: ErrorCode::IllegalSaslState,
-        error_message: Some("this listener does not use SASL".into()),
-        ..SaslAuthenticateResponse::default()
-    };
-    response.write(writer);
-    Ok(())
 }

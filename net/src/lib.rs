@@ -10,6 +10,7 @@ mod compat;
 pub mod decoders;
 mod handshake;
 mod legacy;
+mod login;
 pub mod peer;
 pub mod records;
 pub mod server;

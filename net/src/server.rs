@@ -6,14 +6,16 @@ pub use crate::legacy::server::*;
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use seedlog_core::api::table::{find, Api, API_VERSIONS, PRODUCE};
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::table::{find, Api, ApiRequest, API_VERSIONS, PRODUCE};
+use seedlog_core::api::{Request, Response, SaslAuthenticateRequest};
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::RequestId;
-use seedlog_core::limits::Limits;
+use seedlog_core::limits::{Limits, CLIENT_ID_CHARS};
 
 use crate::compat::{self, Address};
 use crate::handshake;
+use crate::login::{self, PendingLogin};
 
 /// Why the connection must be closed. Kafka closes without an answer here, too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +38,8 @@ struct Slot {
     call: RequestId,
     api: &'static Api,
     version: i16,
-    correlation: i32,
+    /// `None` for a bare token, whose answer has no header.
+    correlation: Option<i32>,
     /// What a Produce holds.
     held: u64,
     answer: Option<Vec<Bytes>>,
@@ -71,9 +74,6 @@ const FRAME_BYTES: usize = 1 << 10;
 /// A frame's room is taken at once up to this size; a larger one's grows as its bytes arrive, so that
 /// announcing them costs nobody memory.
 const RESERVE_AT_ONCE: usize = 8 << 20;
-
-/// A connection remembers so much of a client id, which may have 32 KiB and is charged to no pool.
-const CLIENT_ID_CHARS: usize = 128;
 
 /// A whole request that waits to be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,6 +125,10 @@ pub struct Connection {
     next_call: u64,
     /// See [`Connection::last_header`].
     last_header: (i16, String),
+    has_new_client_id: bool,
+    /// `None` if the client has logged in, or need not.
+    login: Option<PendingLogin>,
+    is_paused: bool,
 }
 
 /// Up to four bytes of a length.
@@ -157,7 +161,39 @@ impl Connection {
             output: Vec::new(),
             next_call: 0,
             last_header: (API_VERSIONS, String::new()),
+            has_new_client_id: false,
+            login: None,
+            is_paused: false,
         }
+    }
+
+    /// This connection, on a listener that asks for a SASL login. Until that has succeeded, the connection takes only
+    /// a few small frames of the login's APIs, one at a time.
+    pub fn with_login(self) -> Connection {
+        let login = Some(PendingLogin::default());
+        Connection { login, ..self }
+    }
+
+    /// Whether the client has yet to log in.
+    pub fn awaits_login(&self) -> bool {
+        self.login.is_some()
+    }
+
+    /// Carries out an entry of [`seedlog_core::contract::Effects::pauses`]: a paused connection has no request
+    /// [waiting](Connection::waiting).
+    pub fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
+    /// Whether a quota has paused the connection, so that the driver must not read it.
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    /// The client id, if it has changed since the last call. The driver passes it on as
+    /// [`seedlog_core::contract::Input::ClientId`], before the request that it has just decoded.
+    pub fn take_client_id(&mut self) -> Option<String> {
+        std::mem::take(&mut self.has_new_client_id).then(|| self.last_header.1.clone())
     }
 
     /// This connection, which comes from that address.
@@ -223,6 +259,10 @@ impl Connection {
 
     fn has_frames_enough(&self) -> bool {
         let count = self.frames.len();
+        // The response to a login's frame decides how the next one is read.
+        if self.awaits_login() {
+            return count > 0 || !self.slots.is_empty();
+        }
         count >= FRAMES_AT_ONCE && self.frame_bytes < count * FRAME_BYTES
     }
 
@@ -256,12 +296,23 @@ impl Connection {
 
     fn begin_frame(&mut self) -> Result<(), Close> {
         let size = i32::from_be_bytes(std::mem::take(&mut self.length).bytes);
-        let allowed = |size: &usize| (8..=self.limits.request_max_bytes).contains(size);
+        let most = self.limits.request_max_bytes;
+        let sizes = match self.login {
+            Some(login) if login.is_bare() => 1..=login::FRAME_BYTES_MAX.min(most),
+            Some(_) => 8..=login::FRAME_BYTES_MAX.min(most),
+            None => 8..=most,
+        };
+        let allowed = |size: &usize| sizes.contains(size);
+        // A TLS record starts with its type, 22 for a handshake, and the major version 3.
+        let hint = match size >> 16 {
+            0x1603 => ": the client speaks TLS, and this listener does not",
+            _ => "",
+        };
         self.missing = usize::try_from(size)
             .ok()
             .filter(allowed)
             .ok_or_else(|| Close {
-                reason: format!("a request of {size} bytes"),
+                reason: format!("a request of {size} bytes{hint}"),
             })?;
         Ok(())
     }
@@ -291,10 +342,13 @@ impl Connection {
     /// The next whole request that waits to be decoded, unless too many of this connection's are
     /// unanswered.
     pub fn waiting(&self) -> Option<Waiting> {
+        if self.is_paused || (self.awaits_login() && !self.slots.is_empty()) {
+            return None;
+        }
         let produce = match self.frames.front() {
-            Some(frame) => frame.starts_with(&[0, 0]),
+            Some(frame) => frame.starts_with(&[0, 0]) && !self.awaits_login(),
             // Decoding it tells.
-            None => self.bad.as_ref().map(|_| false)?,
+            None => self.has_frame().then_some(false)?,
         };
         // ApiVersions is answered here, and its answer kept behind those of calls before it.
         let hello = self
@@ -314,9 +368,10 @@ impl Connection {
             || self.produce_bytes >= self.limits.produce_bytes_per_connection
     }
 
-    /// True if a whole request waits, whether or not it may be decoded now.
+    /// True if a whole request waits, whether or not it may be decoded now. Bytes that have arrived behind a request
+    /// of the login count as one.
     pub fn has_frame(&self) -> bool {
-        !self.frames.is_empty() || self.bad.is_some()
+        !self.frames.is_empty() || self.bad.is_some() || !self.uncut.is_empty()
     }
 
     /// Decode the next whole request. `None` if it needed no call: ApiVersions is answered here.
@@ -325,24 +380,67 @@ impl Connection {
     /// If what came next is no request.
     pub fn decode(&mut self) -> Result<Option<DecodedRequest>, Close> {
         let Some(frame) = self.frames.pop_front() else {
-            return self.bad.take().map_or(Ok(None), Err);
+            self.cut_on();
+            return self
+                .bad
+                .take_if(|_| self.frames.is_empty())
+                .map_or(Ok(None), Err);
         };
         self.frame_bytes -= frame.len();
+        let decoded = match self.login {
+            Some(login) if login.is_bare() => self.bare_token(frame).map(Some),
+            _ => self.frame(frame),
+        };
         if self.frames.is_empty() {
             self.cut_on();
         }
-        self.frame(frame)
+        decoded
     }
 
     /// Take bytes from the socket and decode all requests that are whole; [`Connection::next_request`]
     /// gives them.
     pub fn receive(&mut self, bytes: Bytes) -> Result<(), Close> {
         self.arrived(&bytes)?;
-        while self.has_frame() {
+        while self.has_frame() && (!self.awaits_login() || self.slots.is_empty()) {
             let call = self.decode()?;
             self.calls.extend(call);
         }
         Ok(())
+    }
+
+    /// The place of the next request in the order of responses.
+    fn next_slot(
+        &mut self,
+        api: &'static Api,
+        version: i16,
+        correlation: Option<i32>,
+    ) -> Result<Slot, Close> {
+        if let Some(reason) = self.login.as_mut().and_then(|it| it.objection(api.key)) {
+            return Err(Close { reason });
+        }
+        self.last_header.0 = api.key;
+        self.next_call += 1;
+        Ok(Slot {
+            call: RequestId(self.next_call - 1),
+            api,
+            version,
+            correlation,
+            held: 0,
+            answer: None,
+        })
+    }
+
+    /// Wraps a token that follows SaslHandshake version 0, as kafka-python 2.0 sends them.
+    fn bare_token(&mut self, auth_bytes: Bytes) -> Result<DecodedRequest, Close> {
+        let slot = self.next_slot(&SaslAuthenticateRequest::API, 0, None)?;
+        let (call, held) = (slot.call, auth_bytes.len() as u64 + CALL_BYTES);
+        self.slots.push_back(slot);
+        let request = Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes });
+        Ok(DecodedRequest {
+            call,
+            request,
+            held,
+        })
     }
 
     fn frame(&mut self, mut frame: Bytes) -> Result<Option<DecodedRequest>, Close> {
@@ -352,17 +450,8 @@ impl Connection {
             reason: format!("API {key} version {version} is not served"),
         };
         let api = find(key).ok_or_else(unknown)?;
-        self.last_header.0 = key;
-        let call = RequestId(self.next_call);
-        self.next_call += 1;
-        let mut slot = Slot {
-            call,
-            api,
-            version,
-            correlation,
-            held: 0,
-            answer: None,
-        };
+        let mut slot = self.next_slot(api, version, Some(correlation))?;
+        let call = slot.call;
         if !(api.min..=api.max).contains(&version) {
             if key != API_VERSIONS {
                 return Err(unknown());
@@ -378,13 +467,15 @@ impl Connection {
             Reader::new(frame, version, Form::Classic).with_items(self.limits.items_in(key));
         let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
         if client_id != self.last_header.1 {
-            self.last_header.1 = client_id.chars().take(CLIENT_ID_CHARS).collect();
+            let short: String = client_id.chars().take(CLIENT_ID_CHARS).collect();
+            self.has_new_client_id |= short != self.last_header.1;
+            self.last_header.1 = short;
         }
         reader.switch(version, api.form(version));
         reader.skip_tagged()?;
-        if let Some(handler) = handshake::handler(key) {
+        if key == API_VERSIONS {
             let mut writer = slot.writer();
-            handler(&mut reader, &mut writer, self.level)?;
+            handshake::api_versions(&mut reader, &mut writer, self.level)?;
             self.answer_at_once(slot, writer);
             return Ok(None);
         }
@@ -430,8 +521,13 @@ impl Connection {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.call == call) else {
             return;
         };
+        self.login = self.login.and_then(|it| it.after(&response, slot.version));
         slot.answer = Some(match response {
             Response::Nothing => Vec::new(),
+            // A bare token has no place for an error, so only the close reports one.
+            Response::SaslAuthenticate(it) if slot.correlation.is_none() => {
+                Vec::from_iter((it.error == ErrorCode::None).then_some(it.auth_bytes))
+            }
             _ => {
                 compat::response_to_write(&mut response, slot.version, &self.address);
                 let mut writer = slot.writer();
@@ -461,9 +557,13 @@ impl Connection {
             let size: usize = answer.iter().map(Bytes::len).sum();
             // Requests and what a Fetch may answer are bounded far below 2 GiB.
             debug_assert!(i32::try_from(size + 4).is_ok(), "the length of an answer");
-            let mut head = Vec::with_capacity(8);
-            head.extend_from_slice(&(size as i32 + 4).to_be_bytes());
-            head.extend_from_slice(&slot.correlation.to_be_bytes());
+            let correlation = slot.correlation.map(i32::to_be_bytes);
+            let correlation = correlation.as_ref().map_or(&[][..], |it| it);
+            let head = [
+                &((size + correlation.len()) as i32).to_be_bytes()[..],
+                correlation,
+            ]
+            .concat();
             self.output.push(Bytes::from(head));
             self.output.extend(answer);
         }

@@ -1,5 +1,4 @@
-//! The messages that describe the cluster: DescribeCluster, DescribeTopicPartitions, DescribeAcls, DescribeClientQuotas
-//! and DescribeUserScramCredentials.
+//! The messages that describe the cluster: DescribeCluster and DescribeTopicPartitions.
 
 use super::metadata::OPERATIONS_OMITTED;
 use crate::codec::NEVER;
@@ -125,120 +124,21 @@ schema! {
     }
 }
 
-schema! {
-    /// DescribeAcls (KIP-140). There is no authorizer. Web UIs show that as an empty list, and fail without the API.
-    pub struct DescribeAclsRequest {
-        unused resource_type_filter: i8;
-        unused resource_name_filter: Option<String>;
-        unused pattern_type_filter: i8;
-        unused principal_filter: Option<String>;
-        unused host_filter: Option<String>;
-        unused operation: i8;
-        unused permission_type: i8;
+/// `max.request.partition.size.limit`: the most partitions on one page of DescribeTopicPartitions.
+const PAGE_MAX: usize = 2_000;
+
+impl DescribeTopicPartitionsRequest {
+    /// The most partitions in its response.
+    pub(crate) fn page_size(&self) -> usize {
+        usize::try_from(self.limit).unwrap_or(0).clamp(1, PAGE_MAX)
     }
 
-    /// Answer to DescribeAcls.
-    pub struct DescribeAclsResponse {
-        unused throttle_time_ms: i32;
-        /// Outcome.
-        error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
-        error_message: Option<String>;
-        unused resources: Vec<GuardedResource>;
-    }
-
-    /// The ACLs of one resource.
-    pub struct GuardedResource {
-        unused resource_type: i8;
-        unused resource_name: String;
-        unused pattern_type: i8;
-        unused acls: Vec<Acl>;
-    }
-
-    /// One of them.
-    pub struct Acl {
-        unused principal: String;
-        unused host: String;
-        unused operation: i8;
-        unused permission_type: i8;
-    }
-}
-
-schema! {
-    /// DescribeClientQuotas (KIP-546). Nobody has a quota.
-    pub struct DescribeClientQuotasRequest {
-        unused components: Vec<QuotaFilter>;
-        unused strict: bool;
-    }
-
-    /// Whose quotas are asked for.
-    pub struct QuotaFilter {
-        unused entity_type: String;
-        unused match_type: i8;
-        unused name: Option<String>, kafka("_match");
-    }
-
-    /// Answer to DescribeClientQuotas.
-    pub struct DescribeClientQuotasResponse {
-        unused throttle_time_ms: i32;
-        /// Outcome.
-        error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
-        error_message: Option<String>;
-        unused entries: Vec<QuotaEntry>;
-    }
-
-    /// The quotas of a user, a client id or both.
-    pub struct QuotaEntry {
-        unused entity: Vec<QuotaEntity>;
-        unused values: Vec<Quota>;
-    }
-
-    /// A user or a client id.
-    pub struct QuotaEntity {
-        unused entity_type: String;
-        unused entity_name: Option<String>;
-    }
-
-    /// One quota: its value is the bits of a float.
-    pub struct Quota {
-        unused key: String;
-        unused value: u64;
-    }
-}
-
-schema! {
-    /// DescribeUserScramCredentials (KIP-554). There are no users.
-    pub struct DescribeUserScramCredentialsRequest {
-        /// Null or empty for all.
-        users: Option<Vec<Named>>;
-    }
-
-    /// Answer to DescribeUserScramCredentials.
-    pub struct DescribeUserScramCredentialsResponse {
-        unused throttle_time_ms: i32;
-        /// Outcome.
-        error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
-        error_message: Option<String>;
-        /// Each user once.
-        users: Vec<DescribedUser>, kafka("results");
-    }
-
-    /// Outcome for one user.
-    pub struct DescribedUser {
-        /// Name.
-        user: String;
-        /// Outcome.
-        error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
-        error_message: Option<String>;
-        unused credential_infos: Vec<Credential>;
-    }
-
-    /// How a password is kept.
-    pub struct Credential {
-        unused mechanism: i8;
-        unused iterations: i32;
+    /// Whether the cursor, if there is one, is at a partition of a topic that is asked for.
+    pub(crate) fn has_valid_cursor(&self) -> bool {
+        self.cursor.as_ref().is_none_or(|cursor| {
+            let is_named = |it: &Named| it.name == cursor.topic_name;
+            cursor.partition_index >= 0
+                && (self.topics.is_empty() || self.topics.iter().any(is_named))
+        })
     }
 }

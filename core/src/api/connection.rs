@@ -1,4 +1,4 @@
-//! The messages that `net` answers without the core: ApiVersions, SaslHandshake and SaslAuthenticate.
+//! The messages that set up a connection: ApiVersions, SaslHandshake and SaslAuthenticate.
 
 use bytes::Bytes;
 
@@ -92,6 +92,9 @@ schema! {
         error_message: Option<String>;
         /// The broker's next step.
         auth_bytes: Bytes;
-        unused session_lifetime_ms: i64, since(1);
+        /// After so long the client must log in again (KIP-368); 0 if it never must.
+        session_lifetime_ms: i64, since(1);
+        /// The login has succeeded with this response.
+        local is_logged_in: bool;
     }
 }

@@ -5,6 +5,7 @@ use super::metadata::OPERATIONS_OMITTED;
 use crate::codec::OWN_TAG;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
+use crate::principal::Identity;
 use crate::schema;
 
 /// The member epoch of one who leaves.
@@ -39,6 +40,8 @@ schema! {
         names_itself: bool, implied_since(1);
         /// Who asks.
         local client: Box<Client>;
+        /// Whose rights decide which topics a regular expression matches. The gateway sets it.
+        local identity: Identity;
     }
 
     /// Some partitions of a topic.

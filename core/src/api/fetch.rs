@@ -103,7 +103,8 @@ impl FetchRequest {
 schema! {
     /// Answer to Fetch.
     pub struct FetchResponse {
-        unused throttle_time_ms: i32;
+        /// For how long the broker reads nothing more from this connection, because of a quota (KIP-219).
+        throttle_time_ms: i32;
         /// Whole-request error.
         error: ErrorCode, since(7), kafka("error_code");
         /// Session granted; 0 for none.

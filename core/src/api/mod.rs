@@ -8,13 +8,15 @@
 //!
 //! 1. Define its request and response in a file here, and add a row to [`table`]. It is then decoded, encoded,
 //!    advertised, fuzzed and compared with another codec (`net/tests/oracle`).
-//! 2. List the row under `core`. The compiler then names the matches that must route it and size its response.
+//! 2. List the row under `core`. The compiler then asks for its rule in `access/`, and names the matches that must
+//!    route it and size its response.
 //! 3. Add it by hand to `net/tests/memory/shapes.rs`, `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the
 //!    simulator (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
 //! 4. If the metadata image can answer it, write a method of `Cluster` in `gateway/handlers/`, and test it in
 //!    `net/tests/field`. A response that names a broker also needs an arm in `gateway/handlers/listeners.rs` and in
 //!    `net/src/compat.rs`, which fill in its address.
 
+mod acls;
 mod classic;
 mod cluster;
 mod commits;
@@ -22,6 +24,7 @@ mod configs;
 mod connection;
 mod consumer;
 mod coordinator;
+mod credentials;
 mod fetch;
 mod groups;
 mod held;
@@ -30,7 +33,9 @@ mod offsets;
 mod outcome;
 mod produce;
 mod quorum;
+mod quotas;
 mod reassignments;
+mod refusal;
 mod replicas;
 pub mod table;
 mod topic_ref;
@@ -38,6 +43,7 @@ mod topics;
 
 #[doc(hidden)]
 pub use crate::legacy::api::*;
+pub use acls::*;
 pub use classic::*;
 pub use cluster::*;
 pub use commits::*;
@@ -45,6 +51,7 @@ pub use configs::*;
 pub use connection::*;
 pub use consumer::*;
 pub use coordinator::*;
+pub use credentials::*;
 pub use fetch::*;
 pub use groups::*;
 pub(crate) use held::{elements, ELEMENT_BYTES};
@@ -52,6 +59,7 @@ pub use metadata::*;
 pub use offsets::*;
 pub use produce::*;
 pub use quorum::*;
+pub use quotas::*;
 pub use reassignments::*;
 pub use replicas::*;
 pub use table::{Request, Response};

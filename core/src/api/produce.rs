@@ -49,7 +49,8 @@ schema! {
     pub struct ProduceResponse {
         /// Per topic, in request order.
         topics: Vec<TopicProduced>, kafka("responses");
-        unused throttle_time_ms: i32;
+        /// For how long the broker reads nothing more from this connection, because of a quota (KIP-219).
+        throttle_time_ms: i32;
         /// Where the leaders are reached that partitions name.
         endpoints: Vec<Endpoint>, since(10), tag(0), kafka("node_endpoints");
     }
@@ -91,6 +92,28 @@ schema! {
         index: i32, kafka("batch_index");
         /// Why.
         message: Option<String>, kafka("batch_index_error_message");
+    }
+}
+
+impl ProduceRequest {
+    /// Whether a partition's first batch is transactional. Kafka then refuses all partitions
+    /// (`RequestUtils.hasTransactionalRecords`). A transactional id alone refuses nothing.
+    pub(crate) fn has_transactional_batch(&self) -> bool {
+        let mut parts = self.topics.iter().flat_map(|topic| &topic.partitions);
+        parts.any(|part| {
+            part.records
+                .as_deref()
+                .is_some_and(crate::batch::is_transactional)
+        })
+    }
+
+    /// The bytes of all its batches.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        let parts = self.topics.iter().flat_map(|topic| &topic.partitions);
+        parts
+            .flat_map(|it| &it.records)
+            .map(|it| it.len() as u64)
+            .sum()
     }
 }
 

@@ -25,6 +25,7 @@ macro_rules! with_apis {
                 SyncGroup = 14, SyncGroupRequest -> SyncGroupResponse, versions(0, 5), flexible_since(4);
                 DescribeGroups = 15, DescribeGroupsRequest -> DescribeGroupsResponse, versions(0, 6), flexible_since(5);
                 ListGroups = 16, ListGroupsRequest -> ListGroupsResponse, versions(0, 5), flexible_since(3);
+                SaslHandshake = 17, SaslHandshakeRequest -> SaslHandshakeResponse, versions(0, 1);
                 CreateTopics = 19, CreateTopicsRequest -> CreateTopicsResponse, versions(2, 7), flexible_since(5);
                 DeleteTopics = 20, DeleteTopicsRequest -> DeleteTopicsResponse, versions(1, 6), flexible_since(4);
                 DeleteRecords = 21, DeleteRecordsRequest -> DeleteRecordsResponse, versions(0, 2), flexible_since(2);
@@ -32,6 +33,8 @@ macro_rules! with_apis {
                 OffsetForLeaderEpoch = 23, OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse,
                     versions(2, 4), flexible_since(4);
                 DescribeAcls = 29, DescribeAclsRequest -> DescribeAclsResponse, versions(1, 3), flexible_since(2);
+                CreateAcls = 30, CreateAclsRequest -> CreateAclsResponse, versions(1, 3), flexible_since(2);
+                DeleteAcls = 31, DeleteAclsRequest -> DeleteAclsResponse, versions(1, 3), flexible_since(2);
                 DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
                     versions(1, 4), flexible_since(4);
                 AlterConfigs = 33, AlterConfigsRequest -> AlterConfigsResponse, versions(0, 2), flexible_since(2);
@@ -39,6 +42,8 @@ macro_rules! with_apis {
                     versions(1, 2), flexible_since(2);
                 DescribeLogDirs = 35, DescribeLogDirsRequest -> DescribeLogDirsResponse,
                     versions(1, 5), flexible_since(2);
+                SaslAuthenticate = 36, SaslAuthenticateRequest -> SaslAuthenticateResponse,
+                    versions(0, 2), flexible_since(2);
                 CreatePartitions = 37, CreatePartitionsRequest -> CreatePartitionsResponse,
                     versions(0, 3), flexible_since(2);
                 DeleteGroups = 42, DeleteGroupsRequest -> DeleteGroupsResponse, versions(0, 2), flexible_since(2);
@@ -55,8 +60,12 @@ macro_rules! with_apis {
                 OffsetDelete = 47, OffsetDeleteRequest -> OffsetDeleteResponse, versions(0, 0);
                 DescribeClientQuotas = 48, DescribeClientQuotasRequest -> DescribeClientQuotasResponse,
                     versions(0, 1), flexible_since(1);
+                AlterClientQuotas = 49, AlterClientQuotasRequest -> AlterClientQuotasResponse,
+                    versions(0, 1), flexible_since(1);
                 DescribeUserScramCredentials = 50,
                     DescribeUserScramCredentialsRequest -> DescribeUserScramCredentialsResponse,
+                    versions(0, 0), flexible_since(0);
+                AlterUserScramCredentials = 51, AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse,
                     versions(0, 0), flexible_since(0);
                 DescribeQuorum = 55, DescribeQuorumRequest -> DescribeQuorumResponse,
                     versions(0, 2), flexible_since(0);
@@ -83,11 +92,8 @@ macro_rules! with_apis {
             }
             // Answered by the connection.
             net {
-                SaslHandshake = 17, SaslHandshakeRequest -> SaslHandshakeResponse, versions(0, 1);
                 ApiVersions = 18, ApiVersionsRequest -> ApiVersionsResponse,
                     versions(0, 4), flexible_since(3), classic_response_header();
-                SaslAuthenticate = 36, SaslAuthenticateRequest -> SaslAuthenticateResponse,
-                    versions(0, 2), flexible_since(2);
             }
         }
     };
@@ -208,9 +214,22 @@ macro_rules! dispatch {
         pub static CORE_APIS: [Api; [$($key),*].len()] = by_key([$(super::$request::API),*]);
 
         /// A request that reaches the core.
-        #[derive(Clone, Debug, PartialEq, Hash)]
+        #[derive(Clone, PartialEq, Hash)]
         pub enum Request {
             $(#[doc = concat!("API ", $key, ".")] $name(super::$request),)*
+        }
+
+        /// Leaves out the body of a request that carries a password or a token.
+        impl std::fmt::Debug for Request {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let mut tuple = f.debug_tuple(self.api().name);
+                if matches!(self, Request::SaslAuthenticate(_) | Request::AlterUserScramCredentials(_)) {
+                    return tuple.finish_non_exhaustive();
+                }
+                match self {
+                    $(Request::$name(message) => tuple.field(message).finish(),)*
+                }
+            }
         }
 
         /// The answer to a [`Request`]; the variant is always the request's.

@@ -71,6 +71,8 @@ schema! {
         replication_factor: i16 = -1, since(5);
         /// Effective configs (KIP-525); this broker never sends null.
         configs: Option<Vec<EffectiveConfig>> = Some(Vec::new()), since(5);
+        /// Why the counts and the configs are left out, although the topic was created.
+        config_error: ErrorCode, since(5), tag(0), kafka("topic_config_error_code");
     }
 
     /// A config of a topic that was created.
@@ -132,6 +134,27 @@ impl NewConfig {
         NewConfig {
             name: name.to_string(),
             value: Some(value.to_string()),
+        }
+    }
+}
+
+impl NewTopic {
+    pub(crate) fn refused(&self, error: ErrorCode, why: &str) -> TopicCreated {
+        TopicCreated {
+            name: self.name.clone(),
+            error,
+            error_message: Some(why.into()),
+            ..TopicCreated::default()
+        }
+    }
+}
+
+impl TopicGrowth {
+    pub(crate) fn refused(&self, error: ErrorCode, why: &str) -> TopicGrown {
+        TopicGrown {
+            name: self.name.clone(),
+            error,
+            error_message: Some(why.into()),
         }
     }
 }

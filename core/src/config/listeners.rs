@@ -1,5 +1,7 @@
 //! Named listeners, which give one broker several addresses for clients.
 
+use crate::sasl::Mechanism;
+
 /// The name of the listener that a broker without named listeners has.
 pub const DEFAULT_LISTENER: &str = "default";
 /// The feature level from which the metadata holds the brokers' listeners.
@@ -17,4 +19,20 @@ pub struct ClientListener {
     pub bound: (String, u16),
     /// The host and port that clients are told (`advertised.listeners`).
     pub advertised: (String, u16),
+    /// Whether the driver speaks TLS on it. The core only describes that.
+    pub has_tls: bool,
+    /// A client must log in with one of these. If there is none, it needs no login.
+    pub mechanisms: Vec<Mechanism>,
+}
+
+impl ClientListener {
+    /// Kafka's `security.protocol` for its clients.
+    pub fn protocol(&self) -> &'static str {
+        match (self.has_tls, self.mechanisms.is_empty()) {
+            (false, true) => "PLAINTEXT",
+            (true, true) => "SSL",
+            (false, false) => "SASL_PLAINTEXT",
+            (true, false) => "SASL_SSL",
+        }
+    }
 }

@@ -29,13 +29,20 @@ macro_rules! settings {
             $(#[doc = concat!("`", $name, "`.", $doc)] pub $field: u64,)*
             /// The defaults for topics.
             pub topic_defaults: TopicDefaults,
+            /// The node has a peer port that asks for no cluster key. Whoever reaches it can act as a broker, so the
+            /// node refuses to enforce ACLs.
+            pub has_keyless_peer_port: bool,
         }
 
         impl Settings {
             /// Kafka's defaults.
-            pub const DEFAULT: Settings = Settings { $($field: $default,)* topic_defaults: TopicDefaults::NONE };
+            pub const DEFAULT: Settings = Settings {
+                $($field: $default,)*
+                topic_defaults: TopicDefaults::NONE,
+                has_keyless_peer_port: false,
+            };
 
-            /// All of them but [`Settings::topic_defaults`].
+            /// Those that are numbers.
             pub fn list(&self) -> Vec<Setting> {
                 vec![$(Setting {
                     name: $name,
@@ -99,6 +106,18 @@ settings! {
     scrub_interval_ms = "log.scrubber.backoff.ms", 86_400_000, 1..=INT;
     /// The most client connections that the broker holds. Further clients wait until one closes.
     max_connections = "max.connections", 20_000, 1..=INT;
+    /// The most client connections from one IP address. Further ones are closed at once.
+    max_connections_per_ip = "max.connections.per.ip", INT, 1..=INT;
+    /// The most connections that have not finished their TLS handshake and their login.
+    max_unauthenticated = "max.unauthenticated.connections", 2_048, 1..=INT;
+    /// The time that a new connection has for its TLS handshake and its login together, ms.
+    login_timeout_ms = "connection.authentication.timeout.ms", 10_000, 1..=INT;
+    /// How long the response to a failed login waits, ms.
+    failed_login_delay_ms = "connection.failed.authentication.delay.ms", 100, 0..=INT;
+    /// A client that has logged in with SASL must do so again after so long, ms. 0 is no limit.
+    reauth_ms = "connections.max.reauth.ms", 0, 0..=LONG;
+    /// How long a token is accepted before its start and after its expiry, in seconds.
+    token_skew_seconds = "sasl.oauthbearer.clock.skew.seconds", 30, 0..=INT;
 }
 
 /// The value of the setting `name`, which must lie in `range`.

@@ -174,6 +174,8 @@ pub enum ShardEvent {
         /// The id of the member that `cause` is about, or the first of several. Empty if it is about none.
         member: String,
     },
+    /// A login, a failed login or a missing right.
+    Audit(Box<super::login::Audit>),
 }
 
 /// Why a group rebalances.

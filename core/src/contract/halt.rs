@@ -164,6 +164,9 @@ pub enum HaltCause {
         .0.0
     )]
     Decommissioned(NodeId),
+    /// The cluster enforces ACLs, and this node has a peer port without a cluster key.
+    #[error("the cluster enforces ACLs, but anybody who reaches this node's peer port could act as a broker: give every node the same --cluster-key-file")]
+    NeedsClusterKey,
     /// The given node has recovered the cluster without this one.
     #[error(
         "node {} has recovered the cluster without this data directory: save its records with `seedlog export` if you need them, and start with an empty one",

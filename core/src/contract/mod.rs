@@ -5,6 +5,7 @@
 
 mod event;
 mod halt;
+mod login;
 pub mod peer;
 mod report;
 mod shard_message;
@@ -13,6 +14,9 @@ mod shard_message;
 pub use crate::legacy::contract::*;
 pub use event::{Aside, RebalanceCause, ShardEvent};
 pub use halt::{DiskAction, HaltCause, LOCAL_STORE, OTHER_VOTERS};
+pub use login::{
+    Audit, AuditEvent, Denial, LoginCheck, LoginJob, LoginResult, Origin, TokenClaims,
+};
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub use shard_message::{
     PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
@@ -102,12 +106,26 @@ pub enum Input {
     /// waiting for a timeout, and may be wrong, late or missing.
     PeerLost(NodeId),
     /// A client connected to one of the listeners of [`crate::shard::Shard::boot_with_listeners`].
-    /// [`Input::Connect`] is the same for the first.
+    /// [`Input::Connect`] is the same for the default [`Origin`]: an anonymous client of the first listener.
     ConnectTo {
         /// The connection.
         conn: ConnId,
-        /// The listener's index.
-        listener: usize,
+        /// Where it comes from.
+        origin: Box<Origin>,
+    },
+    /// The connection's following requests carry this client id, which quotas can name. It is empty at first.
+    ClientId {
+        /// The connection.
+        conn: ConnId,
+        /// At most [`crate::limits::CLIENT_ID_CHARS`] characters.
+        id: String,
+    },
+    /// A job of [`Effects::logins`] is done.
+    Login {
+        /// The job's connection.
+        conn: ConnId,
+        /// Its result.
+        result: LoginResult,
     },
 }
 
@@ -118,6 +136,11 @@ pub struct Effects {
     pub disk: Vec<DiskOp>,
     /// CPU jobs, which may run in any order.
     pub work: Vec<WorkJob>,
+    /// Checks of passwords and tokens, which may run in any order.
+    pub logins: Vec<LoginJob>,
+    /// Connections that a quota pauses (true) or releases (false), in order. The driver neither reads nor decodes the
+    /// requests of a paused connection, so that they wait in the socket. It still sends responses.
+    pub pauses: Vec<(ConnId, bool)>,
     /// Responses to clients.
     pub replies: Vec<(ConnId, RequestId, Response)>,
     /// Connections to close. The core has forgotten them, and ignores a later [`Input::Hangup`].
@@ -137,6 +160,8 @@ impl Effects {
     pub fn clear(&mut self) {
         self.disk.clear();
         self.work.clear();
+        self.logins.clear();
+        self.pauses.clear();
         self.replies.clear();
         self.closes.clear();
         self.neighbours.clear();
@@ -158,12 +183,27 @@ pub enum CloseReason {
     StalledRequest,
     /// The client does not read its responses.
     StalledReader,
+    /// A login has failed. The response that says so goes out first.
+    LoginFailed,
+    /// The client has sent another request before its login was complete.
+    NotLoggedIn,
+    /// The client has not logged in within `connection.authentication.timeout.ms`.
+    LoginTimeout,
+    /// The driver has too many logins to check.
+    LoginsBusy,
+    /// The client has sent a request after its session had ended, instead of logging in again.
+    SessionExpired,
+    /// The connection's user was deleted.
+    UserDeleted,
+    /// The client's address exceeds its `connection_creation_rate`.
+    ConnectionRate,
 }
 
 impl CloseReason {
     /// Whether the driver must send the waiting responses before it closes.
     pub fn is_graceful(self) -> bool {
-        self == CloseReason::UnansweredFailure
+        use CloseReason::{LoginFailed, SessionExpired, UnansweredFailure};
+        matches!(self, UnansweredFailure | LoginFailed | SessionExpired)
     }
 }
 

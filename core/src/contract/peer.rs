@@ -173,6 +173,10 @@ schema! {
         version: i16;
         /// Kafka's bytes.
         body: Bytes;
+        /// The principal of a request's client. An older build sends none, and its clients count as anonymous.
+        principal: String, tag(0);
+        /// That client's address.
+        address: String, tag(1);
     }
 
     /// A leader asks the controller for other in-sync replicas (Kafka's AlterPartition). The answer is the metadata.

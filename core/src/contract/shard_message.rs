@@ -9,7 +9,9 @@ use crate::disk::Path;
 use crate::error_code::ErrorCode;
 use crate::format::checkpoint::Manifest;
 use crate::ids::{ConnId, PartitionId};
-use crate::image::Record;
+use crate::image::{QuotaBucket, Record};
+use crate::principal::Identity;
+use crate::time::Instant;
 
 /// A message from one shard to another. It is never lost, and messages between two shards keep their order.
 #[derive(Clone, Debug, PartialEq, Hash)]
@@ -109,7 +111,7 @@ pub enum ShardMessage {
         partition: PartitionId,
     },
     /// From the metadata shard: the read lease lasts until this time. All shards of a broker share one monotonic clock.
-    Lease(crate::time::Instant),
+    Lease(Instant),
     /// The reply to a lease: the journal block that the sender is writing, if any. It reveals a stalled disk.
     Attested(Option<u64>),
     /// From the metadata shard: all shards have finished resharding, and the broker boots again.
@@ -127,6 +129,22 @@ pub enum ShardMessage {
     Congested(bool),
     /// A gateway refused a batch of this producer id before it reached a partition, for example for an unknown topic.
     Misdirected(i64),
+    /// To the shard that owns a quota's bucket: what the sender's clients have used in one turn.
+    QuotaUsed {
+        /// The bucket.
+        bucket: Arc<QuotaBucket>,
+        /// Bytes, or connections.
+        amount: u64,
+        /// When the bucket is full again, as far as the sender knows.
+        full_at: Instant,
+    },
+    /// The owner's reply to [`ShardMessage::QuotaUsed`], if the clients of other shards have used the bucket too.
+    QuotaLevel {
+        /// The bucket.
+        bucket: Arc<QuotaBucket>,
+        /// When it is full again.
+        full_at: Instant,
+    },
 }
 
 /// A request from a gateway to a shard.
@@ -141,10 +159,12 @@ pub enum ShardRequest {
         /// For a fetch that may park: the receiver wakes it once about so many bytes are available.
         interest: Option<u64>,
     },
-    /// An admin request for the controller.
+    /// An admin request of the broker itself, for the controller.
     Admin(Box<Request>),
     /// A request for the coordinator of this partition of `__consumer_offsets`. The sender keeps a reference.
     Groups(PartitionId, Arc<Request>),
+    /// An admin request of this client, for the controller.
+    ClientAdmin(Box<Identity>, Box<Request>),
 }
 
 /// An operation on one partition.

@@ -1,13 +1,15 @@
 //! The gateway: serves the client connections of one shard.
 //!
 //! It splits each request over the shards that host its partitions, or passes it to the controller, and joins the
-//! results into a response. It alone knows connections, owns the deadlines of requests, and accounts for the memory
+//! results into a response. It alone knows connections and their logins, owns the deadlines of requests, and accounts for the memory
 //! that clients hold. It never touches a log: it sends messages, even to its own shard.
 
 mod connection;
 mod fanout;
 mod fetch;
 mod handlers;
+mod login;
+mod quotas;
 mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use connection::state::{is_produce, Connection};
 use connection::work_list::WorkList;
 use fetch::sessions::Sessions;
+use quotas::buckets::Buckets;
 use request::in_flight::InFlight;
 
 use crate::config::ClientListener;
@@ -43,6 +46,9 @@ pub(crate) struct Gateway {
     producer_ids: (i64, i64),
     /// Empty if the driver names none.
     listeners: Vec<ClientListener>,
+    buckets: Buckets,
+    /// When each connection that a quota has paused is released.
+    pauses: Timers<ConnId>,
 }
 
 /// The tokens of the parked requests. The lowest is the oldest.
@@ -112,6 +118,8 @@ impl Gateway {
             shedding: Shedding::default(),
             producer_ids: (0, 0),
             listeners,
+            buckets: Buckets::default(),
+            pauses: Timers::default(),
         }
     }
 
@@ -156,7 +164,14 @@ impl Gateway {
         let to_come = |until: &Instant| *until > self.timeouts.turned_at;
         let sockets = drains.then(|| self.sockets_waited_for(limits).filter(to_come).min());
         let sockets = sockets.flatten();
-        let all = [in_flight, conn, pressed, sockets, self.shedding.again_at];
+        let all = [
+            in_flight,
+            conn,
+            pressed,
+            sockets,
+            self.shedding.again_at,
+            self.pauses.next(),
+        ];
         all.into_iter().flatten().min()
     }
 
@@ -177,7 +192,7 @@ impl Gateway {
 
     /// The sizes of the tables that must be empty at rest. The pattern names every field, so that a new table cannot be
     /// forgotten here.
-    pub fn pending_counts(&self) -> [(&'static str, usize); 6] {
+    pub fn pending_counts(&self) -> [(&'static str, usize); 7] {
         let Gateway {
             conns,
             work,
@@ -191,6 +206,8 @@ impl Gateway {
             shedding: _,
             producer_ids: _,
             listeners: _,
+            buckets: _,
+            pauses,
         } = self;
         let leaked = timeouts.deadlines.len().saturating_sub(conns.len());
         let has_ended = |conn: &&ConnId| conns.get(conn).is_none_or(|connection| connection.gone);
@@ -202,6 +219,10 @@ impl Gateway {
             ("parked calls", purgatory.len()),
             ("connections with calls", work.len()),
             ("deadlines of no connection", leaked),
+            (
+                "pauses of no connection",
+                pauses.len().saturating_sub(conns.len()),
+            ),
             ("calls", in_flight.len()),
             ("deadlines of calls", request_deadlines.len()),
         ]

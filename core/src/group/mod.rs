@@ -21,5 +21,6 @@ mod step;
 pub(crate) use coordinator::{Command, GroupCoordinator};
 pub use record::{Change, Record};
 pub use routing::partition_of;
+pub(crate) use routing::unfetched;
 pub(crate) use routing::{join, refusal, split};
 pub use state::Groups;

@@ -94,6 +94,10 @@ schema! {
         assignor: Option<String>;
         /// Only if it speaks the classic protocol.
         classic: Option<ClassicSpeaker>, tag(0), nullable_since(0);
+        /// If it has a regular expression: the principal whose rights decide what that matches.
+        principal: String, tag(OWN_TAG);
+        /// And the address of that client.
+        address: String, tag(OWN_TAG + 1);
     }
 
     /// What it takes to make a classic member of it again.

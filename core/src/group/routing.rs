@@ -161,7 +161,7 @@ pub fn join(whole: &mut Response, part: Response) {
 }
 
 /// The answer to an OffsetFetch of this group that fails.
-pub(super) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
+pub(crate) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
     let failed = |index: &i32| PartitionCommitted {
         index: *index,
         error,

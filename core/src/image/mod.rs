@@ -3,22 +3,32 @@
 //! This module is data only, so that logs and every component can read it. The controller, which decides what the
 //! next records are, is in `metadata/`.
 
+pub(crate) mod acls;
 pub mod balancing;
 pub(crate) mod config_keys;
 pub(crate) mod group_config;
+pub(crate) mod quotas;
 pub(crate) mod quote;
 pub(crate) mod record;
+pub(crate) mod security;
+mod security_records;
 pub(crate) mod state;
 pub(crate) mod throttles;
 pub(crate) mod topic_config;
 
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
 pub use group_config::GroupConfig;
+pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
     DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     UnregisterRecord, FEATURE, LEVEL,
+};
+pub use security::{AuthorizerMode, Security, AUTHORIZER_MODE, SUPER_USERS};
+pub use security_records::{
+    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
+    SECURITY_SINCE,
 };
 pub use state::{fold_name, Image, Topic};
 pub use throttles::ThrottleKeys;

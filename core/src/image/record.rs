@@ -7,7 +7,11 @@
 use bytes::Bytes;
 
 use super::config_keys::{sets_ignored, IGNORED_SINCE};
-use crate::api::Listener;
+use super::security_records::{
+    AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
+    SECURITY_SINCE,
+};
+use crate::api::{AclBinding, Listener};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::config::LISTENERS_SINCE;
 use crate::ids::{NodeId, Uuid};
@@ -315,6 +319,13 @@ records! {
     Level(LevelRecord) = 9, version(1);
     Unregister(UnregisterRecord) = 10, version(1);
     DeletedEpoch(DeletedEpochRecord) = 11, version(1);
+    Credential(CredentialRecord) = 12, version(1);
+    RemoveCredential(RemoveCredentialRecord) = 13, version(1);
+    SaltKey(SaltKeyRecord) = 14, version(1);
+    Acl(AclBinding) = 15, version(1);
+    RemoveAcl(AclBinding) = 16, version(1);
+    Quota(QuotaRecord) = 17, version(1);
+    Authorizer(AuthorizerRecord) = 18, version(1);
 }
 
 impl Record {
@@ -325,6 +336,13 @@ impl Record {
             Record::Configs(it) => &it.configs,
             Record::Member(it) if !it.listeners.is_empty() => return LISTENERS_SINCE,
             Record::DeletedEpoch(_) => return DELETED_EPOCH_SINCE,
+            Record::Credential(_)
+            | Record::RemoveCredential(_)
+            | Record::SaltKey(_)
+            | Record::Acl(_)
+            | Record::RemoveAcl(_)
+            | Record::Quota(_)
+            | Record::Authorizer(_) => return SECURITY_SINCE,
             _ => &[],
         };
         if configs.iter().any(|it| sets_ignored(&it.key, &it.value)) {

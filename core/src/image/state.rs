@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
 use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
+use super::security::Security;
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -44,6 +45,7 @@ pub struct Image {
     group_configs: BTreeMap<String, Vec<ConfigEntry>>,
     partitions: u64,
     topic_bytes: u64,
+    security: Security,
 }
 
 /// A topic's name as metrics see it, where '.' and '_' look alike: two topics must not share it
@@ -154,6 +156,7 @@ impl Image {
         group_configs: BTreeMap::new(),
         partitions: 0,
         topic_bytes: 0,
+        security: Security::NONE,
     };
 
     /// Next offset of the metadata log.
@@ -338,6 +341,11 @@ impl Image {
         self.topic_bytes
     }
 
+    /// The users, ACLs, quotas and authorizer mode.
+    pub fn security(&self) -> &Security {
+        &self.security
+    }
+
     /// The topic a partition belongs to, if both exist.
     pub fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
         self.topics
@@ -396,6 +404,13 @@ impl Image {
                         configs: Vec::new(),
                     });
                 }
+                Record::Credential(_)
+                | Record::RemoveCredential(_)
+                | Record::SaltKey(_)
+                | Record::Acl(_)
+                | Record::RemoveAcl(_)
+                | Record::Quota(_)
+                | Record::Authorizer(_) => self.security.apply(record),
             }
         }
     }
@@ -579,6 +594,7 @@ impl Image {
             records.push(Record::Topic(topic.record.clone()));
             records.extend(topic.ranges.iter().cloned().map(Record::Partitions));
         }
+        records.extend(self.security.records());
         records.extend(self.controller.clone().map(Record::Controller));
         records
     }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::removal::check_decommission;
-use super::space::{doubled, Budget, Refusal};
+use super::security::authorizer;
+use super::space::{doubled, split, Budget, Refusal};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
@@ -21,6 +22,7 @@ use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRe
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
 use crate::image::topic_config::{TopicConfig, OFFSETS_TOPIC};
+use crate::principal::Principal;
 
 /// What is set, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
@@ -170,11 +172,16 @@ fn changed(
 
 /// A list with these items, or without them.
 fn edited(list: &str, items: &str, with: bool) -> String {
-    fn split(list: &str) -> impl Iterator<Item = &str> {
+    fn items_of(list: &str) -> impl Iterator<Item = &str> {
         list.split(',').map(str::trim).filter(|it| !it.is_empty())
     }
-    let mut seen = std::collections::BTreeSet::from_iter(split(items).filter(|_| !with));
-    Vec::from_iter(split(list).chain(split(items)).filter(|it| seen.insert(it))).join(",")
+    let mut seen = std::collections::BTreeSet::from_iter(items_of(items).filter(|_| !with));
+    Vec::from_iter(
+        items_of(list)
+            .chain(items_of(items))
+            .filter(|it| seen.insert(it)),
+    )
+    .join(",")
 }
 
 fn deletes_min_isr(change: &ConfigChange) -> bool {
@@ -264,6 +271,44 @@ fn alter_one(
     }))
 }
 
+/// [`alter_one`], with the configs of the authorizer, which have a record of their own.
+fn alter_resource(
+    budget: &mut Budget,
+    image: &Image,
+    config: &Config,
+    asked: &ConfigChanges,
+    replaces: bool,
+) -> Result<[Option<Record>; 2], Refusal> {
+    let of_authorizer = authorizer::alter(budget, image, config, asked)?;
+    let mut others = asked.clone();
+    others
+        .configs
+        .retain(|it| !authorizer::is_own(asked.resource_type, &asked.resource_name, &it.name));
+    Ok([
+        alter_one(budget, image, config, &others, replaces)?,
+        of_authorizer,
+    ])
+}
+
+/// The refusal of a request that changes the authorizer, if only a superuser may.
+pub(crate) fn check_caller(
+    image: &Image,
+    caller: &Principal,
+    request: &Request,
+) -> Option<Response> {
+    let checked = match request {
+        Request::AlterConfigs(it) => {
+            let resources = Vec::from_iter(it.resources.iter().map(as_changes));
+            authorizer::check_caller(image, caller, &resources)
+        }
+        Request::IncrementalAlterConfigs(it) => {
+            authorizer::check_caller(image, caller, &it.resources)
+        }
+        _ => Ok(()),
+    };
+    Some(request.refusal(ErrorCode::ClusterAuthorizationFailed, checked.err()?))
+}
+
 /// The records of a request, and the outcome for each of its resources.
 pub(super) fn alter(
     mut budget: Budget,
@@ -284,12 +329,13 @@ pub(super) fn alter(
                 ErrorCode::InvalidRequest,
                 "the resource is named twice".into(),
             )),
-            false => alter_one(&mut budget, image, config, asked, replaces),
+            false => alter_resource(&mut budget, image, config, asked, replaces),
         };
-        let (error, error_message) = outcome.map(|record| records.extend(record)).err().unzip();
+        let (error, error_message) =
+            split(outcome.map(|it| records.extend(it.into_iter().flatten())));
         let (resource_type, resource_name) = (asked.resource_type, asked.resource_name.clone());
         ResourceAltered {
-            error: error.unwrap_or_default(),
+            error,
             error_message,
             resource_type,
             resource_name,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{decide, Space};
-use crate::api::{Request, Response};
+use crate::api::{AclPermission, Request, Response};
 use crate::ids::{PartitionId, Uuid};
 use crate::image::{decode_records, encode_records, Image, Record};
 use crate::ledger::{Context, Decision, Ledger, Reads};
@@ -95,6 +95,8 @@ impl Ledger for Controller {
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {
         let mut records = image.records();
         planted!(turn, SnapshotOmitsNextProducerId => records.retain(|it| !matches!(it, Record::ProducerIds(_))));
+        let denies = |it: &Record| matches!(it, Record::Acl(it) if it.permission_type == AclPermission::Deny.code());
+        planted!(turn, SnapshotOmitsDenials => records.retain(|it| !denies(it)));
         records
     }
 }

@@ -21,6 +21,9 @@ use crate::image::{
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
 pub const ADDED_MAX: u64 = 10_000;
 
+/// Ends the text for a name that collides with another topic's, which may be hidden from the client.
+pub(crate) const COLLIDES: &str = "('.' and '_' look alike)";
+
 const ALL_FENCED: &str = "all brokers that are assigned to a partition are fenced";
 
 /// What to append, and what to answer once it is durable and applied.
@@ -86,7 +89,9 @@ pub fn decide(
             }
         }
         _ => {
-            let (records, response) = super::reassign::decide(image, space, config, request)?;
+            let budget = &mut Budget::new(image, space, config);
+            let (records, response) = super::security::decide(budget, image, config, request, ids)
+                .or_else(|| super::reassign::decide(image, space, config, request))?;
             Decision { records, response }
         }
     })
@@ -137,13 +142,7 @@ fn create_topics(
                 }
                 created(image, config, topic, id, partitions, &configs)
             }
-            Err((error, text)) => TopicCreated {
-                name: topic.name.clone(),
-                id: Uuid::ZERO,
-                error,
-                error_message: Some(text),
-                ..TopicCreated::default()
-            },
+            Err((error, text)) => topic.refused(error, &text),
         });
     }
     Decision {
@@ -237,6 +236,7 @@ fn created(
         partitions: partitions as i32,
         replication_factor: factor as i16,
         configs: Some(configs),
+        config_error: ErrorCode::None,
     }
 }
 
@@ -281,7 +281,7 @@ fn check_new_topic(
     let twin = image.folded().get(&folded);
     if twin.is_some() || taken.contains(&folded) {
         let text = format!(
-            "topic '{}' collides with '{}' ('.' and '_' look alike)",
+            "topic '{}' collides with '{}' {COLLIDES}",
             topic.name,
             twin.unwrap_or(&folded)
         );

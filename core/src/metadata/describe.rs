@@ -17,6 +17,7 @@ use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, TopicRecord};
 use crate::image::state::{Image, Topic};
 use crate::image::throttles::is_rate;
+use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
 /// Bytes of memory that the configs of one resource take in an answer, nearly.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;
@@ -95,6 +96,40 @@ fn decommissioning(image: &Image) -> Option<DescribedConfig> {
         "The brokers that the controller is draining, in order to remove them.",
     );
     (!all.is_empty()).then(|| plain(name, Kind::List, (all.join(","), SOURCE_STATIC), what))
+}
+
+/// The authorizer's mode and its superusers.
+fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
+    let security = image.security();
+    let (mode, users) = (
+        security.mode().name(),
+        security.authorizer().super_users.join(";"),
+    );
+    let all = [
+        (
+            AUTHORIZER_MODE,
+            mode.into(),
+            "off",
+            "What the brokers do with ACLs: off, log or enforce.",
+        ),
+        (
+            SUPER_USERS,
+            users,
+            "",
+            "The principals that have every right, separated by semicolons.",
+        ),
+    ];
+    all.into_iter().map(|(name, value, default, what)| {
+        let source = if value == default {
+            SOURCE_DEFAULT
+        } else {
+            SOURCE_CLUSTER
+        };
+        DescribedConfig {
+            read_only: false,
+            ..plain(name, Kind::Text, (value, source), what)
+        }
+    })
 }
 
 /// The kind and the documentation of a throttle's rate, or of a config of `image/balancing.rs`.
@@ -310,12 +345,12 @@ fn of_start(config: &Config) -> [Fixed; 8] {
     ]
 }
 
-/// Where this broker is. Kafka's tools know the unnamed listener as PLAINTEXT.
+/// Where this broker is. Kafka's tools know the unnamed listener by its protocol.
 fn of_place(config: &Config, listeners: &[ClientListener]) -> [DescribedConfig; 3] {
     let list = |address: fn(&ClientListener) -> &(String, u16)| {
         let each = listeners.iter().map(|it| {
             let name = if it.name == DEFAULT_LISTENER {
-                "PLAINTEXT"
+                it.protocol()
             } else {
                 &it.name
             };
@@ -373,6 +408,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));
+    all.extend(of_authorizer(image));
     all.extend(of_moves(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -434,6 +470,7 @@ fn of_resource(
             .filter(|it| it.source == SOURCE_CLUSTER)
             .chain(of_moves(image, ""))
             .chain(decommissioning(image))
+            .chain(of_authorizer(image).filter(|it| it.source == SOURCE_CLUSTER))
             .collect()),
         RESOURCE_BROKER | RESOURCE_LOGGER if name.parse() != Ok(config.node.0) => invalid(format!(
             "this is broker {}, not '{}'",
@@ -629,6 +666,8 @@ mod tests {
                 name: name.into(),
                 bound: (host.into(), 1),
                 advertised: ("a".into(), 2),
+                has_tls: false,
+                mechanisms: Vec::new(),
             });
         let told = of_place(&Config::of_tests(), &listeners).map(|it| it.value);
         let wanted = [

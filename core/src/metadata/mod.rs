@@ -16,10 +16,13 @@ mod publisher;
 pub(crate) mod reassign;
 pub(crate) mod removal;
 mod resend;
+pub(crate) mod security;
 mod space;
 
+pub(crate) use alter::check_caller;
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
+pub(crate) use decide::COLLIDES;
 pub use decide::{decide, Decision, ADDED_MAX};
 pub(crate) use defaults::overridden_settings;
 pub use describe::DATA_LOSS;

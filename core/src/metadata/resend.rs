@@ -101,6 +101,9 @@ impl<'a> Changes<'a> {
                     let topic = image.topics().get(&it.topic);
                     changes.reassigned.extend(topic.map(|it| it.name()));
                 }
+                Record::Authorizer(it) if it != image.security().authorizer() => {
+                    changes.configured.insert((RESOURCE_BROKER, ""));
+                }
                 Record::Unregister(it) => changes.unregistered.extend([it.node]),
                 Record::Level(it) => changes.has_other_level |= it.level != image.level(),
                 _ => {}
@@ -168,7 +171,9 @@ fn configs(image: &Image, asked: &ConfigChanges) -> Subject {
         RESOURCE_TOPIC => id_of(image, &asked.resource_name),
         _ => Uuid::ZERO,
     };
-    hashed(id, configs_of(image, asked).ok())
+    let authorizer =
+        (asked.resource_type == RESOURCE_BROKER).then(|| image.security().authorizer());
+    hashed(id, (configs_of(image, asked).ok(), authorizer))
 }
 
 fn replicas(image: &Image, asked: &TopicTargets) -> Subject {
@@ -184,7 +189,8 @@ fn replicas(image: &Image, asked: &TopicTargets) -> Subject {
 }
 
 impl Subjects {
-    /// `None` for a request whose effect the metadata does not show: a change of voters, or an unclean election.
+    /// `None` for a request whose effect is not looked for: a change of voters, users, ACLs or quotas, or an
+    /// unclean election.
     pub fn of(image: &Image, request: &Request) -> Option<Subjects> {
         let named = |name: &str| topic(image, id_of(image, name));
         Some(Subjects(match request {

@@ -23,6 +23,16 @@ pub(crate) const NAME_MAX: usize = 249;
 /// An error, and why.
 pub(super) type Refusal = (ErrorCode, String);
 
+pub(super) fn invalid_request(why: impl Into<String>) -> Refusal {
+    (ErrorCode::InvalidRequest, why.into())
+}
+
+/// An outcome as a response has it: an error code and its text.
+pub(super) fn split(outcome: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
+    let (error, why) = outcome.err().unzip();
+    (error.unwrap_or_default(), why)
+}
+
 /// What new topics need beside their place in the metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
@@ -118,15 +128,22 @@ impl<'a> Budget<'a> {
 
     /// Take room for a record of so many bytes, in place of one that had so many.
     pub fn change(&mut self, before: u64, bytes: u64) -> Result<(), Refusal> {
-        let all = self.image.topic_bytes() + self.bytes + bytes - before;
+        let stored = self.image.topic_bytes() + self.image.security().bytes();
+        let all = stored + self.bytes + bytes - before;
         if bytes > before && all > self.config.topic_bytes_max() {
-            let text = "the broker has no room for the metadata of more topics";
+            let text =
+                "the broker has no room for the metadata of more topics, configs, users or ACLs";
             return Err((ErrorCode::PolicyViolation, text.to_string()));
         }
+        self.append(bytes)
+    }
+
+    /// Take room in the journal for records of so many bytes.
+    pub fn append(&mut self, bytes: u64) -> Result<(), Refusal> {
         // The records of one request are one batch.
         let batch = self.bytes + bytes + self.topics * PARTITIONS_BYTES;
         if batch > self.space.journal_bytes {
-            let text = "the journal has no room for so large a topic now";
+            let text = "the journal has no room for so large a change now";
             return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
         }
         self.bytes += bytes;

@@ -363,4 +363,14 @@ bugs! {
     BlockedLeadersAlternate = 752, [Test("two_replicas_that_reach_only_each_other_resign_for_the_other_three")], "Two replicas below min ISR pass the leadership to each other for ever.";
     DamagedLeaderYieldsToFullDisk = 753, [Test("a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk")], "A damaged leader that can write hands over to a replica whose disk is full.";
     CopyOfLastRunPasses = 754, [Test("a_copy_from_the_last_run_loses_its_vote_and_its_eligibility")], "A directory that was copied during its last run keeps its vote.";
+    FetchCheckedWithoutSession = 900, [ClusterSeeds], "A fetch is checked on the partitions that it names, not on those of its session.";
+    ParkedFetchUnfiltered = 901, [ClusterSeeds], "A parked fetch returns records after its client has lost the right to read them.";
+    ExistenceCheckedFirst = 902, [ClusterSeeds], "A topic's existence is checked before the client's rights, which reveals hidden topics.";
+    ControllerTrustsGateway = 903, [ClusterSeeds], "The controller does not check a forwarded request against its own ACLs.";
+    LongerPrefixHidesShorter = 904, [ClusterSeeds], "Only the longest matching prefix of a principal's ACLs counts.";
+    SnapshotOmitsDenials = 905, [ClusterSeeds], "A metadata snapshot leaves out the ACLs that deny.";
+    EndedSessionGoesOn = 906, [ClusterSeeds], "A connection is served after its SASL session has ended.";
+    RenewalChangesPrincipal = 907, [ClusterSeeds], "A second login on a connection may name another user.";
+    RegexIgnoresRights = 908, [ClusterSeeds], "The coordinator resolves a regular expression without the principal in its member's record.";
+    AuthorizationIdBelieved = 909, [ClusterSeeds], "A client that logs in becomes the user that its authorization id names.";
 }

@@ -7,7 +7,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{is_balancing, BALANCING_SINCE};
-use crate::image::{LevelRecord, MemberRecord, Record, UnregisterRecord, FEATURE, LEVEL};
+use crate::image::{LevelRecord, MemberRecord, Record, Security, UnregisterRecord, FEATURE, LEVEL};
 use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
@@ -200,12 +200,17 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         .collect())
 }
 
-/// What of decommissioning, automatic rebalancing and recovery a downgrade would lose.
+/// What of security, decommissioning, automatic rebalancing and recovery a downgrade would lose.
 fn needs_level_4(view: &View) -> Option<String> {
     if view.recovery.epoch > 0 {
         return Some("recoveries, and this cluster has had one".into());
     }
     let (image, members) = (view.image, view.image.members().keys());
+    if *image.security() != Security::NONE {
+        return Some(
+            "users, ACLs, quotas, superusers or authorizer mode: delete those first".into(),
+        );
+    }
     let of_brokers = members.flat_map(|it| image.broker_configs(&it.0.to_string()));
     let mut configs = of_brokers.chain(image.cluster_configs());
     let set = configs.find(|it| is_balancing(&it.key))?;

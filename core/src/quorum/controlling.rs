@@ -12,12 +12,14 @@ use super::forwarding::Incoming;
 use super::view::View;
 use super::voters::Change;
 use super::{admin, voters};
+use crate::access::{check_again, Rights};
 use crate::api::{Request, Response};
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, NodeId, PartitionId};
 use crate::image::{Image, Record};
-use crate::metadata::{brokers, Command, Space};
+use crate::metadata::{brokers, check_caller, Command, Space};
+use crate::principal::Identity;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -175,7 +177,7 @@ impl Controlling {
             return Some((None, Command::Append(records)));
         }
         loop {
-            let Some((number, request)) = self.incoming.next_request() else {
+            let Some((number, identity, request)) = self.incoming.next_request() else {
                 // The record of a partition that moves has up to twice the size.
                 return self.balance(view, most.div_ceil(2)).map(|it| (None, it));
             };
@@ -183,7 +185,7 @@ impl Controlling {
             let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
                 && view.voters() != [view.turn.config.node]
                 && !planted!(view.turn, DeposedControllerAnswers);
-            let command = match self.plan(view, space, &request) {
+            let command = match self.plan(view, space, &identity, &request) {
                 Plan::Command(command) => command,
                 Plan::Voters(nodes) => {
                     let done = request.outcome(ErrorCode::None, "");
@@ -224,8 +226,15 @@ impl Controlling {
         }
     }
 
-    /// Answers the requests that need the heartbeats, and leaves the others to the ledger.
-    pub fn plan(&self, view: &View, space: Space, request: &Request) -> Plan {
+    /// Checks the client's rights, answers the requests that need the heartbeats, and leaves the others to the ledger.
+    pub fn plan(&self, view: &View, space: Space, identity: &Identity, request: &Request) -> Plan {
+        let rights = &mut Rights::by(view.image, view.turn.config, identity);
+        let refused = check_again(request, rights)
+            .filter(|_| !planted!(view.turn, ControllerTrustsGateway))
+            .or_else(|| check_caller(view.image, &identity.principal, request));
+        if let Some(response) = refused {
+            return Plan::Command(Command::Answer(Vec::new(), response.into()));
+        }
         let refusal =
             |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
         let next_voters = self.change.as_ref().map(|it| it.0.nodes());

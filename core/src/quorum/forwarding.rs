@@ -11,8 +11,9 @@ use crate::api::*;
 use crate::codec::{Reader, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};
 use crate::ids::Caller;
-use crate::image::{Image, Record};
+use crate::image::{Image, Record, SECURITY_SINCE};
 use crate::metadata::{Changes, Fate, Subjects};
+use crate::principal::Identity;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -27,7 +28,7 @@ const REQUEST_BYTES: usize = 4 << 20;
 
 /// API key, feature level, and the version at which the API is forwarded from that level on. A controller drops a
 /// version that its build lacks, so a newer one gets a row of its own with the next level.
-const VERSIONS: [(i16, i16, i16); 14] = [
+const VERSIONS: [(i16, i16, i16); 18] = [
     (CreateTopicsRequest::API.key, 1, 7),
     (DeleteTopicsRequest::API.key, 1, 6),
     (InitProducerIdRequest::API.key, 1, 5),
@@ -43,6 +44,10 @@ const VERSIONS: [(i16, i16, i16); 14] = [
     (UnregisterBrokerRequest::API.key, 1, 0),
     (AddRaftVoterRequest::API.key, 1, 0),
     (RemoveRaftVoterRequest::API.key, 1, 0),
+    (CreateAclsRequest::API.key, SECURITY_SINCE, 3),
+    (DeleteAclsRequest::API.key, SECURITY_SINCE, 3),
+    (AlterClientQuotasRequest::API.key, SECURITY_SINCE, 1),
+    (AlterUserScramCredentialsRequest::API.key, SECURITY_SINCE, 0),
 ];
 
 /// The request as every controller of a cluster at this level reads it; `None` if it is not passed on.
@@ -129,6 +134,7 @@ enum Stage {
 #[derive(Clone, Debug)]
 struct Forward {
     caller: Caller,
+    identity: Identity,
     request: Request,
     until: Instant,
     stage: Stage,
@@ -142,10 +148,11 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn ask(&mut self, turn: &Turn, caller: Caller, request: &Request) {
+    pub fn ask(&mut self, turn: &Turn, caller: Caller, identity: &Identity, request: &Request) {
         let wait_ms = u64::try_from(request.admin_timeout_ms()).unwrap_or(0);
         self.insert(Forward {
             caller,
+            identity: identity.clone(),
             request: request.clone(),
             until: turn
                 .now
@@ -182,9 +189,12 @@ impl Outgoing {
                 forward.stage = Stage::Answered(0, Response::Nothing);
                 continue;
             };
+            let (principal, address) = forward.identity.to_texts();
             let message = Forwarded {
                 token: *token,
                 epoch,
+                principal,
+                address,
                 ..message
             };
             turn.send(me, controller, PeerMessage::Request(message));
@@ -324,8 +334,8 @@ impl Incoming {
         };
     }
 
-    /// The next to be decided, and its number.
-    pub fn next_request(&mut self) -> Option<(u64, Request)> {
+    /// The next to be decided, with its number and its client.
+    pub fn next_request(&mut self) -> Option<(u64, Identity, Request)> {
         loop {
             let (from, mut message) = self.waiting.pop_front()?;
             let request =
@@ -333,8 +343,9 @@ impl Incoming {
             self.waiting_bytes -= size_of::<Forwarded>() + std::mem::take(&mut message.body).len();
             if let Some(request) = request {
                 self.numbers += 1;
+                let identity = Identity::from_texts(&message.principal, &message.address);
                 self.decided.insert(self.numbers, (from, message));
-                return Some((self.numbers, request));
+                return Some((self.numbers, identity, request));
             }
         }
     }

@@ -18,6 +18,7 @@ use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::image::{Image, Record, LEVEL};
 use crate::metadata::{Command, Space};
 use crate::partition::{CommitRule, Leadership, Replica};
+use crate::principal::Identity;
 use crate::replication::QuorumState;
 use crate::seed::Stream;
 use crate::time::Instant;
@@ -656,8 +657,8 @@ impl Member {
     }
 
     /// A client of this broker asks the controller.
-    pub fn forward(&mut self, turn: &Turn, caller: Caller, request: &Request) {
-        self.outgoing.ask(turn, caller, request);
+    pub fn forward(&mut self, turn: &Turn, caller: Caller, client: &Identity, request: &Request) {
+        self.outgoing.ask(turn, caller, client, request);
     }
 
     /// The turn ends, and the shards are told of the metadata up to this offset. Returns the answers to those requests
@@ -716,11 +717,12 @@ impl Member {
         turn: &Turn,
         image: &Image,
         space: Space,
+        client: &Identity,
         request: &Request,
     ) -> Option<Command> {
         match self
             .controlling
-            .plan(&self.view(turn, image), space, request)
+            .plan(&self.view(turn, image), space, client, request)
         {
             Plan::Command(command) if self.leads() && self.is_sole_voter() => Some(command),
             Plan::Command(_) | Plan::Voters(_) => None,

@@ -199,7 +199,7 @@ impl Requests {
                 self.blocked_batches.push(conn, large, batch);
             }
             what => {
-                if let Blocked::Admin(caller, _) = &what {
+                if let Blocked::Admin(caller, ..) = &what {
                     self.blocked_callers.insert(*caller);
                 }
                 self.blocked_admin[usize::from(!what.frees_space())].push_back(what);
@@ -234,7 +234,7 @@ impl Requests {
     /// Takes the first write of an admin queue.
     pub fn pop_blocked(&mut self, frees_space: bool) -> Option<Blocked> {
         let first = self.blocked_admin[usize::from(!frees_space)].pop_front();
-        if let Some(Blocked::Admin(caller, _)) = &first {
+        if let Some(Blocked::Admin(caller, ..)) = &first {
             self.blocked_callers.remove(caller);
         }
         first
@@ -244,7 +244,7 @@ impl Requests {
     pub fn withdraw(&mut self, caller: Caller) -> bool {
         let commit_waiters = self.blocked_callers.remove(&caller);
         if commit_waiters {
-            let by_caller = |it: &Blocked| matches!(it, Blocked::Admin(of, _) if *of == caller);
+            let by_caller = |it: &Blocked| matches!(it, Blocked::Admin(of, ..) if *of == caller);
             let lanes = self.blocked_admin.iter_mut();
             lanes.for_each(|lane| lane.retain(|it| !by_caller(it)));
         }

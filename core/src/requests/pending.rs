@@ -6,6 +6,7 @@ use crate::api::Request;
 use crate::contract::PartitionResult;
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
 use crate::log::{AppendError, ValidatedBatch};
+use crate::principal::Identity;
 
 /// A request with unanswered parts.
 #[derive(Clone, Debug)]
@@ -41,13 +42,13 @@ pub enum Blocked {
         offset: i64,
     },
     /// A request that a sole voter decides for its own client.
-    Admin(Caller, Request),
+    Admin(Caller, Box<Identity>, Request),
 }
 
 impl Blocked {
     /// Whether the write deletes data. Such a write may use more of the journal's reserve.
     pub fn frees_space(&self) -> bool {
-        let deletes = matches!(self, Blocked::Admin(_, Request::DeleteTopics(_)));
+        let deletes = matches!(self, Blocked::Admin(_, _, Request::DeleteTopics(_)));
         deletes || matches!(self, Blocked::DeleteRecords { .. })
     }
 }

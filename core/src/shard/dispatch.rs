@@ -1,10 +1,10 @@
 //! Routes inputs, messages from other shards and storage events to the component that handles them.
 
 use super::{turn, Shard};
-use crate::contract::{Effects, Input, ShardEvent, ShardMessage};
+use crate::contract::{Effects, HaltCause, Input, Origin, ShardEvent, ShardMessage};
 use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, PartId, ShardId};
-use crate::image::{Record, OFFSETS_TOPIC};
+use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
 use crate::metadata::{overridden_settings, METADATA};
 use crate::partition::Replica;
 use crate::quorum::lease;
@@ -29,8 +29,10 @@ impl Shard {
         }
         let turn = turn!(self, now, out);
         match input {
-            Input::Connect { conn } => self.gateway.connect(turn, conn, 0),
-            Input::ConnectTo { conn, listener } => self.gateway.connect(turn, conn, listener),
+            Input::Connect { conn } => self.gateway.connect(turn, conn, Origin::default()),
+            Input::ConnectTo { conn, origin } => self.gateway.connect(turn, conn, *origin),
+            Input::ClientId { conn, id } => self.gateway.set_client_id(conn, id),
+            Input::Login { conn, result } => self.gateway.login_checked(turn, conn, result),
             Input::Receiving { conn, bytes, whole } => {
                 self.gateway.receiving(turn, conn, bytes, whole)
             }
@@ -183,6 +185,14 @@ impl Shard {
             ShardMessage::Hurry { token } => self.shed(now, caller(token), false, out),
             ShardMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
             ShardMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
+            ShardMessage::QuotaUsed {
+                bucket,
+                amount,
+                full_at,
+            } => self.gateway.quota_used(turn, from, bucket, amount, full_at),
+            ShardMessage::QuotaLevel { bucket, full_at } => {
+                self.gateway.quota_level(bucket, full_at)
+            }
             ShardMessage::BeginJournal => self.storage.begin_journal(),
             ShardMessage::Published {
                 first,
@@ -272,6 +282,11 @@ impl Shard {
         image.apply(records, offset);
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
         let turn = turn!(self, now, out);
+        if image.security().mode() == AuthorizerMode::Enforce
+            && turn.config.settings.has_keyless_peer_port
+        {
+            return self.storage.fail(turn, HaltCause::NeedsClusterKey);
+        }
         if !self.config.is_quorum() {
             self.storage
                 .apply_metadata(turn, &image, first, offset, records);
@@ -285,6 +300,13 @@ impl Shard {
         }
         self.image = Some(image);
         self.storage.report_applied(turn!(self, now, out));
+        if first
+            || records
+                .iter()
+                .any(|it| matches!(it, Record::RemoveCredential(_)))
+        {
+            self.gateway.close_deleted_users(turn!(self, now, out));
+        }
         if !planted!(self.config, WaitingRequestsSeeFirstImageOnly) || first {
             for waited in self.requests.take_awaiting() {
                 self.receive_request(

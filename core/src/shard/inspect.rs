@@ -3,11 +3,12 @@
 use super::Shard;
 use crate::contract::{Effects, JournalReport, QuorumReport, ReadBudget};
 use crate::group::Groups;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::{ConnId, NodeId, PartitionId};
 use crate::image::Image;
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::pools::Pools;
+use crate::principal::Identity;
 use crate::time::Now;
 use crate::turn::Turn;
 
@@ -20,6 +21,11 @@ impl Shard {
     /// The number of client connections.
     pub fn connections(&self) -> usize {
         self.gateway.connections()
+    }
+
+    /// Who the client of a connection is; `None` until it has logged in, if its listener asks for that.
+    pub fn identity(&self, conn: ConnId) -> Option<&Identity> {
+        self.gateway.identity(conn)
     }
 
     /// The memory pools that count what clients make this shard hold.

@@ -11,6 +11,7 @@ use crate::image::Image;
 use crate::ledger::{Event, Preview, Proposal};
 use crate::metadata::{Command, Controller, METADATA};
 use crate::partition::Replica;
+use crate::principal::Identity;
 use crate::quorum::Member;
 use crate::seed::Key;
 use crate::time::Now;
@@ -85,6 +86,7 @@ impl Shard {
         &mut self,
         now: Now,
         caller: Caller,
+        client: &Identity,
         request: &Request,
         out: &mut Effects,
     ) {
@@ -95,9 +97,9 @@ impl Shard {
             .publisher
             .space(self.storage.admin_space(false).unwrap_or(0));
         let image = self.controller.hard(METADATA);
-        match image.and_then(|it| member.own_command(turn, it, space, request)) {
+        match image.and_then(|it| member.own_command(turn, it, space, client, request)) {
             Some(command) => self.command(now, Some(caller), command, out),
-            None => member.forward(turn, caller, request),
+            None => member.forward(turn, caller, client, request),
         }
     }
 

@@ -1,10 +1,11 @@
 //! Connects `requests/` to `storage/`: starts each part of a request, and blocks writes while the journal is full.
 
 use super::{turn, Shard};
-use crate::api::Response;
+use crate::api::{Request, Response};
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
+use crate::principal::Identity;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requests};
 use crate::storage::Storage;
@@ -33,10 +34,12 @@ impl Shard {
             });
         }
         match ask {
-            ShardRequest::Admin(request) => match &mut self.member {
-                Some(member) if !member.is_sole_voter() => member.forward(turn, caller, &request),
-                _ => self.run_or_block(now, Blocked::Admin(caller, *request), out),
-            },
+            ShardRequest::Admin(request) => {
+                self.receive_admin(now, caller, Identity::BROKER.into(), *request, out)
+            }
+            ShardRequest::ClientAdmin(client, request) => {
+                self.receive_admin(now, caller, client, *request, out)
+            }
             ShardRequest::Groups(id, it) if !turn.has_lease() => {
                 lease::refuse(turn, caller, id, &it)
             }
@@ -64,6 +67,22 @@ impl Shard {
                 self.requests
                     .begin(caller, conn, parts, max_bytes, interest);
             }
+        }
+    }
+
+    fn receive_admin(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        client: Box<Identity>,
+        request: Request,
+        out: &mut Effects,
+    ) {
+        match &mut self.member {
+            Some(member) if !member.is_sole_voter() => {
+                member.forward(turn!(self, now, out), caller, &client, &request)
+            }
+            _ => self.run_or_block(now, Blocked::Admin(caller, client, request), out),
         }
     }
 
@@ -251,7 +270,9 @@ impl Shard {
     fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
         let turn = turn!(self, now, out);
         match what {
-            Blocked::Admin(caller, request) => self.decide_own(now, caller, &request, out),
+            Blocked::Admin(caller, client, request) => {
+                self.decide_own(now, caller, &client, &request, out)
+            }
             Blocked::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;
                 let admitted = batch.admitted.clone();

@@ -14,6 +14,7 @@ impl Shard {
         let turn = turn!(self, now, out);
         self.gateway.begin_turn(turn);
         self.run_turn(now, out);
+        self.gateway.report_quota_use(turn!(self, now, out));
         // Leftover work is due now, however early its deadline was.
         let due = self.next_deadline().map(|due| due.max(now.mono));
         self.gateway.awaits(due);
@@ -25,6 +26,7 @@ impl Shard {
         }
         self.load_groups(now, out);
         self.gateway.expire_requests(turn!(self, now, out));
+        self.gateway.end_pauses(turn!(self, now, out));
         self.gateway.expire_connections(turn!(self, now, out));
         self.run_pending(now, PARTS_IN_TURN, out);
         if self.storage.is_halted() {

@@ -44,6 +44,7 @@ impl FullDisk {
 fn level(note: &ShardEvent) -> Level {
     match note {
         ShardEvent::Ready
+        | ShardEvent::Audit(_)
         | ShardEvent::DuplicateSequence
         | ShardEvent::SegmentRolled
         | ShardEvent::Carried

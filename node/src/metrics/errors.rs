@@ -63,6 +63,12 @@ pub fn for_each_error(response: &Response, mut found: impl FnMut(ErrorCode)) {
         Response::ConsumerGroupDescribe(it) => visit!(it.groups.error),
         Response::ListConfigResources(it) => visit!(it.error),
         Response::DescribeTopicPartitions(it) => visit!(it.topics.error.partitions.error),
+        Response::SaslHandshake(it) => visit!(it.error),
+        Response::SaslAuthenticate(it) => visit!(it.error),
+        Response::CreateAcls(it) => visit!(it.results.error),
+        Response::DeleteAcls(it) => visit!(it.results.error),
+        Response::AlterClientQuotas(it) => visit!(it.entries.error),
+        Response::AlterUserScramCredentials(it) => visit!(it.results.error),
         Response::AddRaftVoter(it) => visit!(it.error),
         Response::RemoveRaftVoter(it) => visit!(it.error),
     }

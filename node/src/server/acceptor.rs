@@ -200,6 +200,8 @@ impl Acceptor {
                     name: it.name.clone(),
                     bound: (it.listen.host.clone(), bound.port()),
                     advertised: (advertised.host.clone(), port),
+                    has_tls: false,
+                    mechanisms: Vec::new(),
                 }
             });
         each.collect()

@@ -12,8 +12,9 @@ use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::{CloseReason, Effects, Halt, Input, ShardEvent};
+use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
+use seedlog_core::principal::Identity;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
@@ -146,6 +147,17 @@ fn reason(why: CloseReason) -> &'static str {
         CloseReason::Idle => "the client was idle for connections.max.idle.ms",
         CloseReason::StalledRequest => "the client stalled in the middle of a request",
         CloseReason::StalledReader => "the client does not read its responses",
+        CloseReason::LoginFailed => "the login failed",
+        CloseReason::NotLoggedIn => "the client sent a request before it had logged in",
+        CloseReason::LoginTimeout => {
+            "the client did not log in within connection.authentication.timeout.ms"
+        }
+        CloseReason::LoginsBusy => "too many logins are waiting to be checked",
+        CloseReason::SessionExpired => {
+            "the client's SASL session has ended, and it did not log in again"
+        }
+        CloseReason::UserDeleted => "its user was deleted",
+        CloseReason::ConnectionRate => "its address exceeds its connection_creation_rate",
     }
 }
 
@@ -290,7 +302,12 @@ impl ShardLoop {
             MetricsQuery::Call(request, caller) => {
                 let (conn, call, request) = (self.new_conn(), RequestId(0), *request);
                 self.queries.register(conn, caller);
-                self.shard.handle(now, Input::Connect { conn }, out);
+                let origin = Box::new(Origin {
+                    identity: Identity::BROKER,
+                    ..Origin::default()
+                });
+                self.shard
+                    .handle(now, Input::ConnectTo { conn, origin }, out);
                 let held = request.heap_bytes();
                 self.shard.handle(
                     now,
@@ -366,8 +383,17 @@ impl ShardLoop {
                 peer,
             },
         );
+        let identity = Identity {
+            address: Some(peer.ip()),
+            ..Identity::default()
+        };
+        let origin = Box::new(Origin {
+            listener,
+            identity,
+            ..Origin::default()
+        });
         self.shard
-            .handle(now, Input::ConnectTo { conn, listener }, out);
+            .handle(now, Input::ConnectTo { conn, origin }, out);
     }
 
     /// Decodes the requests that have arrived, as far as the memory budgets allow.

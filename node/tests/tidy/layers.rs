@@ -7,9 +7,9 @@ use crate::imports;
 use crate::repository::{assert_none, code, root, samples, sources, words, File};
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
-const CORE: &str = "planted ids time timers seed error_code disk codec batch work api limits pools config image \
-    balance format contract log turn partition ledger metadata group storage replication broker quorum requests gateway \
-    shard decoders search legacy";
+const CORE: &str = "planted ids principal time timers seed error_code disk codec secret sasl batch work api limits pools \
+    config image authorizer balance format contract log turn partition ledger metadata group access storage replication \
+    broker quorum requests gateway shard decoders search legacy";
 
 /// The same for node: nothing imports the command line. Modules that are joined by `+` may import each other.
 const NODE: &str = "random client config+logging+disk+metrics+http+offline+server cli";

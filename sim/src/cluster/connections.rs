@@ -164,6 +164,14 @@ impl World {
                 self.now_us > connection.used_us + IDLE_US || is_stalled(link),
                 "closed-idle",
             ),
+            // No simulated client logs in, or has a quota.
+            CloseReason::LoginFailed
+            | CloseReason::NotLoggedIn
+            | CloseReason::LoginTimeout
+            | CloseReason::LoginsBusy
+            | CloseReason::SessionExpired
+            | CloseReason::UserDeleted
+            | CloseReason::ConnectionRate => (false, "closed-by-security"),
             CloseReason::StalledReader => (is_stalled(link) || has_stood, "closed-slow-reader"),
             // A request that waits for room in a small pool is not read either.
             CloseReason::StalledRequest => {

@@ -274,6 +274,14 @@ impl View<'_> {
         });
         let (allowed, name) = match why {
             CloseReason::UnansweredFailure => (failed, "closed-unanswered"),
+            // No simulated client logs in, or has a quota.
+            CloseReason::LoginFailed
+            | CloseReason::NotLoggedIn
+            | CloseReason::LoginTimeout
+            | CloseReason::LoginsBusy
+            | CloseReason::SessionExpired
+            | CloseReason::UserDeleted
+            | CloseReason::ConnectionRate => (false, "closed-by-security"),
             CloseReason::StalledReader => (slow, "closed-slow-reader"),
             CloseReason::StalledRequest => (held_up, "closed-stalled-request"),
             CloseReason::Idle => (self.is_idle(client), "closed-idle"),

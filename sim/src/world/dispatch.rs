@@ -102,6 +102,7 @@ impl View<'_> {
             | Note::Foreign(_)
             | Note::ListenersUnregistered
             | Note::Unrepairable
+            | Note::Audit(_)
             | Note::Rebalance { .. }
             | Note::Stalled(_)
             | Note::HandedOver => {}

@@ -5,7 +5,8 @@
 
 use super::state::{is_produce, Connection, Pace};
 use crate::api::{Request, Response};
-use crate::contract::{CloseReason, ReadBudget};
+use crate::contract::{AuditEvent, CloseReason, Origin, ReadBudget};
+use crate::gateway::login::state::Login;
 use crate::gateway::Gateway;
 use crate::ids::{ConnId, RequestId};
 use crate::pools::{Pool, Pools, LANES};
@@ -15,10 +16,29 @@ use crate::turn::Turn;
 const PACE_PART: u64 = 64;
 
 impl Gateway {
-    pub fn connect(&mut self, turn: &mut Turn, conn: ConnId, listener: usize) {
+    pub fn connect(&mut self, turn: &mut Turn, conn: ConnId, origin: Origin) {
+        let listener = origin.listener;
+        let needs_login = self
+            .listeners
+            .get(listener)
+            .is_some_and(|it| !it.mechanisms.is_empty());
+        let login = Login::new(turn, origin, needs_login);
+        let has_certificate = login.identity().principal.is_user();
         self.conns
-            .insert(conn, Connection::new(turn.now.mono, listener));
+            .insert(conn, Connection::new(turn.now.mono, listener, login));
+        if has_certificate {
+            let (mechanism, is_renewal) = (None, false);
+            self.audit(
+                turn,
+                conn,
+                AuditEvent::Login {
+                    mechanism,
+                    is_renewal,
+                },
+            );
+        }
         self.watch(turn, conn);
+        self.charge_connection(turn, conn);
     }
 
     /// How many more bytes of requests the shard accepts now.
@@ -130,7 +150,8 @@ impl Gateway {
         self.schedule(conn);
     }
 
-    /// Passes a response to the driver, and charges it to a pool until the socket has taken it.
+    /// Passes a response to the driver, and charges it to a pool until the socket has taken it. Only
+    /// [`Gateway::respond`] calls it.
     pub fn send_response(
         &mut self,
         turn: &mut Turn,
@@ -201,6 +222,8 @@ impl Gateway {
         };
         connection.gone = true;
         self.sessions.close(conn);
+        self.pauses
+            .shift(connection.paused_until.take(), None, conn);
         let (receiving, unsent) = (connection.receiving, connection.unsent);
         (connection.receiving, connection.unsent) = (0, [0; LANES]);
         let open = planted!(turn, ClosedConnectionStaysParked => Default::default(), else connection.open.clone());

@@ -5,6 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use super::work_list::ResponseClass;
 use crate::api::Request;
 use crate::contract::CloseReason;
+use crate::gateway::login::state::Login;
+use crate::gateway::quotas::buckets::ClientQuotas;
 use crate::ids::RequestId;
 use crate::limits::Limits;
 use crate::pools::LANES;
@@ -43,6 +45,10 @@ impl Pace {
 pub struct Connection {
     /// The index of the listener that accepted it.
     pub(in crate::gateway) listener: usize,
+    pub(in crate::gateway) login: Login,
+    pub(in crate::gateway) quotas: ClientQuotas,
+    /// A quota keeps the driver from reading the connection until then.
+    pub(in crate::gateway) paused_until: Option<Instant>,
     /// Requests that have not started, each with the bytes that it holds in a pool.
     waiting: VecDeque<(RequestId, Request, u64)>,
     /// The number of Produce requests in `waiting`, and the bytes of all of them.
@@ -85,9 +91,12 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(now: Instant, listener: usize) -> Connection {
+    pub fn new(now: Instant, listener: usize, login: Login) -> Connection {
         Connection {
             listener,
+            login,
+            quotas: ClientQuotas::default(),
+            paused_until: None,
             waiting: VecDeque::new(),
             waiting_produces: 0,
             waiting_held: 0,
@@ -131,9 +140,9 @@ impl Connection {
         self.rounds >= PROVEN_ROUNDS
     }
 
-    /// Whether a request has partly arrived.
+    /// Whether a request has partly arrived, and the shard waits for the rest.
     pub fn is_receiving(&self) -> bool {
-        self.receiving > 0 && !self.received
+        self.receiving > 0 && !self.received && self.paused_until.is_none()
     }
 
     /// The time since which the connection has held this kind of memory without progress.
@@ -184,14 +193,19 @@ impl Connection {
 
     /// When and why the connection closes if it makes no progress.
     pub fn deadline(&self, limits: &Limits) -> (Instant, CloseReason) {
-        let idle = (self.heard_at.plus_millis(limits.idle_ms), CloseReason::Idle);
+        let heard_at = self.heard_at.max(self.paused_until.unwrap_or_default());
+        let idle = (heard_at.plus_millis(limits.idle_ms), CloseReason::Idle);
+        let login = self
+            .login
+            .deadline()
+            .map(|at| (at, CloseReason::LoginTimeout));
         let request = self.received_at.plus_millis(limits.stalled_request_ms);
         let reader = self.sent_at.plus_millis(limits.stalled_reader_ms);
         let request = self
             .is_receiving()
             .then_some((request, CloseReason::StalledRequest));
         let reader = (self.unsent() > 0).then_some((reader, CloseReason::StalledReader));
-        let first = [request, reader].into_iter().flatten();
+        let first = [login, request, reader].into_iter().flatten();
         first.fold(idle, |first, next| match next.0 < first.0 {
             true => next,
             false => first,

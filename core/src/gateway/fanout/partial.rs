@@ -127,7 +127,7 @@ impl PartialResponse {
                 });
                 Response::Produce(ProduceResponse {
                     topics,
-                    endpoints: Vec::new(),
+                    ..ProduceResponse::default()
                 })
             }
             PartitionApi::Fetch => {
@@ -141,9 +141,8 @@ impl PartialResponse {
                 });
                 Response::Fetch(FetchResponse {
                     error: self.error,
-                    session_id: 0,
                     topics,
-                    endpoints: Vec::new(),
+                    ..FetchResponse::default()
                 })
             }
             PartitionApi::Offsets => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::partial::PartitionApi;
 use crate::api::*;
-use crate::batch::{is_transactional, is_zstd};
+use crate::batch::is_zstd;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::log::precheck_batch;
@@ -44,7 +44,8 @@ impl RequestOptions {
         match request {
             Request::Produce(request) => RequestOptions {
                 by_id: request.by_id,
-                whole: has_transactional(request)
+                whole: request
+                    .has_transactional_batch()
                     .then_some(ErrorCode::TransactionalIdAuthorizationFailed),
                 bad_acks: !(-1..=1).contains(&request.acks),
                 no_zstd: !request.zstd_allowed,
@@ -91,13 +92,6 @@ impl RequestOptions {
 
 fn bad_isolation(level: i8) -> Option<ErrorCode> {
     (!(0..=1).contains(&level)).then_some(ErrorCode::InvalidRequest)
-}
-
-/// Whether a partition's first batch is transactional. Kafka then refuses all partitions
-/// (`RequestUtils.hasTransactionalRecords`). A transactional id alone refuses nothing.
-fn has_transactional(request: &ProduceRequest) -> bool {
-    let mut parts = request.topics.iter().flat_map(|topic| &topic.partitions);
-    parts.any(|part| part.records.as_deref().is_some_and(is_transactional))
 }
 
 /// The error for a special ListOffsets timestamp that is unknown at the request's version.

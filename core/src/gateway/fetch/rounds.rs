@@ -10,6 +10,7 @@ use super::sessions::InSession;
 use super::state::{wanted_bytes, FetchState};
 use crate::api::*;
 use crate::contract::PartitionRequest;
+use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::split;
 use crate::gateway::handlers::metadata::Cluster;
@@ -48,31 +49,24 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
 }
 
 impl Gateway {
-    pub fn begin_fetch(
+    /// Starts or continues the session of a fetch, and expands an incremental one to all partitions of its session.
+    pub fn enter_session(
         &mut self,
-        turn: &mut Turn,
-        mut in_flight: InFlight,
-        mut request: FetchRequest,
-    ) {
-        let session = match self.sessions.begin(turn, in_flight.conn, &mut request) {
-            Ok(session) => session,
-            Err(error) => {
-                return self.finish(
-                    turn,
-                    in_flight,
-                    Response::Fetch(FetchResponse {
-                        error,
-                        ..Default::default()
-                    }),
-                )
-            }
-        };
-        if session == InSession::Incremental {
+        turn: &Turn,
+        in_flight: &mut InFlight,
+        request: &mut FetchRequest,
+    ) -> Result<(), ErrorCode> {
+        in_flight.session = self.sessions.begin(turn, in_flight.conn, request)?;
+        if in_flight.session == InSession::Incremental {
             // An incremental fetch is charged for all partitions of its session.
             self.pools.requests.give(in_flight.held);
             in_flight.held += elements(&request.topics);
             self.pools.requests.take(in_flight.held);
         }
+        Ok(())
+    }
+
+    pub fn begin_fetch(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: FetchRequest) {
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
@@ -101,7 +95,6 @@ impl Gateway {
             woken: false,
             last,
             gone: false,
-            session,
         };
         let deadline = Some(turn.now.mono.plus_millis(wait)).filter(|_| !last);
         let token = self.open_request(InFlight {
@@ -206,11 +199,7 @@ impl Gateway {
         let early = fetch.partial.any_ends_early() && !planted!(turn, FetchWaitsAtSegmentEnd);
         let enough = enough || (bytes > 0 && early);
         if enough || fetch.last {
-            let (mut response, conn, session) =
-                (fetch.partial.take(), in_flight.conn, fetch.session);
-            if let Response::Fetch(response) = &mut response {
-                self.sessions.finish(turn, conn, session, response);
-            }
+            let response = fetch.partial.take();
             return self.reply(turn, token, response);
         }
         if std::mem::take(&mut fetch.woken) && !planted!(turn, WakeDuringFetchIsLost) {

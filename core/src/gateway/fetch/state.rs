@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::sessions::InSession;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
@@ -33,7 +32,6 @@ pub struct FetchState {
     pub last: bool,
     /// The client hung up.
     pub gone: bool,
-    pub session: InSession,
 }
 
 impl FetchState {

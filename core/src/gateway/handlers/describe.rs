@@ -1,20 +1,39 @@
 //! Answers FindCoordinator and the Describe APIs from the metadata image.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::metadata::{Cluster, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
 use crate::api::*;
+use crate::config::ClientListener;
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::validation::is_internal;
 use crate::group::partition_of;
 use crate::ids::{NodeId, PartitionId};
 use crate::image::{PartitionState, OFFSETS_TOPIC};
-use crate::metadata::decide_name;
-
-/// `max.request.partition.size.limit`: partitions on one page of DescribeTopicPartitions at most.
-const PAGE_MAX: usize = 2_000;
+use crate::metadata::{decide_name, describe_configs, list_config_resources, security};
 
 impl Cluster<'_> {
+    /// Answers a request that needs only the image and the broker's settings.
+    pub fn answer(&self, listeners: &[ClientListener], request: Request) -> Response {
+        let Cluster { image, config } = *self;
+        match request {
+            Request::DescribeConfigs(it) => {
+                Response::DescribeConfigs(describe_configs(image, config, listeners, it))
+            }
+            Request::ListConfigResources(it) => {
+                Response::ListConfigResources(list_config_resources(image, &it))
+            }
+            Request::DescribeCluster(it) => Response::DescribeCluster(self.describe_cluster(&it)),
+            Request::DescribeTopicPartitions(it) => {
+                Response::DescribeTopicPartitions(self.describe_partitions(&it))
+            }
+            Request::AlterReplicaLogDirs(it) => {
+                Response::AlterReplicaLogDirs(self.alter_log_dirs(&it))
+            }
+            other => security::describe(image, &other).unwrap_or(Response::Nothing),
+        }
+    }
+
     /// Answers FindCoordinator with the leader of each group's partition.
     pub fn coordinators(&self, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
         let leader = |key: &str| {
@@ -149,9 +168,7 @@ impl Cluster<'_> {
             ..DescribedTopic::default()
         };
         let mut reported = DescribeTopicPartitionsResponse::default();
-        if partition_index < 0
-            || (request.cursor.is_some() && !named.is_empty() && !named.contains(&first))
-        {
+        if !request.has_valid_cursor() {
             reported.topics.extend(
                 named
                     .iter()
@@ -165,9 +182,7 @@ impl Cluster<'_> {
             .range(first.clone()..)
             .map(|(name, _)| name)
             .take_while(|_| named.is_empty());
-        let mut left = usize::try_from(request.limit)
-            .unwrap_or(0)
-            .clamp(1, PAGE_MAX);
+        let mut left = request.page_size();
         for name in all.chain(named.range::<&String, _>(&first..).copied()) {
             let Some((id, topic)) = self.image.named(name) else {
                 let error = decide_name(name).map_or(ErrorCode::InvalidTopic, |()| {
@@ -230,40 +245,5 @@ fn described(cluster: &Cluster, index: i32, state: &PartitionState) -> Described
         elr: Some(state.elr.clone()),
         last_known_elr: Some(Vec::new()),
         offline_replicas: cluster.offline(&state.replicas),
-    }
-}
-
-/// Answers DescribeAcls as Kafka does without an authorizer (`AclApis.scala`).
-pub fn no_acls() -> DescribeAclsResponse {
-    DescribeAclsResponse {
-        error: ErrorCode::SecurityDisabled,
-        error_message: Some("this broker has no authorizer".into()),
-    }
-}
-
-/// Answers DescribeUserScramCredentials. There are no users.
-pub fn no_users(
-    request: DescribeUserScramCredentialsRequest,
-) -> DescribeUserScramCredentialsResponse {
-    let mut named: BTreeMap<String, usize> = BTreeMap::new();
-    request
-        .users
-        .into_iter()
-        .flatten()
-        .for_each(|it| *named.entry(it.name).or_default() += 1);
-    let users = named.into_iter().map(|(user, times)| {
-        let (error, why) = match times {
-            1 => (ErrorCode::ResourceNotFound, "there is no such user"),
-            _ => (ErrorCode::DuplicateResource, "the user is named twice"),
-        };
-        DescribedUser {
-            user,
-            error,
-            error_message: Some(why.into()),
-        }
-    });
-    DescribeUserScramCredentialsResponse {
-        users: users.collect(),
-        ..Default::default()
     }
 }

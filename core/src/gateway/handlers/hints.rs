@@ -21,7 +21,9 @@ impl Cluster<'_> {
                         .for_each(|it| it.leader = self.hint(topic, it.index, it.error, endpoints));
                 }
             }
-            Response::Produce(ProduceResponse { topics, endpoints }) => {
+            Response::Produce(ProduceResponse {
+                topics, endpoints, ..
+            }) => {
                 for TopicProduced { topic, partitions } in topics {
                     partitions
                         .iter_mut()

@@ -313,7 +313,14 @@ impl<'a> Cluster<'a> {
             Request::OffsetFetch(request) => self.offsets_bytes(request),
             Request::DescribeGroups(request) => UNKNOWN_BYTES * request.groups.len() as u64,
             Request::ConsumerGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::DescribeAcls(_) | Request::DescribeClientQuotas(_) => {
+                2 * self.image.security().bytes()
+            }
+            Request::DescribeUserScramCredentials(it) => {
+                4 * it.heap_bytes() + self.image.security().bytes()
+            }
             Request::ListGroups(_)
+            | Request::DeleteAcls(_)
             | Request::DescribeLogDirs(_)
             | Request::DescribeProducers(_)
             | Request::DescribeQuorum(_)

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::access::Filter;
 use crate::api::{FindCoordinatorRequest, MetadataRequest, Request, Response};
 use crate::gateway::fanout::partial::PartialResponse;
+use crate::gateway::fetch::sessions::InSession;
 use crate::gateway::fetch::state::FetchState;
 use crate::ids::{ConnId, RequestId};
 use crate::time::Instant;
@@ -30,6 +32,10 @@ pub enum Awaited {
     Groups(Box<GroupRequest>),
     /// A block of producer ids.
     ProducerIds,
+    /// The driver's check of a password or a token.
+    LoginJob,
+    /// The end of the delay after which this response reports a failed login.
+    FailedLogin(Box<Response>),
     /// The client has received a timeout, but the work is still running.
     TimedOut,
 }
@@ -60,9 +66,32 @@ pub struct InFlight {
     /// The bytes reserved for a response that another shard builds.
     pub response_reserved: u64,
     pub awaits: Awaited,
+    /// What its response must pass.
+    pub filter: Filter,
+    /// How a fetch uses its connection's session.
+    pub session: InSession,
+}
+
+/// Where a response goes, and what it passes on the way.
+#[derive(Debug)]
+pub struct ReplyTo {
+    pub conn: ConnId,
+    pub id: RequestId,
+    pub filter: Filter,
+    pub session: InSession,
 }
 
 impl InFlight {
+    /// Takes what the request's one response needs.
+    pub fn take_reply_to(&mut self) -> ReplyTo {
+        ReplyTo {
+            conn: self.conn,
+            id: self.id,
+            filter: std::mem::take(&mut self.filter),
+            session: self.session,
+        }
+    }
+
     /// Sets what the request waits for, and until when.
     pub fn of(self, awaits: Awaited, deadline: Option<Instant>) -> InFlight {
         InFlight {

@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 
 use super::in_flight::{Awaited, InFlight};
-use super::timed_out::timed_out;
+use crate::access::Permitted;
 use crate::api::*;
 use crate::batch::producer_of;
 use crate::contract::{CloseReason, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::split;
-use crate::gateway::handlers::describe::{no_acls, no_users};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::Gateway;
-use crate::ids::{ConnId, RequestId, ShardId};
-use crate::metadata::{describe_configs, list_config_resources, shard_of};
+use crate::ids::ShardId;
+use crate::image::SECURITY_SINCE;
+use crate::metadata::{security, shard_of};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -37,37 +37,17 @@ impl Gateway {
         Some(turn.now.mono.plus_millis(wait.max(least)))
     }
 
-    pub fn begin(
-        &mut self,
-        turn: &mut Turn,
-        conn: ConnId,
-        id: RequestId,
-        request: Request,
-        held: u64,
-    ) {
-        let in_flight = InFlight {
-            conn,
-            id,
-            held,
-            produce: matches!(request, Request::Produce(_)),
-            begun: turn.now.mono,
-            pending: 0,
-            deadline: None,
-            response_reserved: 0,
-            awaits: Awaited::Admin { late: None },
-        };
-        self.route(turn, in_flight, request);
-    }
-
     /// Passes the request to the component that serves it, or answers it from the metadata image.
-    fn route(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
-        let cluster @ Cluster { image, config } = Cluster::of(turn);
-        let response = match request {
-            Request::Metadata(it) => return self.metadata(turn, in_flight, it),
-            Request::FindCoordinator(it) => return self.find_coordinator(turn, in_flight, it),
-            Request::InitProducerId(it) => return self.init_producer_id(turn, in_flight, it),
+    pub(super) fn route(&mut self, turn: &mut Turn, in_flight: InFlight, request: Permitted) {
+        let request = request.into_request();
+        match request {
+            Request::SaslHandshake(it) => self.sasl_handshake(turn, in_flight, it),
+            Request::SaslAuthenticate(it) => self.sasl_authenticate(turn, in_flight, it),
+            Request::Metadata(it) => self.metadata(turn, in_flight, it),
+            Request::FindCoordinator(it) => self.find_coordinator(turn, in_flight, it),
+            Request::InitProducerId(it) => self.init_producer_id(turn, in_flight, it),
             Request::DescribeQuorum(ref it) if *it != DescribeQuorumRequest::of_metadata() => {
-                return self.fan_out(turn, in_flight, request)
+                self.fan_out(turn, in_flight, request)
             }
             Request::CreateTopics(_)
             | Request::DeleteTopics(_)
@@ -80,17 +60,19 @@ impl Gateway {
             | Request::UnregisterBroker(_)
             | Request::AddRaftVoter(_)
             | Request::RemoveRaftVoter(_)
+            | Request::CreateAcls(_)
+            | Request::DeleteAcls(_)
+            | Request::AlterClientQuotas(_)
+            | Request::AlterUserScramCredentials(_)
             | Request::AlterConfigs(_)
-            | Request::IncrementalAlterConfigs(_) => {
-                return self.change_metadata(turn, in_flight, request)
-            }
-            Request::Fetch(request) => return self.begin_fetch(turn, in_flight, request),
+            | Request::IncrementalAlterConfigs(_) => self.change_metadata(turn, in_flight, request),
+            Request::Fetch(request) => self.begin_fetch(turn, in_flight, request),
             Request::Produce(_)
             | Request::ListOffsets(_)
             | Request::OffsetForLeaderEpoch(_)
             | Request::DeleteRecords(_)
             | Request::DescribeLogDirs(_)
-            | Request::DescribeProducers(_) => return self.fan_out(turn, in_flight, request),
+            | Request::DescribeProducers(_) => self.fan_out(turn, in_flight, request),
             Request::JoinGroup(_)
             | Request::SyncGroup(_)
             | Request::Heartbeat(_)
@@ -102,31 +84,19 @@ impl Gateway {
             | Request::DescribeGroups(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::ListGroups(_)
-            | Request::DeleteGroups(_) => {
-                return self.send_to_coordinators(turn, in_flight, request)
+            | Request::DeleteGroups(_) => self.send_to_coordinators(turn, in_flight, request),
+            Request::DescribeConfigs(_)
+            | Request::ListConfigResources(_)
+            | Request::DescribeCluster(_)
+            | Request::DescribeTopicPartitions(_)
+            | Request::AlterReplicaLogDirs(_)
+            | Request::DescribeAcls(_)
+            | Request::DescribeClientQuotas(_)
+            | Request::DescribeUserScramCredentials(_) => {
+                let response = Cluster::of(turn).answer(&self.listeners, request);
+                self.finish(turn, in_flight, response)
             }
-            Request::DescribeConfigs(it) => {
-                Response::DescribeConfigs(describe_configs(image, config, &self.listeners, it))
-            }
-            Request::ListConfigResources(it) => {
-                Response::ListConfigResources(list_config_resources(image, &it))
-            }
-            Request::DescribeCluster(it) => {
-                Response::DescribeCluster(cluster.describe_cluster(&it))
-            }
-            Request::DescribeTopicPartitions(it) => {
-                Response::DescribeTopicPartitions(cluster.describe_partitions(&it))
-            }
-            Request::AlterReplicaLogDirs(it) => {
-                Response::AlterReplicaLogDirs(cluster.alter_log_dirs(&it))
-            }
-            Request::DescribeAcls(_) => Response::DescribeAcls(no_acls()),
-            Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
-            Request::DescribeUserScramCredentials(it) => {
-                Response::DescribeUserScramCredentials(no_users(it))
-            }
-        };
-        self.finish(turn, in_flight, response);
+        }
     }
 
     fn fan_out(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: Request) {
@@ -185,7 +155,7 @@ impl Gateway {
     }
 
     /// Removes an in-flight request, and releases its reservations but not the request's own bytes.
-    fn end_request(&mut self, turn: &mut Turn, token: u64) -> Option<InFlight> {
+    pub fn end_request(&mut self, turn: &mut Turn, token: u64) -> Option<InFlight> {
         self.drop_deadline(token);
         self.unpark(token);
         let mut in_flight = self.in_flight.remove(&token)?;
@@ -220,17 +190,9 @@ impl Gateway {
         }
     }
 
-    pub fn finish(&mut self, turn: &mut Turn, in_flight: InFlight, mut response: Response) {
-        Cluster::of(turn).name_leaders(&mut response);
-        if let Response::DescribeLogDirs(reported) = &mut response {
-            reported
-                .dirs
-                .iter_mut()
-                .for_each(|it| it.log_dir.clone_from(&turn.config.data_dir));
-        }
+    pub fn finish(&mut self, turn: &mut Turn, mut in_flight: InFlight, response: Response) {
         self.request_pool(in_flight.produce).give(in_flight.held);
-        self.send_response(turn, in_flight.conn, in_flight.id, response);
-        self.request_ended(in_flight.conn);
+        self.respond(turn, in_flight.take_reply_to(), response);
     }
 
     /// Handles a request whose connection has closed. A parked fetch ends. Queued jobs are cancelled, except for
@@ -256,6 +218,7 @@ impl Gateway {
             | Awaited::Coordinators(_)
             | Awaited::ProducerIds => false,
             Awaited::Groups(_) => return self.respond_now(turn, token),
+            Awaited::LoginJob | Awaited::FailedLogin(_) => return self.drop_request(turn, token),
             Awaited::Fetch(_) | Awaited::TimedOut => true,
         };
         if !wanted {
@@ -275,7 +238,17 @@ impl Gateway {
 
     /// Sends an admin request to the controller.
     fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
-        let late = Some(Box::new(timed_out(&request))).filter(|it| **it != Response::Nothing);
+        // Below that level the controller may not know the API. From it on, the controller's newer metadata decides.
+        let is_old = turn.image.level() < SECURITY_SINCE;
+        if let Some(response) = is_old
+            .then(|| security::unavailable(turn.image, &request))
+            .flatten()
+        {
+            return self.finish(turn, in_flight, response);
+        }
+        let why = "the request timed out; it may still take effect";
+        let late = Box::new(request.refusal(ErrorCode::RequestTimedOut, why));
+        let late = Some(late).filter(|it| **it != Response::Nothing);
         debug_assert!(
             late.is_some(),
             "{} has no answer for a timeout",
@@ -292,17 +265,22 @@ impl Gateway {
             _ => Cluster::of(turn).response_bytes(&request),
         };
         self.reserve_response(response_reserved);
+        // Producer ids and `__consumer_offsets` are the broker's own concern.
+        let is_own = matches!(
+            in_flight.awaits,
+            Awaited::ProducerIds | Awaited::Coordinators(_)
+        );
+        let client = self.identity(in_flight.conn).cloned().unwrap_or_default();
+        let part = match is_own {
+            true => ShardRequest::Admin(request.into()),
+            false => ShardRequest::ClientAdmin(client.into(), request.into()),
+        };
         let token = self.open_request(InFlight {
             pending: 1,
             response_reserved,
             ..in_flight
         });
-        self.send_request(
-            turn,
-            turn.config.quorum(),
-            token,
-            ShardRequest::Admin(request.into()),
-        );
+        self.send_request(turn, turn.config.quorum(), token, part);
     }
 
     fn metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: MetadataRequest) {
@@ -495,7 +473,9 @@ impl Gateway {
             | Awaited::AutoCreate(_)
             | Awaited::Coordinators(_)
             | Awaited::Groups(_)
-            | Awaited::ProducerIds => {}
+            | Awaited::ProducerIds
+            | Awaited::LoginJob
+            | Awaited::FailedLogin(_) => {}
         }
     }
 
@@ -545,14 +525,18 @@ impl Gateway {
                 producer_id: -1,
                 producer_epoch: -1,
             }),
-            Awaited::Fetch(_) | Awaited::TimedOut => return,
+            Awaited::FailedLogin(response) => {
+                let (conn, response) = (in_flight.conn, Response::clone(response));
+                self.reply(turn, token, response);
+                return self.close(turn, conn, CloseReason::LoginFailed);
+            }
+            Awaited::Fetch(_) | Awaited::LoginJob | Awaited::TimedOut => return,
         };
         in_flight.awaits = Awaited::TimedOut;
-        let (conn, number) = (in_flight.conn, in_flight.id);
+        let reply_to = in_flight.take_reply_to();
         let response_reserved = std::mem::take(&mut in_flight.response_reserved);
         self.release_response(response_reserved);
-        self.send_response(turn, conn, number, response);
-        self.request_ended(conn);
+        self.respond(turn, reply_to, response);
         // A timeout promises nothing, so the queued work can be dropped.
         self.cancel_queued_jobs(turn, token);
     }

@@ -13,7 +13,7 @@ use crate::group::deadlines::Due;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::{millis, Step};
-use crate::image::GroupConfig;
+use crate::image::{AuthorizerMode, GroupConfig};
 
 /// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.
 pub(super) const FIRST_EPOCH: i32 = 1;
@@ -117,7 +117,10 @@ impl<'a> Draft<'a> {
             return;
         }
         let same_topics = |it: &MemberValue| {
-            it.topic_names == member.topic_names && it.topic_regex == member.topic_regex
+            it.topic_names == member.topic_names
+                && it.topic_regex == member.topic_regex
+                && (it.principal == member.principal && it.address == member.address
+                    || step.image().security().mode() != AuthorizerMode::Enforce)
         };
         let is_same = before.is_some_and(|it| {
             (same_topics(it) || planted!(step, SubscriptionKeepsGroupEpoch))
@@ -224,7 +227,7 @@ impl<'a> Draft<'a> {
         members.sort_by_key(|(_, it)| (it.instance_id.is_none(), &it.instance_id));
         let mut topics = Topics::new();
         for (nth, (_, member)) in members.iter().enumerate() {
-            for (id, count) in self.subscribed.of_member(step.image(), member) {
+            for (id, count) in self.subscribed.of_member(step, member) {
                 topics.entry(id).or_insert((count, Vec::new())).1.push(nth);
             }
         }

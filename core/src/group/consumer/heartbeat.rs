@@ -9,7 +9,7 @@ use crate::group::assignment::{by_topic, partitions_of, Current, Held, Partition
 use crate::group::deadlines::Due;
 use crate::group::record::{Change, MemberValue};
 use crate::group::step::Step;
-use crate::image::GroupConfig;
+use crate::image::{GroupConfig, SECURITY_SINCE};
 
 /// An error, and why.
 pub type Refusal = (ErrorCode, &'static str);
@@ -86,15 +86,27 @@ pub(super) fn rising(names: &[String]) -> Vec<String> {
 fn restated(
     before: Option<&MemberValue>,
     request: &ConsumerGroupHeartbeatRequest,
+    level: i16,
 ) -> Option<MemberValue> {
+    let regex = request
+        .topic_regex
+        .as_ref()
+        .or(before.and_then(|it| it.topic_regex.as_ref()));
+    let regex = regex.filter(|it| !it.is_empty());
+    let identity = regex
+        .filter(|_| level >= SECURITY_SINCE)
+        .map(|_| request.identity.to_texts());
+    let (principal, address) = identity.unwrap_or_default();
+    let is_same = |it: &MemberValue| {
+        it.classic.is_none() && it.principal == principal && it.address == address
+    };
     let texts = [
         &request.rack_id,
         &request.topic_regex,
         &request.server_assignor,
     ];
     let is_plain = texts.iter().all(|it| it.is_none()) && request.topic_names.is_none();
-    if is_plain && request.rebalance_timeout_ms < 0 && before.is_some_and(|it| it.classic.is_none())
-    {
+    if is_plain && request.rebalance_timeout_ms < 0 && before.is_some_and(is_same) {
         return None;
     }
     let before = before.cloned().unwrap_or_default();
@@ -107,16 +119,14 @@ fn restated(
             .topic_names
             .as_deref()
             .map_or(before.topic_names, rising),
-        topic_regex: request
-            .topic_regex
-            .clone()
-            .or(before.topic_regex)
-            .filter(|it| !it.is_empty()),
+        topic_regex: regex.cloned(),
         rebalance_ms: Some(request.rebalance_timeout_ms)
             .filter(|it| *it >= 0)
             .unwrap_or(before.rebalance_ms),
         assignor: request.server_assignor.clone().or(before.assignor),
         classic: None,
+        principal,
+        address,
     })
 }
 
@@ -197,7 +207,11 @@ impl Draft<'_> {
             )?;
         }
         let was = old.as_deref().unwrap_or(&id);
-        let member = restated(self.group.members.get(was).map(|it| &**it), request);
+        let member = restated(
+            self.group.members.get(was).map(|it| &**it),
+            request,
+            step.image().level(),
+        );
         if member
             .as_ref()
             .is_some_and(|it| !self.has_capacity(step, (&id, it), Some(was)))

@@ -10,12 +10,15 @@ use std::ops::Bound::{Excluded, Unbounded};
 use regex_lite::{Regex, RegexBuilder};
 use siphasher::sip::SipHasher13;
 
+use crate::api::{AclOperation, AclResourceType};
+use crate::authorizer::Authorizer;
 use crate::group::deadlines::Due;
 use crate::group::record::MemberValue;
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::Step;
 use crate::ids::Uuid;
-use crate::image::Image;
+use crate::image::{AuthorizerMode, Image};
+use crate::principal::Identity;
 use crate::time::Instant;
 
 /// Sizes that a compiled expression may have: matching a byte takes as long as it is large, at worst.
@@ -146,17 +149,34 @@ impl Subscribed {
             .collect()
     }
 
-    /// What this member reads.
-    pub(super) fn of_member(&self, image: &Image, member: &MemberValue) -> BTreeMap<Uuid, u32> {
-        self.topics(image, &member.topic_names, &member.topic_regex)
+    /// What this member reads. Its regular expression matches only the topics that it may describe.
+    pub(super) fn of_member(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
+        let (image, identity) = (
+            step.image(),
+            Identity::from_texts(&member.principal, &member.address),
+        );
+        let authorizer = Authorizer::new(image.security(), &identity, step.knobs());
+        let mut topics = self.topics(image, [], &member.topic_regex);
+        if authorizer.is_enforced() && !planted!(step, RegexIgnoresRights) {
+            let name = |id: &Uuid| image.topics().get(id).map_or("", |it| it.name());
+            topics.retain(|id, _| {
+                authorizer.permits(AclOperation::Describe, AclResourceType::Topic, name(id))
+            });
+        }
+        topics.extend(self.topics(image, &member.topic_names, []));
+        topics
     }
 
-    /// Changes when a topic that the group reads comes, goes or grows.
+    /// Changes when a topic that the group reads comes, goes or grows, or when its expressions may match other topics
+    /// because rights have changed.
     pub(super) fn hash(&self, image: &Image, group: &ConsumerGroup) -> i64 {
         let mut hasher = SipHasher13::new();
         for (id, partitions) in self.topics(image, group.topics.keys(), group.patterns.keys()) {
             hasher.write(&id.0);
             hasher.write(&partitions.to_be_bytes());
+        }
+        if !group.patterns.is_empty() && image.security().mode() == AuthorizerMode::Enforce {
+            hasher.write(&image.security().fingerprint().to_be_bytes());
         }
         hasher.finish() as i64
     }

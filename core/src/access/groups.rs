@@ -1,0 +1,312 @@
+//! The rules of the APIs for groups and their offsets.
+
+use std::collections::BTreeSet;
+
+use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
+use crate::api::AclOperation::{Delete, Describe, Read};
+use crate::api::AclResourceType::{Group, TransactionalId};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::group::unfetched;
+use crate::ids::NodeId;
+
+/// States the APIs of a group's members, which need READ on the group and nothing else.
+macro_rules! of_members {
+    ($($request:ident),*) => {$(
+        impl Guarded for $request {
+            type Kept = ();
+
+            fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
+                Verdict::whole(rights.require(Read, Group, &self.group_id))
+            }
+
+            fn filter(_: &mut Self::Response, (): (), _: &Rights) {}
+        }
+    )*};
+}
+
+of_members!(
+    JoinGroupRequest,
+    SyncGroupRequest,
+    HeartbeatRequest,
+    LeaveGroupRequest
+);
+
+impl Guarded for ConsumerGroupHeartbeatRequest {
+    type Kept = ();
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
+        self.identity = rights.identity().clone();
+        let mut names = self.topic_names.iter().flatten();
+        let outcome = rights.require(Read, Group, &self.group_id);
+        Verdict::whole(
+            outcome.and_then(|()| names.try_for_each(|it| rights.require_on_name(Describe, it))),
+        )
+    }
+
+    fn filter(_: &mut ConsumerGroupHeartbeatResponse, (): (), _: &Rights) {}
+}
+
+impl Guarded for FindCoordinatorRequest {
+    type Kept = Vec<Coordinator>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let resource = match self.key_type {
+            0 => Group,
+            1 => TransactionalId,
+            // There are no such coordinators.
+            _ => return Verdict::Run(Vec::new()),
+        };
+        Verdict::each(&mut self.keys, |key| {
+            Some(Coordinator {
+                error: rights.require(Describe, resource, key).err()?,
+                key: key.clone(),
+                node: NodeId::NONE,
+                port: -1,
+                ..Coordinator::default()
+            })
+        })
+    }
+
+    fn filter(response: &mut FindCoordinatorResponse, kept: Self::Kept, _: &Rights) {
+        response.coordinators.extend(kept);
+    }
+}
+
+fn outcomes(
+    topic: TopicRef,
+    indexes: impl Iterator<Item = i32>,
+    error: ErrorCode,
+) -> TopicOutcomes {
+    let partitions = indexes
+        .map(|index| PartitionOutcome { index, error })
+        .collect();
+    TopicOutcomes { topic, partitions }
+}
+
+impl Guarded for OffsetCommitRequest {
+    type Kept = Vec<TopicOutcomes>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        if let Err(error) = rights.require(Read, Group, &self.group_id) {
+            return Verdict::Refuse(error);
+        }
+        Verdict::each(&mut self.topics, |it| {
+            let error = rights.require_on_topic(Read, &it.topic, self.by_id).err()?;
+            Some(outcomes(
+                it.topic.clone(),
+                it.partitions.iter().map(|it| it.index),
+                error,
+            ))
+        })
+    }
+
+    fn filter(response: &mut OffsetCommitResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for OffsetDeleteRequest {
+    type Kept = Vec<TopicOutcomes>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        if let Err(error) = rights.require(Delete, Group, &self.group_id) {
+            return Verdict::Refuse(error);
+        }
+        // The coordinator is asked even without a topic, because an error of the group goes first.
+        Verdict::Run(remove(&mut self.topics, |it| {
+            let error = rights.require_on_name(Read, &it.name).err()?;
+            let topic = TopicRef {
+                name: it.name.clone(),
+                ..TopicRef::default()
+            };
+            Some(outcomes(
+                topic,
+                it.partitions.iter().map(|it| it.index),
+                error,
+            ))
+        }))
+    }
+
+    fn filter(response: &mut OffsetDeleteResponse, kept: Self::Kept, _: &Rights) {
+        if response.error == ErrorCode::None {
+            response.topics.extend(kept);
+        }
+    }
+}
+
+/// What the check of an OffsetFetch leaves.
+#[derive(Clone, Debug, Default)]
+pub struct Unfetched {
+    /// The refusals of whole groups.
+    groups: Vec<GroupOffsets>,
+    /// The refusals of named topics, by group.
+    topics: Vec<GroupOffsets>,
+    /// The groups whose offsets are all asked for.
+    listed: BTreeSet<String>,
+}
+
+impl Guarded for OffsetFetchRequest {
+    type Kept = Box<Unfetched>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let mut kept = Box::new(Unfetched::default());
+        kept.groups = remove(&mut self.groups, |it| {
+            Some(unfetched(
+                it,
+                rights.require(Describe, Group, &it.group_id).err()?,
+            ))
+        });
+        for query in &mut self.groups {
+            let Some(topics) = &mut query.topics else {
+                kept.listed.insert(query.group_id.clone());
+                continue;
+            };
+            let topics = remove(topics, |it| {
+                let error = rights
+                    .require_on_topic(Describe, &it.topic, self.by_id)
+                    .err()?;
+                let failed = |&index: &i32| PartitionCommitted {
+                    index,
+                    error,
+                    ..PartitionCommitted::default()
+                };
+                Some(TopicCommitted {
+                    topic: it.topic.clone(),
+                    partitions: it.partitions.iter().map(failed).collect(),
+                })
+            });
+            kept.topics
+                .extend((!topics.is_empty()).then(|| GroupOffsets {
+                    group_id: query.group_id.clone(),
+                    topics,
+                    error: ErrorCode::None,
+                }));
+        }
+        Verdict::Run(kept)
+    }
+
+    fn filter(response: &mut OffsetFetchResponse, kept: Self::Kept, rights: &Rights) {
+        let mut refused = std::collections::BTreeMap::<_, Vec<_>>::new();
+        for it in kept.topics {
+            refused.entry(it.group_id).or_default().extend(it.topics);
+        }
+        for group in &mut response.groups {
+            if kept.listed.contains(&group.group_id) {
+                group.topics.retain(|it| rights.sees_topic(&it.topic.name));
+            }
+            group
+                .topics
+                .extend(refused.remove(&group.group_id).into_iter().flatten());
+        }
+        response.groups.extend(kept.groups);
+    }
+}
+
+impl Guarded for DescribeGroupsRequest {
+    type Kept = Vec<DescribedGroup>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.groups, |id| {
+            Some(DescribedGroup {
+                error: rights.require(Describe, Group, id).err()?,
+                group_id: id.clone(),
+                ..DescribedGroup::default()
+            })
+        })
+    }
+
+    fn filter(response: &mut DescribeGroupsResponse, kept: Self::Kept, rights: &Rights) {
+        for it in &mut response.groups {
+            rights.restrict(&mut it.operations, Group, &it.group_id);
+        }
+        response.groups.extend(kept);
+    }
+}
+
+/// Removes the names of hidden topics from a group's description. As in Kafka, an assigned one hides the whole group.
+fn hide_topics(group: &mut DescribedConsumerGroup, rights: &Rights) {
+    let assignments = group
+        .members
+        .iter()
+        .flat_map(|it| [&it.assignment, &it.target_assignment]);
+    let names = assignments
+        .flat_map(|it| &it.topics)
+        .map(|it| &it.topic_name);
+    if BTreeSet::from_iter(names)
+        .into_iter()
+        .any(|it| !rights.sees_topic(it))
+    {
+        *group = DescribedConsumerGroup {
+            error: ErrorCode::TopicAuthorizationFailed,
+            error_message: Some(REFUSED.into()),
+            group_id: std::mem::take(&mut group.group_id),
+            ..DescribedConsumerGroup::default()
+        };
+    }
+    for member in &mut group.members {
+        member.topic_names.retain(|it| rights.sees_topic(it));
+        // It may name a topic that the member has yet to give up.
+        member.why.clear();
+    }
+}
+
+impl Guarded for ConsumerGroupDescribeRequest {
+    type Kept = Vec<DescribedConsumerGroup>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.groups, |id| {
+            Some(DescribedConsumerGroup {
+                error: rights.require(Describe, Group, id).err()?,
+                group_id: id.clone(),
+                ..DescribedConsumerGroup::default()
+            })
+        })
+    }
+
+    fn filter(response: &mut ConsumerGroupDescribeResponse, kept: Self::Kept, rights: &Rights) {
+        for it in response
+            .groups
+            .iter_mut()
+            .filter(|_| rights.authorizer().is_enforced())
+        {
+            rights.restrict(&mut it.operations, Group, &it.group_id);
+            hide_topics(it, rights);
+        }
+        response.groups.extend(kept);
+    }
+}
+
+impl Guarded for DeleteGroupsRequest {
+    type Kept = Vec<GroupDeleted>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.groups, |id| {
+            Some(GroupDeleted {
+                error: rights.require(Delete, Group, id).err()?,
+                group_id: id.clone(),
+            })
+        })
+    }
+
+    fn filter(response: &mut DeleteGroupsResponse, kept: Self::Kept, _: &Rights) {
+        response.groups.extend(kept);
+    }
+}
+
+impl Guarded for ListGroupsRequest {
+    type Kept = ();
+
+    fn check(&mut self, _: &mut Rights) -> Verdict<()> {
+        Verdict::Run(())
+    }
+
+    fn filter(response: &mut ListGroupsResponse, (): (), rights: &Rights) {
+        if !rights.has_on_cluster(Describe) {
+            let authorizer = rights.authorizer();
+            response
+                .groups
+                .retain(|it| authorizer.permits(Describe, Group, &it.group_id));
+        }
+    }
+}

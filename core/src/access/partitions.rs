@@ -1,0 +1,202 @@
+//! The rules of the APIs that read, write or query partitions.
+
+use super::rights::{remove, Guarded, Rights, Verdict};
+use crate::api::AclOperation::{
+    self, ClusterAction, Delete, Describe, IdempotentWrite, Read, Write,
+};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+
+/// Removes the topics on which the client lacks `operation`, and returns their refusals.
+fn refuse_topics<T: PerTopic, R: PerTopic>(
+    topics: &mut Vec<T>,
+    by_id: bool,
+    operation: AclOperation,
+    rights: &mut Rights,
+    failed: impl Fn(&T::Partition, ErrorCode) -> R::Partition,
+) -> Vec<R> {
+    remove(topics, |topic| {
+        let (topic, partitions) = topic.parts();
+        let error = rights.require_on_topic(operation, topic, by_id).err()?;
+        let partitions = partitions.iter().map(|it| failed(it, error));
+        Some(R::new(topic.clone(), partitions.collect()))
+    })
+}
+
+impl Guarded for ProduceRequest {
+    type Kept = Vec<TopicProduced>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        // There are no transactions, so the gateway refuses such a request whole, before it looks at a topic.
+        if rights.authorizer().is_open() || self.has_transactional_batch() {
+            return Verdict::Run(Vec::new());
+        }
+        let failed = |it: &PartitionProduce, error| PartitionProduced {
+            index: it.index,
+            error,
+            base_offset: -1,
+            ..PartitionProduced::default()
+        };
+        Verdict::Run(refuse_topics(
+            &mut self.topics,
+            self.by_id,
+            Write,
+            rights,
+            failed,
+        ))
+    }
+
+    fn filter(response: &mut ProduceResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for InitProducerIdRequest {
+    type Kept = ();
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
+        Verdict::whole(match &self.transactional_id {
+            Some(id) => rights.require(Write, AclResourceType::TransactionalId, id),
+            None if rights
+                .authorizer()
+                .has_on_any(Write, AclResourceType::Topic) =>
+            {
+                Ok(())
+            }
+            None => rights.require_on_cluster(IdempotentWrite),
+        })
+    }
+
+    fn filter(_: &mut InitProducerIdResponse, (): (), _: &Rights) {}
+}
+
+fn unfetched(index: i32, error: ErrorCode) -> PartitionFetched {
+    PartitionFetched {
+        aborted: Some(Vec::new()),
+        ..PartitionFetched::failed(index, error)
+    }
+}
+
+/// The gateway has expanded an incremental fetch to its whole session. A replica id grants nothing.
+impl Guarded for FetchRequest {
+    type Kept = Vec<TopicFetched>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let failed = |it: &PartitionFetch, error| unfetched(it.index, error);
+        Verdict::Run(refuse_topics(
+            &mut self.topics,
+            self.by_id,
+            Read,
+            rights,
+            failed,
+        ))
+    }
+
+    /// A fetch may have been parked for long, so its client's rights are checked once more.
+    fn filter(response: &mut FetchResponse, kept: Self::Kept, rights: &Rights) {
+        let is_checked =
+            rights.authorizer().is_enforcing() && !planted!(rights, ParkedFetchUnfiltered);
+        for TopicFetched { topic, partitions } in response.topics.iter_mut().filter(|_| is_checked)
+        {
+            // Only an unknown id has no name.
+            let is_denied = !topic.name.is_empty()
+                && !rights
+                    .authorizer()
+                    .permits(Read, AclResourceType::Topic, &topic.name);
+            for it in partitions {
+                if is_denied {
+                    *it = unfetched(it.index, ErrorCode::TopicAuthorizationFailed);
+                } else if !rights.is_current() && it.error == ErrorCode::None {
+                    *it = PartitionFetched::failed(it.index, ErrorCode::NotLeaderOrFollower);
+                }
+            }
+        }
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for ListOffsetsRequest {
+    type Kept = Vec<TopicOffsets>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let failed = |it: &PartitionOffsetQuery, error| PartitionOffset::none(it.index, error);
+        Verdict::Run(refuse_topics(
+            &mut self.topics,
+            false,
+            Describe,
+            rights,
+            failed,
+        ))
+    }
+
+    fn filter(response: &mut ListOffsetsResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for OffsetForLeaderEpochRequest {
+    type Kept = Vec<TopicEpochEnds>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        if rights.has_on_cluster(ClusterAction) {
+            return Verdict::Run(Vec::new());
+        }
+        let failed = |it: &EpochQuery, error| EpochEnd {
+            error,
+            index: it.index,
+            leader_epoch: -1,
+            end_offset: -1,
+        };
+        Verdict::Run(refuse_topics(
+            &mut self.topics,
+            false,
+            Describe,
+            rights,
+            failed,
+        ))
+    }
+
+    fn filter(response: &mut OffsetForLeaderEpochResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for DeleteRecordsRequest {
+    type Kept = Vec<TopicRecordsDeleted>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let failed = |it: &NewLogStart, error| RecordsDeleted {
+            index: it.index,
+            low_watermark: -1,
+            error,
+        };
+        Verdict::Run(refuse_topics(
+            &mut self.topics,
+            false,
+            Delete,
+            rights,
+            failed,
+        ))
+    }
+
+    fn filter(response: &mut DeleteRecordsResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for DescribeProducersRequest {
+    type Kept = Vec<TopicProducers>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let failed = |&index: &i32, error| PartitionProducers {
+            index,
+            error,
+            ..PartitionProducers::default()
+        };
+        Verdict::Run(refuse_topics(&mut self.topics, false, Read, rights, failed))
+    }
+
+    fn filter(response: &mut DescribeProducersResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}

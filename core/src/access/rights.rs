@@ -1,0 +1,256 @@
+//! What an API's rule must provide, and the questions that it can ask about its client's rights.
+
+use std::fmt::Debug;
+
+use crate::api::table::ApiRequest;
+use crate::api::{AclOperation, AclResourceType, TopicRef, CLUSTER_RESOURCE, OPERATIONS_OMITTED};
+use crate::authorizer::Authorizer;
+use crate::codec::front;
+use crate::config::Config;
+use crate::contract::{AuditEvent, Denial};
+use crate::error_code::ErrorCode;
+use crate::image::Image;
+use crate::planted::Knobs;
+use crate::principal::Identity;
+use crate::turn::Turn;
+
+/// The text of every refusal. It must not depend on whether the resource exists.
+pub const REFUSED: &str = "Authorization failed.";
+/// The most denials of one request that the audit log gets one by one, and the most bytes of a name in them.
+const AUDITED_DENIALS: usize = 32;
+const AUDITED_NAME_BYTES: usize = 256;
+
+/// The rule of one API. No method has a default, so that nobody forgets one.
+pub trait Guarded: ApiRequest {
+    /// What `check` leaves for `filter`: mostly the refusals of the parts that it has removed.
+    type Kept: Clone + Debug;
+
+    /// Removes the parts that the client has no right to.
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept>;
+
+    /// Adds the refusals, after the other parts as in Kafka, and removes what the client must not see.
+    fn filter(response: &mut Self::Response, kept: Self::Kept, rights: &Rights);
+}
+
+/// How a checked request goes on.
+pub enum Verdict<K> {
+    /// What is left of it runs.
+    Run(K),
+    /// Nothing is left, so the filter completes an empty response.
+    Answer(K),
+    /// Everything gets this error.
+    Refuse(ErrorCode),
+}
+
+impl<K> Verdict<K> {
+    pub fn map<T>(self, convert: impl FnOnce(K) -> T) -> Verdict<T> {
+        match self {
+            Verdict::Run(kept) => Verdict::Run(convert(kept)),
+            Verdict::Answer(kept) => Verdict::Answer(convert(kept)),
+            Verdict::Refuse(error) => Verdict::Refuse(error),
+        }
+    }
+}
+
+impl Verdict<()> {
+    /// Runs the whole request, or refuses it.
+    pub fn whole(outcome: Result<(), ErrorCode>) -> Verdict<()> {
+        outcome.map_or_else(Verdict::Refuse, Verdict::Run)
+    }
+}
+
+impl<R> Verdict<Vec<R>> {
+    /// Removes the items for which `refuse` gives a refusal. The request runs unless that leaves none.
+    pub fn each<T>(items: &mut Vec<T>, refuse: impl FnMut(&T) -> Option<R>) -> Verdict<Vec<R>> {
+        let refused = remove(items, refuse);
+        match items.is_empty() && !refused.is_empty() {
+            true => Verdict::Answer(refused),
+            false => Verdict::Run(refused),
+        }
+    }
+}
+
+/// Removes the items for which `refuse` gives a refusal, and returns those.
+pub fn remove<T, R>(items: &mut Vec<T>, mut refuse: impl FnMut(&T) -> Option<R>) -> Vec<R> {
+    let mut refused = Vec::new();
+    items.retain(|item| refuse(item).map(|it| refused.push(it)).is_none());
+    refused
+}
+
+fn error_of(resource: AclResourceType) -> ErrorCode {
+    match resource {
+        AclResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+        AclResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+        AclResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+        _ => ErrorCode::ClusterAuthorizationFailed,
+    }
+}
+
+/// The rights of one client at one metadata offset, and those that its request has lacked.
+pub struct Rights<'a> {
+    image: &'a Image,
+    config: &'a Config,
+    identity: &'a Identity,
+    authorizer: Authorizer<'a>,
+    is_current: bool,
+    denials: Vec<Denial>,
+    omitted: u64,
+}
+
+impl<'a> Rights<'a> {
+    /// The rights by this shard's committed metadata.
+    pub fn new(turn: &Turn<'a>, identity: &'a Identity) -> Rights<'a> {
+        let rights = Rights::by(turn.image, turn.config, identity);
+        Rights {
+            is_current: !rights.authorizer.is_enforcing() || turn.has_lease(),
+            ..rights
+        }
+    }
+
+    /// The rights by the controller's metadata.
+    pub fn by(image: &'a Image, config: &'a Config, identity: &'a Identity) -> Rights<'a> {
+        Rights {
+            image,
+            config,
+            identity,
+            authorizer: Authorizer::new(image.security(), identity, &config.knobs),
+            is_current: true,
+            denials: Vec::new(),
+            omitted: 0,
+        }
+    }
+
+    /// The event for the audit log, if the request has lacked a right.
+    pub fn into_audit(self, api: &'static str) -> Option<AuditEvent> {
+        (!self.denials.is_empty()).then(|| AuditEvent::Denied {
+            api,
+            is_enforced: self.authorizer.is_enforced(),
+            denials: self.denials,
+            omitted: self.omitted,
+        })
+    }
+
+    pub(super) fn knobs(&self) -> &Knobs {
+        self.authorizer.knobs()
+    }
+
+    pub(super) fn image(&self) -> &'a Image {
+        self.image
+    }
+
+    pub(super) fn auto_creates_topics(&self) -> bool {
+        self.config.auto_create_topics
+    }
+
+    pub(super) fn identity(&self) -> &Identity {
+        self.identity
+    }
+
+    pub(super) fn authorizer(&self) -> &Authorizer<'a> {
+        &self.authorizer
+    }
+
+    /// False if ACLs are enforced and the broker has no lease, so that it may have missed a revocation.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current
+    }
+
+    /// The error for the first right that the request has lacked.
+    pub(super) fn first_error(&self) -> Option<ErrorCode> {
+        self.denials.first().map(|it| error_of(it.resource_type))
+    }
+
+    /// Asks for a right without which a part of the request fails. A missing one is audited, also in the mode `log`.
+    pub(super) fn require(
+        &mut self,
+        operation: AclOperation,
+        resource_type: AclResourceType,
+        name: &str,
+    ) -> Result<(), ErrorCode> {
+        let Err(rule) = self.authorizer.decide(operation, resource_type, name) else {
+            return Ok(());
+        };
+        match self.denials.len() < AUDITED_DENIALS {
+            true => self.denials.push(Denial {
+                operation,
+                resource_type,
+                name: front(name, AUDITED_NAME_BYTES).into(),
+                rule: rule.cloned(),
+            }),
+            false => self.omitted += 1,
+        }
+        match self.authorizer.is_enforced() {
+            true => Err(error_of(resource_type)),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn require_on_cluster(&mut self, operation: AclOperation) -> Result<(), ErrorCode> {
+        self.require(operation, AclResourceType::Cluster, CLUSTER_RESOURCE)
+    }
+
+    pub(super) fn require_on_name(
+        &mut self,
+        operation: AclOperation,
+        topic: &str,
+    ) -> Result<(), ErrorCode> {
+        let is_absent = || !self.image.names().contains_key(topic);
+        if planted!(self, ExistenceCheckedFirst) && is_absent() && operation != AclOperation::Create
+        {
+            return Ok(());
+        }
+        self.require(operation, AclResourceType::Topic, topic)
+    }
+
+    /// Asks for a right on a topic that is given by name or by id. An unknown id fails here, because another shard may
+    /// know it already.
+    pub(super) fn require_on_topic(
+        &mut self,
+        operation: AclOperation,
+        topic: &TopicRef,
+        by_id: bool,
+    ) -> Result<(), ErrorCode> {
+        if self.authorizer.is_open() {
+            return Ok(());
+        }
+        if !by_id && topic.id.is_zero() {
+            return self.require_on_name(operation, &topic.name);
+        }
+        match self.image.resolve(topic, true) {
+            Ok((_, known)) => self.require_on_name(operation, known.name()),
+            Err(error) if self.authorizer.is_enforced() => Err(error),
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Whether the ACLs give a right on the cluster that replaces others, whatever the mode. Nothing is audited.
+    pub(super) fn has_on_cluster(&self, operation: AclOperation) -> bool {
+        let verdict = self
+            .authorizer
+            .decide(operation, AclResourceType::Cluster, CLUSTER_RESOURCE);
+        verdict.is_ok()
+    }
+
+    /// Whether a list may show this topic. Nothing is audited.
+    pub(super) fn sees_topic(&self, name: &str) -> bool {
+        self.authorizer
+            .permits(AclOperation::Describe, AclResourceType::Topic, name)
+    }
+
+    /// Clears the bits of a field of authorized operations (KIP-430) that the client lacks.
+    pub(super) fn restrict(&self, operations: &mut i32, resource: AclResourceType, name: &str) {
+        if *operations == OPERATIONS_OMITTED || !self.authorizer.is_enforced() {
+            return;
+        }
+        let is_told =
+            resource != AclResourceType::Cluster || self.has_on_cluster(AclOperation::Describe);
+        for operation in AclOperation::VALUES {
+            let bit = 1 << operation.code();
+            if *operations & bit != 0
+                && !(is_told && self.authorizer.permits(*operation, resource, name))
+            {
+                *operations &= !bit;
+            }
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! The rules of the APIs that describe, create, change and delete topics, and of those for configs.
+
+use std::collections::BTreeSet;
+
+use super::rights::{remove, Guarded, Rights, Verdict, REFUSED};
+use crate::api::AclOperation::{
+    self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs,
+};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::image::fold_name;
+use crate::metadata::{decide_name, COLLIDES};
+
+/// What the check of a Metadata request leaves.
+#[derive(Clone, Debug)]
+pub enum Described {
+    /// The request lists all topics.
+    All,
+    /// The refusals of named topics.
+    Named(Vec<TopicMetadata>),
+}
+
+fn require_creation(rights: &mut Rights, name: &str) -> Result<(), ErrorCode> {
+    match rights.has_on_cluster(Create) {
+        true => Ok(()),
+        false => rights.require_on_name(Create, name),
+    }
+}
+
+impl Guarded for MetadataRequest {
+    type Kept = Described;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Described> {
+        let (by_id, image) = (self.is_by_id(), rights.image());
+        let creates = self.allow_auto_topic_creation && rights.auto_creates_topics();
+        let Some(topics) = &mut self.topics else {
+            return Verdict::Run(Described::All);
+        };
+        // A badly named request gets INVALID_REQUEST for every topic.
+        if rights.authorizer().is_open() || self.badly_named {
+            return Verdict::Run(Described::Named(Vec::new()));
+        }
+        // Names beside ids are ignored, and must stay so when the ids are removed.
+        topics.retain(|it| !by_id || !it.id.is_zero());
+        let mut refused = remove(topics, |topic| {
+            let name = match by_id {
+                true => image.topics().get(&topic.id)?.name(),
+                false => topic.name(),
+            };
+            let mut outcome = rights.require_on_name(Describe, name);
+            if outcome.is_ok()
+                && creates
+                && image.named(name).is_none()
+                && decide_name(name).is_ok()
+            {
+                outcome = require_creation(rights, name);
+            }
+            Some(TopicMetadata {
+                error: outcome.err()?,
+                name: (!by_id).then(|| name.into()),
+                id: topic.id,
+                ..TopicMetadata::default()
+            })
+        });
+        let mut seen = BTreeSet::new();
+        refused.retain(|it| seen.insert((it.name.clone(), it.id)));
+        Verdict::Run(Described::Named(refused))
+    }
+
+    fn filter(response: &mut MetadataResponse, kept: Described, rights: &Rights) {
+        rights.restrict(
+            &mut response.operations,
+            AclResourceType::Cluster,
+            CLUSTER_RESOURCE,
+        );
+        for it in &mut response.topics {
+            let name = it.name.as_deref().unwrap_or_default();
+            rights.restrict(&mut it.operations, AclResourceType::Topic, name);
+        }
+        match kept {
+            Described::All => response.topics.retain(|it| rights.sees_topic(it.name())),
+            Described::Named(refused) => response.topics.extend(refused),
+        }
+    }
+}
+
+/// The request is rewritten to name only visible topics, so that its next cursor cannot name a hidden one.
+impl Guarded for DescribeTopicPartitionsRequest {
+    type Kept = Vec<DescribedTopic>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        let lists = self.topics.is_empty();
+        // Such a request gets INVALID_REQUEST for every name, or an empty list.
+        if !self.has_valid_cursor() || (lists && !rights.authorizer().is_enforced()) {
+            return Verdict::Run(Vec::new());
+        }
+        let first = self.cursor.clone().unwrap_or_default().topic_name;
+        if lists {
+            let names = rights.image().names().range(first.clone()..).map(|it| it.0);
+            // Each topic has a partition, so one name more than a page's partitions decides the next cursor.
+            let page = names
+                .filter(|it| rights.sees_topic(it))
+                .take(self.page_size() + 1);
+            self.topics = page.map(|it| Named { name: it.clone() }).collect();
+        }
+        self.topics.retain(|it| it.name >= first);
+        self.topics.sort_by(|one, other| one.name.cmp(&other.name));
+        self.topics.dedup();
+        let refused = remove(&mut self.topics, |it| {
+            Some(DescribedTopic {
+                error: rights.require_on_name(Describe, &it.name).err()?,
+                name: Some(it.name.clone()),
+                ..DescribedTopic::default()
+            })
+        });
+        let Some(visible) = self.topics.first() else {
+            return Verdict::Answer(refused);
+        };
+        self.cursor.take_if(|it| it.topic_name != visible.name);
+        Verdict::Run(refused)
+    }
+
+    fn filter(response: &mut DescribeTopicPartitionsResponse, kept: Self::Kept, rights: &Rights) {
+        for it in &mut response.topics {
+            let name = it.name.as_deref().unwrap_or_default();
+            rights.restrict(&mut it.operations, AclResourceType::Topic, name);
+        }
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for CreateTopicsRequest {
+    type Kept = Vec<TopicCreated>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.topics, |it| {
+            Some(it.refused(require_creation(rights, &it.name).err()?, REFUSED))
+        })
+    }
+
+    fn filter(response: &mut CreateTopicsResponse, kept: Self::Kept, rights: &Rights) {
+        let authorizer = rights.authorizer();
+        for it in response
+            .topics
+            .iter_mut()
+            .filter(|_| authorizer.is_enforced())
+        {
+            let twin = rights.image().folded().get(&fold_name(&it.name));
+            let collides = it
+                .error_message
+                .as_ref()
+                .is_some_and(|it| it.contains(COLLIDES));
+            if collides && !twin.is_some_and(|it| rights.sees_topic(it)) {
+                it.error_message =
+                    Some(format!("the name collides with another topic's {COLLIDES}"));
+            }
+            if it.error == ErrorCode::None
+                && !authorizer.permits(DescribeConfigs, AclResourceType::Topic, &it.name)
+            {
+                *it = TopicCreated {
+                    name: std::mem::take(&mut it.name),
+                    id: it.id,
+                    config_error: ErrorCode::TopicAuthorizationFailed,
+                    ..TopicCreated::default()
+                };
+            }
+        }
+        response.topics.extend(kept);
+    }
+}
+
+/// The refusal of one deletion, if the client lacks a right (`ControllerApis.deleteTopics`).
+fn refuse_deletion(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDeleted> {
+    let image = rights.image();
+    match (&topic.name, topic.id.is_zero()) {
+        (Some(name), true) => {
+            if let Err(error) = rights.require_on_name(Describe, name) {
+                return Some(topic.refused(error, REFUSED));
+            }
+            let error = rights.require_on_name(Delete, name).err()?;
+            Some(match image.named(name) {
+                Some(_) => topic.refused(error, REFUSED),
+                None => topic.refused(ErrorCode::UnknownTopicOrPartition, "no such topic"),
+            })
+        }
+        // The controller checks an id that only it knows.
+        (None, false) => {
+            let name = image.topics().get(&topic.id)?.name();
+            let error = rights.require_on_name(Delete, name).err()?;
+            Some(TopicDeleted {
+                name: rights.sees_topic(name).then(|| name.into()),
+                ..topic.refused(error, REFUSED)
+            })
+        }
+        // The controller refuses it without a look at the topics.
+        _ => None,
+    }
+}
+
+impl Guarded for DeleteTopicsRequest {
+    type Kept = Vec<TopicDeleted>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        match rights.has_on_cluster(Delete) {
+            true => Verdict::Run(Vec::new()),
+            false => Verdict::each(&mut self.topics, |it| refuse_deletion(rights, it)),
+        }
+    }
+
+    fn filter(response: &mut DeleteTopicsResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+impl Guarded for CreatePartitionsRequest {
+    type Kept = Vec<TopicGrown>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.topics, |it| {
+            Some(it.refused(rights.require_on_name(Alter, &it.name).err()?, REFUSED))
+        })
+    }
+
+    fn filter(response: &mut CreatePartitionsResponse, kept: Self::Kept, _: &Rights) {
+        response.topics.extend(kept);
+    }
+}
+
+/// The error for a resource on whose configs the client lacks `operation`.
+fn config_error(
+    rights: &mut Rights,
+    operation: AclOperation,
+    kind: i8,
+    name: &str,
+) -> Option<ErrorCode> {
+    let outcome = match kind {
+        RESOURCE_TOPIC => rights.require_on_name(operation, name),
+        RESOURCE_GROUP => rights.require(operation, AclResourceType::Group, name),
+        _ => rights.require_on_cluster(operation),
+    };
+    outcome.err()
+}
+
+fn unaltered(rights: &mut Rights, resource_type: i8, name: &str) -> Option<ResourceAltered> {
+    Some(ResourceAltered {
+        error: config_error(rights, AlterConfigs, resource_type, name)?,
+        error_message: Some(REFUSED.into()),
+        resource_type,
+        resource_name: name.into(),
+    })
+}
+
+impl Guarded for DescribeConfigsRequest {
+    type Kept = Vec<ResourceConfigs>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.resources, |it| {
+            Some(ResourceConfigs {
+                error: config_error(rights, DescribeConfigs, it.resource_type, &it.resource_name)?,
+                error_message: Some(REFUSED.into()),
+                resource_type: it.resource_type,
+                resource_name: it.resource_name.clone(),
+                ..ResourceConfigs::default()
+            })
+        })
+    }
+
+    fn filter(response: &mut DescribeConfigsResponse, kept: Self::Kept, _: &Rights) {
+        response.results.extend(kept);
+    }
+}
+
+impl Guarded for AlterConfigsRequest {
+    type Kept = Vec<ResourceAltered>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.resources, |it| {
+            unaltered(rights, it.resource_type, &it.resource_name)
+        })
+    }
+
+    fn filter(response: &mut AlterConfigsResponse, kept: Self::Kept, _: &Rights) {
+        response.results.extend(kept);
+    }
+}
+
+impl Guarded for IncrementalAlterConfigsRequest {
+    type Kept = Vec<ResourceAltered>;
+
+    fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
+        Verdict::each(&mut self.resources, |it| {
+            unaltered(rights, it.resource_type, &it.resource_name)
+        })
+    }
+
+    fn filter(response: &mut IncrementalAlterConfigsResponse, kept: Self::Kept, _: &Rights) {
+        response.results.extend(kept);
+    }
+}

@@ -1,0 +1,149 @@
+//! Builds the response to an admin request that fails as a whole, for a timeout or a missing right.
+
+use super::acls::*;
+use super::commits::PartitionOutcome;
+use super::configs::*;
+use super::credentials::*;
+use super::produce::InitProducerIdResponse;
+use super::quotas::*;
+use super::replicas::*;
+use super::table::{Request, Response};
+use super::topics::*;
+use crate::error_code::ErrorCode;
+
+impl Request {
+    /// The response in which every item has this error. [`Response::Nothing`] for a request about partitions' records,
+    /// groups or the connection.
+    pub(crate) fn refusal(&self, error: ErrorCode, why: &str) -> Response {
+        let text = || Some(why.to_string());
+        let altered = |resource_type, name: &String| ResourceAltered {
+            error,
+            error_message: text(),
+            resource_type,
+            resource_name: name.clone(),
+        };
+        match self {
+            Request::AlterConfigs(request) => {
+                let resources = request.resources.iter();
+                let results = resources.map(|it| altered(it.resource_type, &it.resource_name));
+                let results = results.collect();
+                Response::AlterConfigs(AlterConfigsResponse { results })
+            }
+            Request::IncrementalAlterConfigs(request) => {
+                let resources = request.resources.iter();
+                let results = resources.map(|it| altered(it.resource_type, &it.resource_name));
+                let results = results.collect();
+                Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results })
+            }
+            Request::CreateTopics(request) => {
+                let topics = request.topics.iter().map(|it| it.refused(error, why));
+                let topics = topics.collect();
+                Response::CreateTopics(CreateTopicsResponse { topics })
+            }
+            Request::DeleteTopics(request) => {
+                let topics = request.topics.iter().map(|it| it.refused(error, why));
+                let topics = topics.collect();
+                Response::DeleteTopics(DeleteTopicsResponse { topics })
+            }
+            Request::CreatePartitions(request) => {
+                let topics = request.topics.iter().map(|it| it.refused(error, why));
+                let topics = topics.collect();
+                Response::CreatePartitions(CreatePartitionsResponse { topics })
+            }
+            Request::InitProducerId(_) => Response::InitProducerId(InitProducerIdResponse {
+                error,
+                producer_id: -1,
+                producer_epoch: -1,
+            }),
+            Request::ListConfigResources(_) => {
+                let resources = Vec::new();
+                Response::ListConfigResources(ListConfigResourcesResponse { error, resources })
+            }
+            Request::DescribeLogDirs(_) => {
+                let dirs = Vec::new();
+                Response::DescribeLogDirs(DescribeLogDirsResponse { error, dirs })
+            }
+            Request::AlterReplicaLogDirs(it) => Response::AlterReplicaLogDirs(unmoved(it, error)),
+            _ => self.security_refusal(error, why),
+        }
+    }
+
+    /// [`Request::refusal`] for the APIs of ACLs, users and quotas.
+    fn security_refusal(&self, error: ErrorCode, why: &str) -> Response {
+        let text = || Some(why.to_string());
+        match self {
+            Request::DescribeAcls(_) => Response::DescribeAcls(DescribeAclsResponse {
+                error,
+                error_message: text(),
+                resources: Vec::new(),
+            }),
+            Request::CreateAcls(request) => {
+                let failed = AclCreated {
+                    error,
+                    error_message: text(),
+                };
+                let results = vec![failed; request.creations.len()];
+                Response::CreateAcls(CreateAclsResponse { results })
+            }
+            Request::DeleteAcls(request) => {
+                let failed = AclsDeleted {
+                    error,
+                    error_message: text(),
+                    matching: Vec::new(),
+                };
+                let results = vec![failed; request.filters.len()];
+                Response::DeleteAcls(DeleteAclsResponse { results })
+            }
+            Request::DescribeClientQuotas(_) => {
+                Response::DescribeClientQuotas(DescribeClientQuotasResponse {
+                    error,
+                    error_message: text(),
+                    entries: None,
+                })
+            }
+            Request::AlterClientQuotas(request) => {
+                let entries = request.entries.iter().map(|it| QuotaAltered {
+                    error,
+                    error_message: text(),
+                    entity: it.entity.clone(),
+                });
+                let entries = entries.collect();
+                Response::AlterClientQuotas(AlterClientQuotasResponse { entries })
+            }
+            Request::DescribeUserScramCredentials(request) => {
+                let users = request.users.iter().flatten().map(|it| DescribedUser {
+                    user: it.name.clone(),
+                    error,
+                    ..DescribedUser::default()
+                });
+                Response::DescribeUserScramCredentials(DescribeUserScramCredentialsResponse {
+                    error,
+                    error_message: text(),
+                    users: users.collect(),
+                })
+            }
+            Request::AlterUserScramCredentials(request) => {
+                let results = request.users().into_iter().map(|user| UserAltered {
+                    user: user.into(),
+                    error,
+                    error_message: text(),
+                });
+                let results = results.collect();
+                Response::AlterUserScramCredentials(AlterUserScramCredentialsResponse { results })
+            }
+            _ => self.outcome(error, why),
+        }
+    }
+}
+
+fn unmoved(request: &AlterReplicaLogDirsRequest, error: ErrorCode) -> AlterReplicaLogDirsResponse {
+    let failed = |&index: &i32| PartitionOutcome { index, error };
+    let topics = request.dirs.iter().flat_map(|it| &it.topics);
+    let topics = topics.map(|it| TopicLogDirOutcomes {
+        name: it.name.clone(),
+        partitions: it.partitions.iter().map(failed).collect(),
+    });
+    AlterReplicaLogDirsResponse {
+        topics: topics.collect(),
+    }
+}

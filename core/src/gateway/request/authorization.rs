@@ -1,0 +1,124 @@
+//! The two ends of every request: its check against the login, the ACLs and the quotas, and the same for its response.
+
+use super::in_flight::{Awaited, InFlight, ReplyTo};
+use crate::access::{check, Checked, Filter, Rights};
+use crate::api::{FetchResponse, Request, Response};
+use crate::contract::CloseReason;
+use crate::gateway::connection::state::is_produce;
+use crate::gateway::fetch::sessions::InSession;
+use crate::gateway::handlers::metadata::Cluster;
+use crate::gateway::Gateway;
+use crate::ids::{ConnId, RequestId};
+use crate::principal::Identity;
+use crate::turn::Turn;
+
+impl Gateway {
+    /// Starts a request.
+    pub fn begin(
+        &mut self,
+        turn: &mut Turn,
+        conn: ConnId,
+        id: RequestId,
+        mut request: Request,
+        held: u64,
+    ) {
+        let mut in_flight = InFlight {
+            conn,
+            id,
+            held,
+            produce: is_produce(&request),
+            begun: turn.now.mono,
+            pending: 0,
+            deadline: None,
+            response_reserved: 0,
+            awaits: Awaited::Admin { late: None },
+            filter: Filter::default(),
+            session: InSession::No,
+        };
+        if let Some(why) = self
+            .conns
+            .get(&conn)
+            .and_then(|it| it.login.objection(turn, &request))
+        {
+            self.close(turn, conn, why);
+            self.request_pool(in_flight.produce).give(held);
+            return self.request_ended(conn);
+        }
+        self.charge_request(turn, conn, &mut request);
+        let mut is_idle_session = false;
+        if let Request::Fetch(fetch) = &mut request {
+            is_idle_session = fetch.topics.is_empty();
+            if let Err(error) = self.enter_session(turn, &mut in_flight, fetch) {
+                let response = FetchResponse {
+                    error,
+                    ..FetchResponse::default()
+                };
+                return self.finish(turn, in_flight, Response::Fetch(response));
+            }
+        }
+        if planted!(turn, FetchCheckedWithoutSession) && is_idle_session {
+            let (request, _) = check(request, &mut Rights::new(turn, &Identity::BROKER));
+            return self.proceed(turn, in_flight, request);
+        }
+        let Some(connection) = self.conns.get(&conn) else {
+            return;
+        };
+        let (api, mut rights) = (
+            request.api().name,
+            Rights::new(turn, connection.login.identity()),
+        );
+        let (checked, filter) = check(request, &mut rights);
+        if let Some(event) = rights.into_audit(api) {
+            self.audit(turn, conn, event);
+        }
+        self.proceed(
+            turn,
+            InFlight {
+                filter,
+                ..in_flight
+            },
+            checked,
+        );
+    }
+
+    fn proceed(&mut self, turn: &mut Turn, in_flight: InFlight, checked: Checked) {
+        match checked {
+            Checked::Permitted(request) => self.route(turn, in_flight, request),
+            Checked::Answered(response) => self.finish(turn, in_flight, response),
+        }
+    }
+
+    /// Sends the response of a request, with the rights that its client has now, and lets the connection's next request
+    /// start. Every response leaves through here.
+    pub fn respond(&mut self, turn: &mut Turn, to: ReplyTo, mut response: Response) {
+        let ReplyTo {
+            conn,
+            id,
+            filter,
+            session,
+        } = to;
+        let Some(connection) = self.conns.get(&conn) else {
+            return;
+        };
+        if matches!(response, Response::Nothing) && filter.has_refused_batches() {
+            self.close(turn, conn, CloseReason::UnansweredFailure);
+            return self.request_ended(conn);
+        }
+        filter.apply(
+            &mut response,
+            &Rights::new(turn, connection.login.identity()),
+        );
+        match &mut response {
+            Response::Fetch(it) => self.sessions.finish(turn, conn, session, it),
+            Response::DescribeLogDirs(it) => {
+                let dirs = it.dirs.iter_mut();
+                dirs.for_each(|it| it.log_dir.clone_from(&turn.config.data_dir));
+            }
+            _ => {}
+        }
+        Cluster::of(turn).name_leaders(&mut response);
+        self.charge_response(turn, conn, &mut response);
+        self.send_response(turn, conn, id, response);
+        self.request_ended(conn);
+    }
+}
