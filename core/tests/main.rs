@@ -6,6 +6,7 @@ mod driver;
 mod flow;
 mod produce;
 mod read_back;
+mod security;
 mod stories;
 mod surface;
 

@@ -162,6 +162,7 @@ fn few_hellos_wait_behind_other_calls() {
     server.reply(
         call,
         Response::Produce(ProduceResponse {
+            throttle_time_ms: 0,
             endpoints: Vec::new(),
             topics,
         }),

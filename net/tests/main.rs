@@ -3,6 +3,7 @@
 mod arrival;
 mod decoders;
 mod field;
+mod login;
 mod memory;
 mod oracle;
 mod peer;

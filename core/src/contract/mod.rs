@@ -19,7 +19,7 @@ pub use login::{
 };
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub use shard_message::{
-    PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
+    PartitionRequest, PartitionResult, QuotaUse, ShardMessage, ShardRequest, ShardResponse,
 };
 
 use crate::api::{Request, Response};

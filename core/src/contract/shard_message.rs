@@ -130,21 +130,20 @@ pub enum ShardMessage {
     /// A gateway refused a batch of this producer id before it reached a partition, for example for an unknown topic.
     Misdirected(i64),
     /// To the shard that owns a quota's bucket: what the sender's clients have used in one turn.
-    QuotaUsed {
-        /// The bucket.
-        bucket: Arc<QuotaBucket>,
-        /// Bytes, or connections.
-        amount: u64,
-        /// When the bucket is full again, as far as the sender knows.
-        full_at: Instant,
-    },
-    /// The owner's reply to [`ShardMessage::QuotaUsed`], if the clients of other shards have used the bucket too.
-    QuotaLevel {
-        /// The bucket.
-        bucket: Arc<QuotaBucket>,
-        /// When it is full again.
-        full_at: Instant,
-    },
+    QuotaUsed(QuotaUse),
+    /// The owner's reply, if the clients of other shards have used the bucket too: when it is full again.
+    QuotaLevel(Arc<QuotaBucket>, Instant),
+}
+
+/// See [`ShardMessage::QuotaUsed`].
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub struct QuotaUse {
+    /// The bucket.
+    pub bucket: Arc<QuotaBucket>,
+    /// Bytes, or connections.
+    pub amount: u64,
+    /// When the bucket is full again, as far as the sender knows.
+    pub full_at: Instant,
 }
 
 /// A request from a gateway to a shard.

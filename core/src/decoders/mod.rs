@@ -9,6 +9,7 @@ mod manifest;
 mod metadata;
 mod records;
 mod ring;
+mod sasl;
 mod script;
 
 #[cfg(feature = "work")]
@@ -21,6 +22,7 @@ pub use manifest::manifest;
 pub use metadata::metadata;
 pub use records::records;
 pub use ring::{recovery, recovery_of};
+pub use sasl::sasl;
 pub use script::Script;
 
 /// A fuzz target: a name, a decoder or several that take the first byte to choose by, and what they may
@@ -68,6 +70,12 @@ pub const TARGETS: &[Target] = &[
         run: metadata,
         memory: 64 << 10,
         memory_per_byte: 256,
+    },
+    Target {
+        name: "sasl",
+        run: sasl,
+        memory: 16 << 10,
+        memory_per_byte: 32,
     },
     #[cfg(feature = "work")]
     Target {

@@ -185,14 +185,8 @@ impl Shard {
             ShardMessage::Hurry { token } => self.shed(now, caller(token), false, out),
             ShardMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
             ShardMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
-            ShardMessage::QuotaUsed {
-                bucket,
-                amount,
-                full_at,
-            } => self.gateway.quota_used(turn, from, bucket, amount, full_at),
-            ShardMessage::QuotaLevel { bucket, full_at } => {
-                self.gateway.quota_level(bucket, full_at)
-            }
+            ShardMessage::QuotaUsed(used) => self.gateway.quota_used(turn, from, used),
+            ShardMessage::QuotaLevel(bucket, full_at) => self.gateway.quota_level(bucket, full_at),
             ShardMessage::BeginJournal => self.storage.begin_journal(),
             ShardMessage::Published {
                 first,

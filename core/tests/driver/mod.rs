@@ -13,9 +13,9 @@ pub use config::*;
 use std::collections::{BTreeSet, VecDeque};
 
 use seedlog_core::api::{Request, Response};
-use seedlog_core::config::Config;
+use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::{
-    CloseReason, Effects, Halt, Input, ShardEvent, ShardMessage, ShardResponse,
+    CloseReason, Effects, Halt, Input, LoginJob, Origin, ShardEvent, ShardMessage, ShardResponse,
 };
 use seedlog_core::disk::{DiskOp, DiskRequest, DiskResult};
 use seedlog_core::ids::{ConnId, RequestId, ShardId};
@@ -52,6 +52,13 @@ pub struct Driver {
     /// Replaces the controller's next response.
     pub next_admin_response: Option<Response>,
 
+    /// The listeners of the next boot.
+    pub listeners: Vec<ClientListener>,
+    /// The login jobs, which the test must run.
+    pub logins: Vec<LoginJob>,
+    /// The connections that a quota has paused.
+    pub paused: BTreeSet<ConnId>,
+
     pub responses: Vec<(ConnId, RequestId, Response)>,
     pub closes: Vec<(ConnId, CloseReason)>,
     /// The events so far, each with the index of its shard.
@@ -87,6 +94,9 @@ impl Driver {
             nobody_reads: false,
             not_reading: BTreeSet::new(),
             next_admin_response: None,
+            listeners: Vec::new(),
+            logins: Vec::new(),
+            paused: BTreeSet::new(),
             responses: Vec::new(),
             closes: Vec::new(),
             events: Vec::new(),
@@ -108,8 +118,10 @@ impl Driver {
         self.connected.clear();
         for (at, (config, seed)) in shards.into_iter().enumerate() {
             let mut out = Effects::default();
-            self.shards
-                .push(Shard::boot(config, seed, self.now, &mut out));
+            let listeners = self.listeners.clone();
+            self.shards.push(Shard::boot_with_listeners(
+                config, listeners, seed, self.now, &mut out,
+            ));
             self.carry_out(at, out);
         }
         self.run_until_halt();
@@ -201,6 +213,14 @@ impl Driver {
             }
             self.responses.push((conn, id, response));
         }
+        self.logins.extend(out.logins);
+        for (conn, is_paused) in out.pauses {
+            let is_new = match is_paused {
+                true => self.paused.insert(conn),
+                false => self.paused.remove(&conn),
+            };
+            assert!(is_new, "pauses and releases alternate");
+        }
         self.closes.extend(out.closes);
         self.events.extend(out.notes.into_iter().map(|it| (at, it)));
         self.halts.extend(out.halt);
@@ -286,6 +306,15 @@ impl Driver {
     /// The index of the shard that serves a connection.
     pub fn shard_of(&self, conn: u64) -> usize {
         conn as usize % usize::from(self.shards[0].config().shards)
+    }
+
+    /// Opens a connection from this origin.
+    pub fn connect(&mut self, conn: u64, origin: Origin) {
+        let (at, conn, origin) = (self.shard_of(conn), ConnId(conn), Box::new(origin));
+        self.connected.insert(conn);
+        self.inputs
+            .push_back((at, Input::ConnectTo { conn, origin }));
+        self.run();
     }
 
     /// Queues a request that holds `held` bytes. Its connection is opened on first use.

@@ -145,6 +145,19 @@ impl Comparison {
                 false => Ok(0),
             };
         }
+        let float;
+        let theirs = match theirs.text.parse::<f64>() {
+            // A quota's value is a double, of which we keep the bits.
+            Ok(value) if field.name == "value" && field.of == Type::Int(8) => {
+                float = Tree::of(&value.to_bits());
+                // Every NaN prints alike.
+                if value.is_nan() {
+                    return Ok(0);
+                }
+                &float
+            }
+            _ => theirs,
+        };
         let ours = field
             .path
             .iter()

@@ -1,4 +1,4 @@
-//! Tests ApiVersions and the SASL responses with the other codec as the client.
+//! Tests ApiVersions with the other codec as the client.
 
 use bytes::BytesMut;
 use kafka_protocol::messages::*;
@@ -70,25 +70,6 @@ fn only_the_oldest_versions_of_produce_are_advertised_and_refused() {
 }
 
 #[test]
-fn sasl_where_none_is_asked_for_is_answered_illegal_sasl_state() {
-    for version in 0..=1 {
-        let told = ask(
-            version,
-            &SaslHandshakeRequest::default().with_mechanism("PLAIN".into()),
-        );
-        assert_eq!(told, SaslHandshakeResponse::default().with_error_code(34));
-    }
-    for version in 0..=2 {
-        let told = ask(
-            version,
-            &SaslAuthenticateRequest::default().with_auth_bytes("a".into()),
-        );
-        assert!(told.error_message.is_some() && told.auth_bytes.is_empty());
-        assert_eq!((told.error_code, told.session_lifetime_ms), (34, 0));
-    }
-}
-
-#[test]
 fn clients_with_names_unfit_for_metrics_are_refused() {
     let told = |(name, version)| {
         let answer = ask(3, &named(name, version));
@@ -137,6 +118,10 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::DescribeGroups, 0, 6),
         (ApiKey::ListGroups, 0, 5),
         (ApiKey::DescribeAcls, 1, 3),
+        (ApiKey::CreateAcls, 1, 3),
+        (ApiKey::DeleteAcls, 1, 3),
+        (ApiKey::AlterClientQuotas, 0, 1),
+        (ApiKey::AlterUserScramCredentials, 0, 0),
         (ApiKey::DescribeConfigs, 1, 4),
         (ApiKey::AlterConfigs, 0, 2),
         (ApiKey::AlterReplicaLogDirs, 1, 2),

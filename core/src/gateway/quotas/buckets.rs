@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
-use crate::contract::ShardMessage;
+use crate::contract::{QuotaUse, ShardMessage};
 use crate::ids::ShardId;
 use crate::image::{QuotaBucket, QuotaKind, Security};
 use crate::principal::Principal;
@@ -145,24 +145,22 @@ impl Buckets {
             );
             turn.send_to_shard(
                 to,
-                ShardMessage::QuotaUsed {
+                ShardMessage::QuotaUsed(QuotaUse {
                     bucket,
                     amount,
                     full_at,
-                },
+                }),
             );
         }
     }
 
-    /// Takes the report of another shard, whose copy is full again at `known`.
-    pub fn reported(
-        &mut self,
-        turn: &mut Turn,
-        from: ShardId,
-        bucket: Arc<QuotaBucket>,
-        amount: u64,
-        known: Instant,
-    ) {
+    /// Takes the report of another shard.
+    pub fn reported(&mut self, turn: &mut Turn, from: ShardId, used: QuotaUse) {
+        let QuotaUse {
+            bucket,
+            amount,
+            full_at: known,
+        } = used;
         self.take(turn, &bucket, amount);
         let full_at = self
             .full_at
@@ -170,7 +168,7 @@ impl Buckets {
             .copied()
             .unwrap_or_default();
         if full_at > known.plus_millis(TOLERANCE_MS) {
-            turn.send_to_shard(from, ShardMessage::QuotaLevel { bucket, full_at });
+            turn.send_to_shard(from, ShardMessage::QuotaLevel(bucket, full_at));
         }
     }
 

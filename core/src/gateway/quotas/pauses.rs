@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::buckets::ClientQuotas;
 use crate::api::{PartitionFetched, Request, Response};
-use crate::contract::CloseReason;
+use crate::contract::{CloseReason, QuotaUse};
 use crate::gateway::connection::state::Pace;
 use crate::gateway::Gateway;
 use crate::ids::{ConnId, ShardId};
@@ -134,15 +134,8 @@ impl Gateway {
     }
 
     /// See [`super::buckets::Buckets::reported`].
-    pub fn quota_used(
-        &mut self,
-        turn: &mut Turn,
-        from: ShardId,
-        bucket: Arc<QuotaBucket>,
-        amount: u64,
-        known: Instant,
-    ) {
-        self.buckets.reported(turn, from, bucket, amount, known);
+    pub fn quota_used(&mut self, turn: &mut Turn, from: ShardId, used: QuotaUse) {
+        self.buckets.reported(turn, from, used);
     }
 
     /// See [`super::buckets::Buckets::correct`].

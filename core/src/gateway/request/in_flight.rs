@@ -54,22 +54,22 @@ pub struct GroupRequest {
 /// A request that has started and not ended.
 #[derive(Clone, Debug)]
 pub struct InFlight {
-    pub conn: ConnId,
-    pub id: RequestId,
+    pub(in crate::gateway) conn: ConnId,
+    pub(in crate::gateway) id: RequestId,
     /// The bytes that the request holds. `produce` says in which pool.
-    pub held: u64,
-    pub produce: bool,
-    pub begun: Instant,
+    pub(in crate::gateway) held: u64,
+    pub(in crate::gateway) produce: bool,
+    pub(in crate::gateway) begun: Instant,
     /// The number of shards that have not responded.
-    pub pending: usize,
-    pub deadline: Option<Instant>,
+    pub(in crate::gateway) pending: usize,
+    pub(in crate::gateway) deadline: Option<Instant>,
     /// The bytes reserved for a response that another shard builds.
-    pub response_reserved: u64,
-    pub awaits: Awaited,
+    pub(in crate::gateway) response_reserved: u64,
+    pub(in crate::gateway) awaits: Awaited,
     /// What its response must pass.
-    pub filter: Filter,
+    pub(in crate::gateway) filter: Filter,
     /// How a fetch uses its connection's session.
-    pub session: InSession,
+    pub(in crate::gateway) session: InSession,
 }
 
 /// Where a response goes, and what it passes on the way.

@@ -207,11 +207,8 @@ impl Draft<'_> {
             )?;
         }
         let was = old.as_deref().unwrap_or(&id);
-        let member = restated(
-            self.group.members.get(was).map(|it| &**it),
-            request,
-            step.image().level(),
-        );
+        let stated = self.group.members.get(was).map(|it| &**it);
+        let member = restated(stated, request, step.image().level());
         if member
             .as_ref()
             .is_some_and(|it| !self.has_capacity(step, (&id, it), Some(was)))

@@ -1,0 +1,8 @@
+//! Logins, ACLs and quotas on a broker with two shards.
+
+mod admin;
+mod broker;
+mod logins;
+mod quotas;
+mod requests;
+mod rights;
