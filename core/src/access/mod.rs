@@ -107,7 +107,8 @@ macro_rules! dispatch {
         fn dispatch_filter(response: &mut Response, kept: Kept, rights: &Rights) {
             match (kept, response) {
                 $((Kept::$name(kept), Response::$name(it)) => api::$request::filter(it, kept, rights),)*
-                (_, other) => assert!(*other == Response::Nothing, "a response is of another API than its request"),
+                // No rule has checked a response of another API.
+                (_, other) => *other = Response::Nothing,
             }
         }
     };

@@ -7,6 +7,19 @@ use crate::api::AclOperation::{
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
+/// A topic's part of the response, in which each partition has this error.
+fn refusal<T: PerTopic, R: PerTopic>(
+    topic: &T,
+    error: ErrorCode,
+    failed: impl Fn(&T::Partition, ErrorCode) -> R::Partition,
+) -> R {
+    let (topic, partitions) = topic.parts();
+    R::new(
+        topic.clone(),
+        partitions.iter().map(|it| failed(it, error)).collect(),
+    )
+}
+
 /// Removes the topics on which the client lacks `operation`, and returns their refusals.
 fn refuse_topics<T: PerTopic, R: PerTopic>(
     topics: &mut Vec<T>,
@@ -16,10 +29,10 @@ fn refuse_topics<T: PerTopic, R: PerTopic>(
     failed: impl Fn(&T::Partition, ErrorCode) -> R::Partition,
 ) -> Vec<R> {
     remove(topics, |topic| {
-        let (topic, partitions) = topic.parts();
-        let error = rights.require_on_topic(operation, topic, by_id).err()?;
-        let partitions = partitions.iter().map(|it| failed(it, error));
-        Some(R::new(topic.clone(), partitions.collect()))
+        let error = rights
+            .require_on_topic(operation, topic.parts().0, by_id)
+            .err()?;
+        Some(refusal(topic, error, &failed))
     })
 }
 
@@ -27,8 +40,7 @@ impl Guarded for ProduceRequest {
     type Kept = Vec<TopicProduced>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        // There are no transactions, so the gateway refuses such a request whole, before it looks at a topic.
-        if rights.authorizer().is_open() || self.has_transactional_batch() {
+        if rights.authorizer().is_open() {
             return Verdict::Run(Vec::new());
         }
         let failed = |it: &PartitionProduce, error| PartitionProduced {
@@ -37,6 +49,13 @@ impl Guarded for ProduceRequest {
             base_offset: -1,
             ..PartitionProduced::default()
         };
+        // There are no transactions. As in Kafka, that refusal goes before those of topics.
+        if self.has_transactional_batch() {
+            let error = ErrorCode::TransactionalIdAuthorizationFailed;
+            return Verdict::Run(remove(&mut self.topics, |it| {
+                Some(refusal(it, error, failed))
+            }));
+        }
         Verdict::Run(refuse_topics(
             &mut self.topics,
             self.by_id,

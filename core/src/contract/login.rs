@@ -17,7 +17,7 @@ pub struct Origin {
     /// Its address, and the principal of its certificate if it has shown one. A SASL login replaces that principal.
     /// A connection inside the process has [`Identity::BROKER`], and needs no login.
     pub identity: Identity,
-    /// Fresh random bytes, from which the nonces of SCRAM derive. A shard's seed is no secret from the simulator's traces.
+    /// Fresh random bytes, from which the nonces of SCRAM derive. Without them, SCRAM fails.
     pub entropy: Secret,
     /// The time that the TLS handshake has taken of `connection.authentication.timeout.ms`.
     pub handshake_ms: u64,

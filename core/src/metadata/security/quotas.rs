@@ -66,7 +66,7 @@ fn checked_entity(parts: &[QuotaEntity]) -> Result<Vec<QuotaEntity>, Refusal> {
     Ok(entity)
 }
 
-/// The quotas of `before` after these changes.
+/// The record after these changes.
 fn changed(mut record: QuotaRecord, ops: &[QuotaChange]) -> Result<QuotaRecord, Refusal> {
     if !doubled(ops.iter().map(|it| &it.key)).is_empty() {
         return Err(invalid_request("a quota is named twice"));
