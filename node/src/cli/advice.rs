@@ -13,6 +13,7 @@ pub fn with_advice(error: &ClientError) -> String {
     let advice = match &error.kind {
         ClientErrorKind::Broker { code, message, .. } => for_code(*code, message.is_some()).into(),
         ClientErrorKind::Unreachable { source, .. } => for_connection(source).into(),
+        ClientErrorKind::Login(it) => for_code(it.code, true).into(),
         ClientErrorKind::TopicRecreated { topic } => {
             format!("; run `seedlog consume {topic}` to read the new topic")
         }
@@ -42,6 +43,22 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
             "; the preferred replica is down or out of sync: see `seedlog cluster status`"
         }
         ErrorCode::RequestTimedOut if !has_message => "; it may still take effect",
+        ErrorCode::TopicAuthorizationFailed => {
+            "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
+             --allow USER --topic TOPIC` with --producer, --consumer or --operation"
+        }
+        ErrorCode::GroupAuthorizationFailed => {
+            "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
+             --allow USER --group GROUP --operation read` (or describe, or delete)"
+        }
+        ErrorCode::ClusterAuthorizationFailed => {
+            "; log in with --command-config as a superuser, or as a user whose ACLs on the cluster allow this"
+        }
+        ErrorCode::SaslAuthenticationFailed => {
+            "; check the user name, the password and sasl.mechanism in the file of --command-config"
+        }
+        ErrorCode::UnsupportedSaslMechanism => "; change sasl.mechanism in the file of --command-config",
+        ErrorCode::IllegalSaslState => "; check the port, and security.protocol in the file of --command-config",
         _ => "",
     }
 }
@@ -49,6 +66,9 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
 fn for_connection(error: &ConnectionError) -> &'static str {
     match error {
         ConnectionError::Resolve(_) => "; give another address with -b HOST:PORT",
+        ConnectionError::ClosedWithoutLogin => "; if the listener requires a login, give --command-config FILE",
+        ConnectionError::ExpectsTls => "; give --command-config FILE with security.protocol=SSL or SASL_SSL",
+        ConnectionError::Tls(_) => "; check the port, and security.protocol and the ssl.* keys in the file of --command-config",
         ConnectionError::Socket(it) if it.kind() == io::ErrorKind::ConnectionRefused => {
             "; start a broker with `seedlog dev`, or give another address with -b HOST:PORT"
         }

@@ -35,6 +35,9 @@ pub enum CommandError {
     Random(#[from] RandomError),
     #[error(transparent)]
     Usage(#[from] NotNameValue),
+    /// The flags do not fit together, for this reason.
+    #[error("{0}")]
+    Flags(&'static str),
     /// The command itself refuses to continue, for this reason.
     #[error("{0}")]
     Failed(String),
@@ -98,7 +101,7 @@ impl CommandError {
     pub fn exit_code(&self) -> u8 {
         match self {
             CommandError::OutputClosed => 0,
-            CommandError::Usage(_) => 2,
+            CommandError::Usage(_) | CommandError::Flags(_) => 2,
             _ if self.is_unreachable() => 3,
             CommandError::Interrupted => 130,
             CommandError::Both { first, .. } => first.exit_code(),

@@ -2,10 +2,12 @@
 //!
 //! Exit codes, advice to the user and output formats belong here. No other module imports this one.
 
+mod acl;
 mod advice;
 mod arguments;
 mod bench;
 mod cluster;
+mod command_config;
 mod consume;
 mod doctor;
 mod error;
@@ -17,18 +19,20 @@ mod outage;
 mod output;
 mod position;
 mod produce;
+mod quota;
 mod record_json;
 mod record_text;
 mod recover;
 mod serve;
 mod target;
 mod topic;
+mod user;
 
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::config::cluster_id;
 use crate::logging::writer::report_error;
@@ -40,13 +44,14 @@ use consume::Consume;
 use error::CommandError;
 use group::Group;
 use inspect::Inspect;
-use output::{print_line, OutputFlags};
+use output::{print_line, Output, OutputFlags};
 use produce::Produce;
 use serve::dev::{dev, Dev};
 use serve::flags::{broker_help, BrokerFlags};
 use serve::format::Format;
 use serve::process::{run_broker, serve};
 use serve::start::ClusterFlags;
+use target::Target;
 use topic::Topic;
 
 const EXIT_CODES: &str =
@@ -113,6 +118,12 @@ enum Command {
         #[command(flatten)]
         printing: OutputFlags,
     },
+    /// Set, list and delete the passwords of users.
+    User(Remote<user::User>),
+    /// Add, list and delete ACLs, and start to enforce them.
+    Acl(Remote<acl::Acl>),
+    /// Set, list and delete the quotas of users, client ids and IP addresses.
+    Quota(Remote<quota::Quota>),
     /// Dump a segment or journal file.
     Inspect {
         #[command(subcommand)]
@@ -134,10 +145,37 @@ enum Command {
     },
 }
 
+// Subcommands that all talk to a broker, with the flags that they share.
+#[derive(Args, Debug)]
+struct Remote<C: Subcommand> {
+    #[command(subcommand)]
+    command: C,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    printing: OutputFlags,
+}
+
+impl<C: Subcommand> Remote<C> {
+    fn run(
+        &self,
+        run: fn(&C, &Target, Output) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        run(&self.command, &self.target, self.printing.output())
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum ConfigFile {
     /// Print a TOML file with every key, its description and its default.
     Default,
+}
+
+fn print_completions(shell: clap_complete::Shell) -> Result<(), CommandError> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "seedlog", &mut script);
+    let written = std::io::stdout().write_all(&script);
+    written.map_err(CommandError::output)
 }
 
 /// Parses the command line and runs the command. [`CommandError::exit_code`] defines the exit codes.
@@ -180,18 +218,16 @@ pub fn run() -> ExitCode {
         Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),
+        Command::User(it) => it.run(user::run),
+        Command::Acl(it) => it.run(acl::run),
+        Command::Quota(it) => it.run(quota::run),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data).map_err(CommandError::from),
         Command::Doctor(options) => doctor::run(&options),
         Command::Export(options) => export::run(&options),
         Command::Recover(options) => recover::run(&options),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
-        Command::Completions { shell } => {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "seedlog", &mut script);
-            let written = std::io::stdout().write_all(&script);
-            written.map_err(CommandError::output)
-        }
+        Command::Completions { shell } => print_completions(shell),
         Command::Produce(produce) => produce::produce(&produce),
         Command::Consume(options) => consume::consume(&options),
     };

@@ -8,16 +8,21 @@ use crate::cli::error::CommandError;
 use crate::client::cluster::problems;
 use crate::client::connection::{BrokerConnection, LIVENESS_TIMEOUT};
 use crate::client::error::ClientErrorKind;
+use crate::client::security::Security;
 
 /// What the first reachable broker of the command's `--bootstrap` says about a missing controller.
 fn outage(matches: &ArgMatches) -> Option<String> {
     let commands = std::iter::successors(Some(matches), |it| Some(it.subcommand()?.1));
+    let security = commands
+        .clone()
+        .filter_map(|it| it.try_get_one::<Security>("command_config").ok()?);
+    let security = security.last().cloned().unwrap_or_default();
     let bootstrap = commands
         .filter_map(|it| it.try_get_one::<String>("bootstrap").ok()?)
         .last()?;
     let mut broker = bootstrap
         .split(',')
-        .find_map(|it| BrokerConnection::connect(it, LIVENESS_TIMEOUT).ok())?;
+        .find_map(|it| BrokerConnection::connect(it, LIVENESS_TIMEOUT, &security).ok())?;
     problems(|it| broker.call(it)).ok()?.outage
 }
 

@@ -48,6 +48,20 @@ impl Output {
     }
 }
 
+/// Prints rows as a table on a terminal, and with tabs between their cells in a pipe.
+pub fn print_rows<const N: usize>(
+    output: Output,
+    headings: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> Result<(), CommandError> {
+    match output {
+        Output::Terminal => print_table(headings, rows),
+        _ => rows
+            .into_iter()
+            .try_for_each(|row| print_line(&row.map(|it| escape::line(&it)).join("\t"))),
+    }
+}
+
 /// Prints a line. Control characters other than tabs and line ends are escaped.
 pub fn print_line(text: &str) -> Result<(), CommandError> {
     writeln!(io::stdout(), "{}", escape::lines(text)).map_err(CommandError::output)

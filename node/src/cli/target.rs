@@ -1,11 +1,13 @@
-//! The `--bootstrap` flag, which every command that talks to a broker has.
+//! The flags `--bootstrap` and `--command-config`, which every command that talks to a broker has.
 
 use clap::Args;
 
+use crate::cli::command_config;
 use crate::client::cluster::problems;
 use crate::client::connection::with_port;
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
+use crate::client::security::Security;
 use crate::logging::writer::report_error;
 
 // A doc comment here would become the help text of each command.
@@ -14,12 +16,20 @@ pub struct Target {
     /// Broker address, or a comma-separated list of them. SEEDLOG_BOOTSTRAP also sets it.
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = "127.0.0.1:9092", value_parser = addresses)]
     pub bootstrap: String,
+    /// Kafka client properties that say how to use TLS and log in: security.protocol, sasl.* and ssl.*.
+    #[arg(long, global = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath, value_parser = command_config::read)]
+    command_config: Option<Security>,
 }
 
 impl Target {
+    /// How to secure each connection.
+    pub fn security(&self) -> Security {
+        self.command_config.clone().unwrap_or_default()
+    }
+
     /// Connects, and warns at once if the broker has no controller: the command may wait long, or show stale metadata.
     pub fn connect(&self) -> Result<Client, ClientError> {
-        let mut client = Client::connect(&self.bootstrap)?;
+        let mut client = Client::connect(&self.bootstrap, &self.security())?;
         if let Some(outage) = problems(|it| client.call(it))?.outage {
             report_error(&format!("warning: {outage}"));
         }

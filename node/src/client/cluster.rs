@@ -257,12 +257,13 @@ pub fn disk_faults(
             else {
                 break;
             };
-            for (&key, it) in some
-                .iter()
-                .zip(response.topics.into_iter().flat_map(|it| it.partitions))
-            {
-                if let (Some(why), _) = split_disk_fault(it.error_message) {
-                    found.entry(key.clone()).or_default().push((node, why));
+            // The results need not be in the order of the request.
+            for topic in response.topics {
+                for it in topic.partitions {
+                    if let (Some(why), _) = split_disk_fault(it.error_message) {
+                        let key = TopicPartition::new(&topic.topic.name, it.index);
+                        found.entry(key).or_default().push((node, why));
+                    }
                 }
             }
         }

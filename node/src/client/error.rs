@@ -6,6 +6,8 @@ use std::{io, thread};
 use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 
+use crate::random::RandomError;
+
 /// How long a temporary error is retried, such as one during a leader election.
 const RETRY_WINDOW: Duration = Duration::from_secs(15);
 /// How long an unknown topic is retried. A topic that was just created may not have reached every broker.
@@ -31,6 +33,10 @@ pub enum ClientErrorKind {
         address: String,
         source: ConnectionError,
     },
+    #[error(transparent)]
+    Login(LoginError),
+    #[error(transparent)]
+    Random(RandomError),
     #[error("no broker is known")]
     NoBroker,
     #[error("{subject}{} [{}]", detail(*code, message.as_deref()), code.name())]
@@ -62,6 +68,22 @@ pub enum ClientErrorKind {
     NothingSelected { topic: String },
 }
 
+/// The broker has refused a login, or has not proved that it knows the user.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{address}: cannot log in as {user}: {reason} [{}]", code.name())]
+pub struct LoginError {
+    pub address: String,
+    pub user: String,
+    pub code: ErrorCode,
+    pub reason: String,
+}
+
+impl From<&LoginError> for ClientError {
+    fn from(error: &LoginError) -> ClientError {
+        ClientErrorKind::Login(error.clone()).into()
+    }
+}
+
 /// The reason why a broker cannot be reached.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
@@ -80,6 +102,13 @@ pub enum ConnectionError {
     NotKafka(#[source] io::Error),
     #[error("the broker closed the connection")]
     Closed,
+    /// A SASL listener does this to a client that has not logged in.
+    #[error("the broker closed the connection at the first request")]
+    ClosedWithoutLogin,
+    #[error("the server expects TLS")]
+    ExpectsTls,
+    #[error("TLS failed: {0}")]
+    Tls(#[source] io::Error),
     #[error("the connection broke: {0}")]
     Broken(#[source] io::Error),
 }
@@ -100,6 +129,10 @@ fn meaning(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::CoordinatorLoadInProgress => "the coordinator is still loading",
         ErrorCode::RequestTimedOut => "the request timed out",
         ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
+        ErrorCode::TopicAuthorizationFailed
+        | ErrorCode::GroupAuthorizationFailed
+        | ErrorCode::ClusterAuthorizationFailed
+        | ErrorCode::TransactionalIdAuthorizationFailed => "not authorized",
         _ => return None,
     })
 }

@@ -11,6 +11,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::client::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::client::security::Security;
 
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
@@ -34,10 +35,12 @@ pub struct Client {
 
 fn first_reachable<'a>(
     addresses: impl Iterator<Item = &'a str>,
+    security: &Security,
 ) -> Result<BrokerConnection, ClientError> {
     let mut connection = Err(ClientErrorKind::NoBroker.into());
     for address in addresses {
-        connection = connection.or_else(|_| BrokerConnection::connect(address, LIVENESS_TIMEOUT));
+        connection =
+            connection.or_else(|_| BrokerConnection::connect(address, LIVENESS_TIMEOUT, security));
     }
     connection
 }
@@ -70,16 +73,18 @@ pub fn join_host_port(host: &str, port: i32) -> String {
 
 impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
-    pub fn connect(addresses: &str) -> Result<Client, ClientError> {
+    pub fn connect(addresses: &str, security: &Security) -> Result<Client, ClientError> {
         match addresses.contains(',') {
-            true => Client::connect_quickly(addresses),
-            false => BrokerConnection::connect(addresses, REQUEST_TIMEOUT).map(Client::new),
+            true => Client::connect_quickly(addresses, security),
+            false => {
+                BrokerConnection::connect(addresses, REQUEST_TIMEOUT, security).map(Client::new)
+            }
         }
     }
 
     /// Like [`Client::connect`], but gives up on a stalled broker soon, even if it is the only one.
-    pub fn connect_quickly(addresses: &str) -> Result<Client, ClientError> {
-        first_reachable(addresses.split(',')).map(Client::new)
+    pub fn connect_quickly(addresses: &str, security: &Security) -> Result<Client, ClientError> {
+        first_reachable(addresses.split(','), security).map(Client::new)
     }
 
     fn new(bootstrap: BrokerConnection) -> Client {
@@ -92,6 +97,11 @@ impl Client {
             coordinator: None,
             is_busy: true,
         }
+    }
+
+    /// See [`BrokerConnection::security`].
+    pub fn security(&self) -> &Security {
+        self.bootstrap.security()
     }
 
     /// See [`BrokerConnection::version_of`].
@@ -289,7 +299,7 @@ impl Client {
             .values()
             .map(String::as_str)
             .filter(|it| *it != bootstrap);
-        self.bootstrap = first_reachable(others.chain([bootstrap]))
+        self.bootstrap = first_reachable(others.chain([bootstrap]), self.security())
             .map_err(ClientError::retriable_if_unreachable)?;
         Ok(())
     }
@@ -298,8 +308,11 @@ impl Client {
         let address = self.brokers.get(&node);
         let result = match self.connections.entry(node) {
             Entry::Occupied(connection) => connection.into_mut().call(request),
-            Entry::Vacant(entry) => first_reachable(address.map(String::as_str).into_iter())
-                .and_then(|connection| entry.insert(connection).call(request)),
+            Entry::Vacant(entry) => first_reachable(
+                address.map(String::as_str).into_iter(),
+                self.bootstrap.security(),
+            )
+            .and_then(|connection| entry.insert(connection).call(request)),
         };
         if result.as_ref().map_or(true, has_error) {
             self.leaders.clear();

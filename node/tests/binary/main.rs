@@ -2,6 +2,7 @@
 //!
 //! This file tests a single broker's process: its directory lock, signals, damaged journals and client connections.
 
+mod access;
 mod balance;
 mod bench;
 mod check;

@@ -12,8 +12,8 @@ use crate::config::encoding::{decode, line_after};
 
 const BYTES_MAX: usize = 1 << 20;
 
-/// Reads a file whose keys may be the flags of these commands.
-pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
+/// Reads a small text file. Drops its byte order mark, and converts UTF-16 to UTF-8.
+pub fn read_bytes(path: &str) -> Result<Vec<u8>, ArgumentError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
@@ -28,17 +28,26 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError
         path: path.into(),
         source,
     })?;
-    let utf8 = std::str::from_utf8(&bytes);
-    // Java writes properties in Latin-1.
-    let text = utf8.map_or_else(
+    Ok(bytes.to_vec())
+}
+
+/// Java writes properties in Latin-1.
+pub fn utf8_or_latin1(bytes: &[u8]) -> String {
+    std::str::from_utf8(bytes).map_or_else(
         |_| bytes.iter().map(|it| char::from(*it)).collect(),
         String::from,
-    );
+    )
+}
+
+/// Reads a file whose keys may be the flags of these commands.
+pub(super) fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
+    let bytes = read_bytes(path)?;
+    let text = utf8_or_latin1(&bytes);
     let is_kafka_config = kafka_file::is_kafka_config(&text);
     if path.ends_with(".properties") || (is_kafka_config && !path.ends_with(".toml")) {
         return kafka_file::read(path, &text);
     }
-    if let Err(error) = utf8 {
+    if let Err(error) = std::str::from_utf8(&bytes) {
         let line = line_after(&bytes[..error.valid_up_to()]);
         return Err(ArgumentError::NotUtf8 {
             path: path.into(),

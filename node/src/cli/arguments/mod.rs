@@ -3,12 +3,12 @@
 //! Variables and file keys are turned into flags before clap parses them, so each value has one parser and one help
 //! text.
 
-mod error;
-mod file;
+pub mod error;
+pub mod file;
 mod kafka_file;
 mod kafka_listeners;
 mod paths;
-mod properties;
+pub mod properties;
 mod source;
 mod toml_file;
 mod variables;
@@ -28,7 +28,14 @@ use source::{flag, flags, Entry, Key, Source, CONFIG};
 use variables::Environment;
 
 /// Flags of subcommands that may also stand before them. Each takes a value.
-const ANYWHERE: [&str; 5] = ["-b", "--bootstrap", "--bootstrap-server", "-o", "--format"];
+const ANYWHERE: [&str; 6] = [
+    "--command-config",
+    "-b",
+    "--bootstrap",
+    "--bootstrap-server",
+    "-o",
+    "--format",
+];
 
 /// Retention time in three units. Any one of them overrides all three from a source of lower precedence.
 const RETENTION: [&str; 3] = [

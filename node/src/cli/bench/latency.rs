@@ -63,7 +63,8 @@ pub fn measure(options: &Latency) -> Result<(), CommandError> {
         .and_then(|(connection, share)| Some((connection, share.get(&0)?.end)));
     let (producer, first) = found
         .ok_or_else(|| CommandError::failed("the broker returned no offset for partition 0"))?;
-    let consumer = BrokerConnection::connect(producer.address(), REQUEST_TIMEOUT)?;
+    let consumer =
+        BrokerConnection::connect(producer.address(), REQUEST_TIMEOUT, producer.security())?;
     let schedule = Schedule {
         // This gives the consumer's first fetch time to reach the broker.
         began: Instant::now() + Duration::from_millis(50),

@@ -80,7 +80,10 @@ impl BenchFlags {
         shares
             .into_iter()
             .map(|(address, share)| {
-                Ok((BrokerConnection::connect(&address, REQUEST_TIMEOUT)?, share))
+                Ok((
+                    BrokerConnection::connect(&address, REQUEST_TIMEOUT, client.security())?,
+                    share,
+                ))
             })
             .collect()
     }

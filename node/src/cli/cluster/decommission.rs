@@ -144,7 +144,7 @@ fn wait(client: &mut Client, node: NodeId) -> Result<Vec<NodeId>, CommandError> 
             look(client, node).map_err(|error| {
                 if let Some(Ok(other)) = error
                     .is_unreachable()
-                    .then(|| Client::connect(&others.join(",")))
+                    .then(|| Client::connect(&others.join(","), client.security()))
                 {
                     *client = other;
                 }

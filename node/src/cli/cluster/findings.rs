@@ -285,7 +285,7 @@ fn committed_offsets(
         [] => ask(client)?,
         _ => addresses
             .iter()
-            .try_for_each(|it| ask(&mut Client::connect_quickly(it)?))?,
+            .try_for_each(|it| ask(&mut Client::connect_quickly(it, client.security())?))?,
     }
     Ok(committed)
 }

@@ -69,7 +69,8 @@ impl Health {
                     }
                 })?,
                 None => {
-                    let client = &mut Client::connect(&target.bootstrap).map_err(closed_port)?;
+                    let client = &mut Client::connect(&target.bootstrap, &target.security())
+                        .map_err(closed_port)?;
                     findings::of_cluster(client, self.max_lag.map_or(LARGE_LAG, |it| it + 1))?
                 }
             };

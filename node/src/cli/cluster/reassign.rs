@@ -262,12 +262,14 @@ pub fn send(
             "reassignments",
             response.error_message.as_deref(),
         )?;
-        let answers = response.topics.into_iter().flat_map(|it| it.partitions);
-        for ((key, _), it) in some.iter().zip(answers) {
-            take(
-                key,
-                check_code(it.error, &key.to_string(), it.error_message.as_deref()),
-            )?;
+        for topic in &response.topics {
+            for it in &topic.partitions {
+                let key = TopicPartition::new(&topic.name, it.index);
+                take(
+                    &key,
+                    check_code(it.error, &key.to_string(), it.error_message.as_deref()),
+                )?;
+            }
         }
     }
     Ok(())
@@ -344,9 +346,12 @@ pub fn request_elections(
         };
         let response = call!(client, ElectLeaders, request);
         check_code(response.error, "elections", None)?;
-        let each = response.topics.into_iter().flat_map(|it| it.partitions);
-        for (key, it) in some.iter().zip(each) {
-            take(key, it.error, it.error_message.as_deref())?;
+        // The results need not be in the order of the request.
+        for topic in &response.topics {
+            for it in &topic.partitions {
+                let key = TopicPartition::new(&topic.name, it.index);
+                take(&key, it.error, it.error_message.as_deref())?;
+            }
         }
     }
     Ok(())

@@ -62,7 +62,10 @@ fn list(target: &Target, output: Output) -> Result<(), CommandError> {
     let client = &mut target.connect()?;
     let mut groups = groups::list(client)?;
     for broker in client.brokers()? {
-        groups.extend(groups::list(&mut Client::connect(&broker)?)?);
+        groups.extend(groups::list(&mut Client::connect(
+            &broker,
+            client.security(),
+        )?)?);
     }
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     groups.dedup_by(|a, b| a.group_id == b.group_id);

@@ -1,0 +1,200 @@
+//! Requests about users, ACLs, quotas and the authorizer.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
+
+use crate::client::cluster::call;
+use crate::client::error::{check_code, ClientError};
+use crate::client::routing::Client;
+
+/// Describes one user, or all of them in the order of their names.
+pub fn users(client: &mut Client, name: Option<&str>) -> Result<Vec<DescribedUser>, ClientError> {
+    let users = name.map(|it| vec![Named { name: it.into() }]);
+    let mut response = call!(
+        client,
+        DescribeUserScramCredentials,
+        DescribeUserScramCredentialsRequest { users }
+    );
+    check_code(response.error, "users", response.error_message.as_deref())?;
+    for it in &response.users {
+        check_code(
+            it.error,
+            &format!("user {}", it.user),
+            it.error_message.as_deref(),
+        )?;
+    }
+    response.users.sort_by(|a, b| a.user.cmp(&b.user));
+    Ok(response.users)
+}
+
+fn alter_once(
+    client: &mut Client,
+    deletions: &[CredentialDeletion],
+    upsertions: &[CredentialUpsertion],
+) -> Result<(), ClientError> {
+    let request = AlterUserScramCredentialsRequest {
+        deletions: deletions.into(),
+        upsertions: upsertions.into(),
+        ..Default::default()
+    };
+    let results = call!(client, AlterUserScramCredentials, request).results;
+    results.iter().try_for_each(|it| {
+        check_code(
+            it.error,
+            &format!("user {}", it.user),
+            it.error_message.as_deref(),
+        )
+    })
+}
+
+/// Changes one user's credentials. Seedlog applies the changes together. Kafka takes only one in a request.
+pub fn alter_credentials(
+    client: &mut Client,
+    deletions: &[CredentialDeletion],
+    upsertions: &[CredentialUpsertion],
+) -> Result<(), ClientError> {
+    match alter_once(client, deletions, upsertions) {
+        Err(error) if error.code() == ErrorCode::DuplicateResource => {
+            deletions
+                .chunks(1)
+                .try_for_each(|it| alter_once(client, it, &[]))?;
+            upsertions
+                .chunks(1)
+                .try_for_each(|it| alter_once(client, &[], it))
+        }
+        other => other,
+    }
+}
+
+/// All ACLs, sorted.
+pub fn acls(client: &mut Client) -> Result<Vec<AclBinding>, ClientError> {
+    let response = call!(
+        client,
+        DescribeAcls,
+        DescribeAclsRequest {
+            filter: AclFilter::default()
+        }
+    );
+    check_code(response.error, "ACLs", response.error_message.as_deref())?;
+    let mut all = Vec::from_iter(response.bindings());
+    all.sort();
+    Ok(all)
+}
+
+/// Creates ACLs. Returns the outcome of each, in their order.
+pub fn create_acls(
+    client: &mut Client,
+    acls: &[AclBinding],
+) -> Result<Vec<Result<(), ClientError>>, ClientError> {
+    let response = call!(
+        client,
+        CreateAcls,
+        CreateAclsRequest {
+            creations: acls.into()
+        }
+    );
+    if response.results.len() != acls.len() {
+        return Err(ClientError::unexpected(&Response::CreateAcls(response)));
+    }
+    let outcome = |it: &AclCreated| check_code(it.error, "ACLs", it.error_message.as_deref());
+    Ok(response.results.iter().map(outcome).collect())
+}
+
+/// Deletes the matching ACLs. Returns each deleted ACL, and each refusal.
+pub fn delete_acls(
+    client: &mut Client,
+    filters: Vec<AclFilter>,
+) -> Result<Vec<Result<AclBinding, ClientError>>, ClientError> {
+    let mut outcomes = Vec::new();
+    for result in call!(client, DeleteAcls, DeleteAclsRequest { filters }).results {
+        outcomes.extend(
+            check_code(result.error, "ACLs", result.error_message.as_deref())
+                .err()
+                .map(Err),
+        );
+        for it in result.matching {
+            outcomes
+                .push(check_code(it.error, "ACLs", it.error_message.as_deref()).map(|()| it.acl));
+        }
+    }
+    Ok(outcomes)
+}
+
+/// The authorizer's configs.
+pub struct Authorizer {
+    pub mode: String,
+    pub super_users: Vec<String>,
+}
+
+/// Reads the authorizer's configs. Returns `None` from Kafka, which has no mode.
+pub fn authorizer(client: &mut Client) -> Result<Option<Authorizer>, ClientError> {
+    if client.level_of(FEATURE).is_none() {
+        return Ok(None);
+    }
+    let query = ConfigQuery {
+        resource_type: RESOURCE_BROKER,
+        resource_name: String::new(),
+        keys: Some(vec![AUTHORIZER_MODE.into(), SUPER_USERS.into()]),
+    };
+    let request = DescribeConfigsRequest {
+        resources: vec![query],
+        ..Default::default()
+    };
+    let mut configs = Vec::new();
+    for it in call!(client, DescribeConfigs, request).results {
+        check_code(it.error, "the authorizer", it.error_message.as_deref())?;
+        configs.extend(it.configs);
+    }
+    let value = |name| configs.iter().find(|it| it.name == name)?.value.as_deref();
+    let users = value(SUPER_USERS).unwrap_or_default().split_terminator(';');
+    // The broker leaves out a config that has its default.
+    let mode = value(AUTHORIZER_MODE).unwrap_or(AuthorizerMode::Off.name());
+    Ok(Some(Authorizer {
+        mode: mode.into(),
+        super_users: users.map(String::from).collect(),
+    }))
+}
+
+/// The quotas of the entities that have all these parts, sorted. With `strict`, they must have no other part.
+pub fn quotas(
+    client: &mut Client,
+    entity: &[QuotaEntity],
+    strict: bool,
+) -> Result<Vec<QuotaEntry>, ClientError> {
+    let filter = |it: &QuotaEntity| QuotaFilter {
+        entity_type: it.entity_type.clone(),
+        match_type: it
+            .entity_name
+            .as_ref()
+            .map_or(MATCH_DEFAULT, |_| MATCH_EXACT),
+        name: it.entity_name.clone(),
+    };
+    let components = entity.iter().map(filter).collect();
+    let response = call!(
+        client,
+        DescribeClientQuotas,
+        DescribeClientQuotasRequest { components, strict }
+    );
+    check_code(response.error, "quotas", response.error_message.as_deref())?;
+    let mut entries = response.entries.unwrap_or_default();
+    for entry in &mut entries {
+        // This puts the user before the client id.
+        entry.entity.sort_by(|a, b| b.cmp(a));
+        entry.values.sort_by(|a, b| a.key.cmp(&b.key));
+    }
+    entries.sort_by(|a, b| a.entity.cmp(&b.entity));
+    Ok(entries)
+}
+
+/// Changes the quotas of one entity.
+pub fn alter_quotas(client: &mut Client, changes: QuotaChanges) -> Result<(), ClientError> {
+    let request = AlterClientQuotasRequest {
+        entries: vec![changes],
+        validate_only: false,
+    };
+    let entries = call!(client, AlterClientQuotas, request).entries;
+    entries
+        .iter()
+        .try_for_each(|it| check_code(it.error, "quotas", it.error_message.as_deref()))
+}
