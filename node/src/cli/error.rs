@@ -5,8 +5,10 @@ use std::io;
 use crate::cli::advice::with_advice;
 use crate::cli::produce::line_error::LineError;
 use crate::client::error::ClientError;
+use crate::config::bootstrap_user::PasswordError;
 use crate::config::cluster_key::KeyError;
 use crate::config::listeners::ListenerError;
+use crate::config::tls::TlsError;
 use crate::config::units::NotNameValue;
 use crate::disk::data_dir::DataDirError;
 use crate::offline::check::CheckError;
@@ -27,6 +29,10 @@ pub enum CommandError {
     Listener(#[from] ListenerError),
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    Password(#[from] PasswordError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     #[error(transparent)]
     Check(#[from] CheckError),
     #[error(transparent)]

@@ -210,7 +210,7 @@ pub fn run() -> ExitCode {
             return serve(flags.log(), &arguments, || {
                 let is_default_dir = flags.data.is_none();
                 run_broker(
-                    cluster_flags.take(flags.options(&arguments, true), is_default_dir)?,
+                    cluster_flags.take(flags.options(&arguments, true)?, is_default_dir)?,
                     about_id,
                 )
             })

@@ -4,12 +4,14 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
 use seedlog_core::config::DEFAULT_LISTENER;
+use seedlog_core::sasl::Mechanism;
 
 /// The maximum number of listeners of one broker. Every heartbeat carries them all.
 const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
+const OPTIONS: &str = "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls and insecure";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -117,6 +119,26 @@ pub struct Listener {
     pub advertise: Option<HostPort>,
     /// This listener's connection limit. `max.connections` applies as well.
     pub connections_max: usize,
+    /// The SASL mechanisms. If there are any, a client must log in.
+    pub mechanisms: Vec<Mechanism>,
+    /// Whether clients connect with TLS.
+    pub has_tls: bool,
+}
+
+/// Parses the value of the option `sasl`.
+fn mechanisms(names: &str) -> Result<Vec<Mechanism>, &'static str> {
+    let mut all = Vec::new();
+    for name in names.split('+') {
+        match Mechanism::named(&name.to_ascii_uppercase()) {
+            Some(Mechanism::OAuthBearer) => {
+                return Err("this broker cannot check OAUTHBEARER tokens; use SCRAM or PLAIN")
+            }
+            Some(it) if all.contains(&it) => return Err("sasl names a mechanism twice"),
+            Some(it) => all.push(it),
+            None => return Err("sasl takes SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN, joined by +"),
+        }
+    }
+    Ok(all)
 }
 
 impl Listener {
@@ -127,6 +149,8 @@ impl Listener {
             listen,
             advertise,
             connections_max: usize::MAX,
+            mechanisms: Vec::new(),
+            has_tls: false,
         }
     }
 
@@ -142,9 +166,6 @@ impl Listener {
             ));
         }
         let name = name.to_ascii_lowercase();
-        if ["ssl", "sasl_ssl", "sasl_plaintext"].contains(&&name[..]) {
-            return Err("this name implies TLS or SASL, which Seedlog does not support yet".into());
-        }
         let (address, options) = rest.split_once('?').unwrap_or((rest, ""));
         let listen = match address.strip_prefix(':') {
             Some(port) => HostPort::parse(&format!("0.0.0.0:{port}")),
@@ -154,6 +175,7 @@ impl Listener {
             name,
             ..Listener::unnamed(listen?, None)
         };
+        let mut is_insecure = false;
         for option in options.split('&').filter(|it| !it.is_empty()) {
             match option.split_once('=').unwrap_or((option, "")) {
                 ("advertise", _) if listener.advertise.is_some() => {
@@ -170,18 +192,41 @@ impl Listener {
                         .filter(|it| *it > 0)
                         .ok_or("max must be a number of connections, 1 or greater")?
                 }
-                ("tls" | "mtls" | "sasl" | "insecure", _) => {
-                    return Err("Seedlog has no TLS or SASL yet".into())
+                ("sasl", _) if !listener.mechanisms.is_empty() => {
+                    return Err("sasl is given twice; join mechanisms with +".into())
                 }
+                ("sasl", names) => listener.mechanisms = mechanisms(names)?,
+                ("insecure", "") => is_insecure = true,
+                ("tls", "") => listener.has_tls = true,
                 _ => {
-                    return Err(
-                        "the listener options are advertise=HOST:PORT and max=N, separated by &"
-                            .into(),
-                    )
+                    return Err(format!(
+                        "the listener options are {OPTIONS}, separated by &"
+                    ))
                 }
             }
         }
+        listener.check_security(is_insecure)?;
         Ok(listener)
+    }
+
+    /// Refuses a name that promises more than the options give, and passwords in clear text on a network.
+    fn check_security(&self, is_insecure: bool) -> Result<(), &'static str> {
+        let is_private = self.has_tls || self.listen.is_loopback();
+        match &self.name[..] {
+            "ssl" | "sasl_ssl" if !self.has_tls => Err("this name implies TLS; add the option tls"),
+            "sasl_ssl" | "sasl_plaintext" if self.mechanisms.is_empty() => {
+                Err("this name implies SASL; add an option such as sasl=SCRAM-SHA-512")
+            }
+            _ if self.mechanisms.contains(&Mechanism::Plain) && !is_private && !is_insecure => Err(
+                "PLAIN sends passwords in clear text; add the option tls, or insecure if the network is private",
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a client must prove who it is.
+    pub fn has_login(&self) -> bool {
+        !self.mechanisms.is_empty()
     }
 
     /// The advertised address. Port 0 stands for the bound port.
@@ -244,13 +289,31 @@ mod tests {
             ("a b://h:1", "name must have 1 to 64"),
             ("a://h", "HOST:PORT"),
             ("a://h:1,b://h:2", "host name"),
-            ("a://h:1?tls", "no TLS"),
+            ("a://h:1?tls=false", "options are"),
+            ("a://h:1?sasl", "joined by +"),
+            ("a://h:1?sasl=OAUTHBEARER", "cannot check OAUTHBEARER"),
+            ("a://h:1?sasl=SCRAM-SHA-256+PLAIN", "clear text"),
+            ("SASL_PLAINTEXT://h:1", "implies SASL"),
             ("SASL_SSL://h:1", "implies TLS"),
             ("a://h:1?advertize=x:1", "options are"),
             ("a://h:1?max=0", "1 or greater"),
         ] {
             let refusal = Listener::parse(text).expect_err(text);
             assert!(refusal.contains(cause), "{text}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn plain_needs_tls_loopback_or_consent() {
+        for text in [
+            "a://h:1?sasl=PLAIN&tls",
+            "a://[::1]:1?sasl=plain",
+            "a://h:1?insecure&sasl=PLAIN",
+        ] {
+            assert_eq!(
+                Listener::parse(text).expect(text).mechanisms,
+                [Mechanism::Plain]
+            );
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! This module validates values. `cli/arguments` collects them from flags, variables and files.
 
+pub mod bootstrap_user;
 pub mod cluster_id;
 pub mod cluster_key;
 pub mod encoding;
@@ -9,4 +10,5 @@ pub mod listeners;
 pub mod node_id;
 pub mod settings;
 pub mod suggest;
+pub mod tls;
 pub mod units;

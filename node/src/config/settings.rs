@@ -166,6 +166,11 @@ impl BrokerSettings {
         self.settings.max_connections
     }
 
+    /// The settings that the core knows by name.
+    pub fn core(&self) -> &Settings {
+        &self.settings
+    }
+
     /// Checks that a journal of this largest size holds the batches that `message.max.bytes` allows.
     pub fn check_journal(&self, max_bytes: u64) -> Result<(), SettingError> {
         let bytes = self.settings.topic_defaults.message_max_bytes();

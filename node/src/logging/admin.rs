@@ -7,8 +7,11 @@ use std::time::Duration;
 use seedlog_core::api::*;
 use seedlog_core::ids::{ConnId, NodeId, RequestId};
 use seedlog_core::image::Image;
+use seedlog_core::principal::Principal;
+use seedlog_core::sasl::{Mechanism, ScramHash};
 use tracing::Level;
 
+use crate::logging::audit::acl_text;
 use crate::logging::line::{listed, shortened, Line, ITEMS_MAX};
 use crate::logging::rate_limit::RateLimited;
 use crate::metrics::errors::for_each_error;
@@ -34,6 +37,7 @@ struct Pending {
     api: &'static str,
     client_id: String,
     address: SocketAddr,
+    principal: Option<Principal>,
 }
 
 fn of_each<T>(verb: &str, items: &[T], describe: impl Fn(&T) -> String) -> String {
@@ -202,6 +206,61 @@ fn cluster_change(request: &Request) -> Option<String> {
     })
 }
 
+fn quota_changes(entry: &QuotaChanges) -> String {
+    let entity = entry.entity.iter().map(|it| {
+        let name = it.entity_name.as_deref().unwrap_or("<default>");
+        format!("{}={}", shortened(&it.entity_type), shortened(name))
+    });
+    let changes = entry.ops.iter().map(|it| match it.remove {
+        true => format!("delete {}", shortened(&it.key)),
+        false => format!("{}={}", shortened(&it.key), f64::from_bits(it.value)),
+    });
+    format!(
+        "{} ({})",
+        listed(entity, entry.entity.len()),
+        listed(changes, entry.ops.len())
+    )
+}
+
+/// Describes a request that changes users, ACLs or quotas. Of a credential it names only the user and the mechanism.
+fn security_change(request: &Request) -> Option<String> {
+    Some(match request {
+        Request::CreateAcls(it) => of_each("create ACL", &it.creations, acl_text),
+        Request::DeleteAcls(it) => of_each("delete the ACLs that match", &it.filters, |filter| {
+            let or_any = |text: &Option<String>| text.as_deref().map_or("ANY".into(), shortened);
+            acl_text(&AclBinding {
+                resource_type: filter.resource_type,
+                resource_name: or_any(&filter.resource_name),
+                pattern_type: filter.pattern_type,
+                principal: or_any(&filter.principal),
+                host: or_any(&filter.host),
+                operation: filter.operation,
+                permission_type: filter.permission_type,
+            })
+        }),
+        Request::AlterClientQuotas(it) if !it.validate_only => {
+            of_each("alter the quotas of", &it.entries, quota_changes)
+        }
+        Request::AlterUserScramCredentials(it) => {
+            let set = it
+                .upsertions
+                .iter()
+                .map(|it| ("set", it.mechanism, &it.name));
+            let deleted = it
+                .deletions
+                .iter()
+                .map(|it| ("delete", it.mechanism, &it.name));
+            let each = set.chain(deleted).map(|(verb, code, user)| {
+                let mechanism =
+                    ScramHash::from_code(code).map_or("unknown", |it| Mechanism::Scram(it).name());
+                format!("{verb} the {mechanism} password of {}", shortened(user))
+            });
+            listed(each, it.upsertions.len() + it.deletions.len())
+        }
+        _ => return None,
+    })
+}
+
 /// What this request would change, if anything.
 pub fn action(request: &Request, image: &Image) -> Option<Action> {
     match request {
@@ -213,8 +272,11 @@ pub fn action(request: &Request, image: &Image) -> Option<Action> {
             (!unknown.is_empty()).then_some(Action::AutoCreate(unknown))
         }
         _ => {
-            let text =
-                |values| data_change(request, image, values).or_else(|| cluster_change(request));
+            let text = |values| {
+                data_change(request, image, values)
+                    .or_else(|| cluster_change(request))
+                    .or_else(|| security_change(request))
+            };
             Some(Action::Change {
                 done: text(Values::Shown)?,
                 failed: text(Values::Hidden)?,
@@ -249,14 +311,15 @@ impl AdminLog {
         (conn, call): (ConnId, RequestId),
         api: &'static str,
         action: Action,
-        client_id: &str,
-        address: SocketAddr,
+        (client_id, address): (&str, SocketAddr),
+        principal: Option<Principal>,
     ) {
         let pending = Pending {
             action,
             api,
             client_id: shortened(client_id),
             address,
+            principal,
         };
         self.pending.entry(conn).or_default().insert(call, pending);
     }
@@ -290,7 +353,12 @@ impl AdminLog {
             }
         });
         match errors.is_empty() {
-            true => self.done.log_line(pending.line(done, "ok").of(self.label)),
+            true => {
+                let line = pending
+                    .line(done, "ok")
+                    .with("metadata_offset", image.offset());
+                self.done.log_line(line.of(self.label))
+            }
             false => self
                 .failed
                 .log_line(pending.line(failed, &errors.join(",")).of(self.label)),
@@ -317,6 +385,7 @@ impl Pending {
         )
         .with("api", self.api)
         .with("result", result)
+        .with("principal", self.principal.as_ref().map(Principal::as_str))
         .with("client_id", self.client_id.as_str())
         .with("client_address", self.address.to_string())
     }
@@ -362,7 +431,13 @@ mod tests {
     fn a_huge_client_id_is_cut() {
         let (mut log, call) = (AdminLog::new(None), (ConnId(1), RequestId(1)));
         let (action, address) = (Action::AutoCreate(Vec::new()), ([127, 0, 0, 1], 1).into());
-        log.begin(call, "Metadata", action, &"c".repeat(32_000), address);
+        log.begin(
+            call,
+            "Metadata",
+            action,
+            (&"c".repeat(32_000), address),
+            None,
+        );
         let line = log.pending[&call.0][&call.1].line("", "ok").text("T");
         assert!(line.len() < 500, "{line}");
     }

@@ -4,6 +4,8 @@
 //! `metadata.rs` words the difference between two metadata images.
 
 pub mod admin;
+pub mod audit;
+pub mod closes;
 pub mod escape;
 pub mod events;
 pub mod line;

@@ -13,13 +13,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use seedlog_core::config::ClientListener;
+use seedlog_core::config::{ClientListener, Settings};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Notify;
 use tracing::Level;
 
 use crate::config::listeners::Listener;
 use crate::logging::rate_limit::RateLimited;
+use crate::server::admission::{Admission, Admitted};
 use crate::server::error::ServerError;
 
 /// The listen backlog. The kernel caps it at `net.core.somaxconn`.
@@ -52,6 +53,8 @@ pub struct ConnectionPermit {
     count: Arc<ConnectionCounts>,
     /// The index of the listener that accepted the connection.
     pub listener: usize,
+    /// The connection's count under its address.
+    pub admitted: Admitted,
 }
 
 impl Drop for ConnectionPermit {
@@ -80,6 +83,8 @@ pub struct Acceptor {
     /// `max.connections`.
     max_connections: usize,
     count: Arc<ConnectionCounts>,
+    admission: Admission,
+    refusals: RateLimited,
     has_warned: bool,
     warnings: RateLimited,
 }
@@ -128,7 +133,7 @@ fn bind_all(
 
 impl Acceptor {
     /// Binds the listeners, so that a port in use fails the start early. They refuse clients until [`Acceptor::open`].
-    pub fn bind(listeners: &[Listener]) -> Result<Acceptor, ServerError> {
+    pub fn bind(listeners: &[Listener], settings: &Settings) -> Result<Acceptor, ServerError> {
         let (mut closed, mut addresses) = (Vec::new(), Vec::new());
         for (index, listener) in listeners.iter().enumerate() {
             let ports = bind_all(index, listener.listen.resolve()?)?;
@@ -146,6 +151,11 @@ impl Acceptor {
                 per_listener,
                 freed: Notify::new(),
             }),
+            admission: Admission::new(
+                settings.max_connections_per_ip,
+                settings.max_unauthenticated,
+            ),
+            refusals: RateLimited::every(WARN_INTERVAL),
             has_warned: false,
             warnings: RateLimited::every(WARN_INTERVAL),
         })
@@ -200,8 +210,8 @@ impl Acceptor {
                     name: it.name.clone(),
                     bound: (it.listen.host.clone(), bound.port()),
                     advertised: (advertised.host.clone(), port),
-                    has_tls: false,
-                    mechanisms: Vec::new(),
+                    has_tls: it.has_tls,
+                    mechanisms: it.mechanisms.clone(),
                 }
             });
         each.collect()
@@ -212,11 +222,13 @@ impl Acceptor {
     }
 
     /// Accepts the next connection on any listener that is below its own limit.
-    async fn accept_any(&self) -> io::Result<(TcpStream, usize)> {
+    async fn accept_any(&self) -> io::Result<(TcpStream, SocketAddr, usize)> {
         poll_fn(|context| {
             for port in self.open.iter().filter(|it| !self.is_full(it.listener)) {
                 if let Poll::Ready(accepted) = port.socket.poll_accept(context) {
-                    return Poll::Ready(accepted.map(|(stream, _)| (stream, port.listener)));
+                    return Poll::Ready(
+                        accepted.map(|(stream, peer)| (stream, peer, port.listener)),
+                    );
                 }
             }
             Poll::Pending
@@ -252,7 +264,12 @@ impl Acceptor {
                 () = freed => continue,
             };
             match accepted {
-                Ok((stream, listener)) => {
+                Ok((stream, peer, listener)) => {
+                    let Some(admitted) = self.admit(peer, listener) else {
+                        // A flood of refused connections must not keep the main thread from its other work.
+                        tokio::task::yield_now().await;
+                        continue;
+                    };
                     count.per_listener[listener].fetch_add(1, Ordering::Relaxed);
                     // Warn again only after the count has dropped well below the limit.
                     self.has_warned &= count.total() >= max_connections - max_connections / 8;
@@ -261,6 +278,7 @@ impl Acceptor {
                         ConnectionPermit {
                             count: self.count.clone(),
                             listener,
+                            admitted,
                         },
                     );
                 }
@@ -270,6 +288,20 @@ impl Acceptor {
                 }
             }
         }
+    }
+
+    fn admit(&mut self, peer: SocketAddr, listener: usize) -> Option<Admitted> {
+        let (address, listener) = (peer.ip().to_canonical(), &self.listeners[listener]);
+        let admitted = self
+            .admission
+            .admit(address, listener.has_tls || listener.has_login());
+        if admitted.is_none() {
+            let text = format!(
+                "{address} has reached max.connections.per.ip; its new connections are closed"
+            );
+            self.refusals.log(Level::WARN, &text);
+        }
+        admitted
     }
 
     fn warn_once(&mut self, text: &str) {
@@ -302,7 +334,7 @@ mod tests {
     async fn a_full_listener_keeps_no_other_waiting_and_a_closed_one_refuses() {
         let listeners =
             ["a://127.0.0.1:0?max=1", "b://127.0.0.1:0"].map(|it| Listener::parse(it).expect(it));
-        let mut acceptor = Acceptor::bind(&listeners).expect("bound");
+        let mut acceptor = Acceptor::bind(&listeners, &Settings::DEFAULT).expect("bound");
         let [a, b] = [0, 1].map(|it| acceptor.addresses[it]);
         let connect = |at| std::net::TcpStream::connect(at).map_err(|it| it.kind());
         assert_eq!(connect(a).err(), Some(io::ErrorKind::ConnectionRefused));

@@ -30,9 +30,11 @@ use crate::disk::worker::Device;
 use crate::http;
 use crate::metrics::lag_watch;
 use crate::random;
-use crate::server::acceptor::{Acceptor, ConnectionPermit};
+use crate::server::acceptor::Acceptor;
+use crate::server::bootstrap;
 use crate::server::error::ServerError;
 use crate::server::event::Event;
+use crate::server::handshakes::Handshakes;
 use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
 use crate::server::lifecycle::Run;
@@ -142,7 +144,7 @@ async fn serve(
         0 => cores,
         shards => shards,
     };
-    let mut acceptor = Acceptor::bind(&options.listeners)?;
+    let mut acceptor = Acceptor::bind(&options.listeners, options.settings.core())?;
     survive_file_size_limit().map_err(ServerError::cannot("install signal handlers"))?;
     let health = start_health(options, data_dir)?;
     let peers = options.cluster.as_ref().and_then(|it| {
@@ -201,6 +203,7 @@ struct Shards {
     stages: UnboundedReceiver<ShardEvent>,
     health: Arc<Health>,
     peers: Option<Arc<Peers>>,
+    handshakes: Handshakes,
 }
 
 impl Shards {
@@ -233,6 +236,8 @@ impl Shards {
         health.sockets.store(sockets as usize, Relaxed);
         let work = crate::server::cpu_pool::start(&sends)
             .map_err(ServerError::cannot("start a thread"))?;
+        let logins =
+            crate::server::logins::start(&sends).map_err(ServerError::cannot("start a thread"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
             let config = shard_config(data_dir, shard, wanted, running, options.journal_bytes);
@@ -253,6 +258,7 @@ impl Shards {
                 label: options.label(),
                 disk,
                 work: work.clone(),
+                logins: logins.clone(),
                 halted: halted.clone(),
                 stages: stage.clone(),
                 started,
@@ -268,6 +274,8 @@ impl Shards {
             stages,
             health,
             peers,
+            handshakes: Handshakes::start(options)
+                .map_err(ServerError::cannot("start a thread"))?,
         })
     }
 
@@ -303,6 +311,22 @@ impl Shards {
         }
     }
 
+    /// Opens the listeners, and reports that the broker serves.
+    fn open(
+        &self,
+        options: &Options,
+        acceptor: &mut Acceptor,
+        run: &mut Run,
+        on_ready: &impl Fn(SocketAddr),
+    ) -> Result<(), ServerError> {
+        acceptor.open(self.health.sockets.load(Relaxed))?;
+        self.health.serves.store(true, Relaxed);
+        run.ready(acceptor.address());
+        on_ready(acceptor.address());
+        lag_watch::start(self.health.clone(), options.lag_warning, options.label())
+            .map_err(ServerError::cannot("start a thread"))
+    }
+
     /// Serves until every shard has halted, either cleanly or to be restarted.
     async fn supervise(
         mut self,
@@ -319,6 +343,7 @@ impl Shards {
         let (mut halted, mut serving, mut next) = (0, 0, 0);
         let mut poll = tokio::time::interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
         let mut watched = WatchedFiles::default();
+        let mut bootstrap = JoinSet::new();
         while halted < self.senders.len() {
             tokio::select! {
                 biased;
@@ -333,14 +358,14 @@ impl Shards {
                     serving += 1;
                     if serving == wanted {
                         data_dir.check_present(&mut watched, self.wanted)?;
-                        acceptor.open(self.health.sockets.load(Relaxed))?;
-                        self.health.serves.store(true, Relaxed);
-                        run.ready(acceptor.address());
-                        on_ready(acceptor.address());
-                        lag_watch::start(self.health.clone(), options.lag_warning, options.label())
-                            .map_err(ServerError::cannot("start a thread"))?;
+                        let shards = self.senders[..wanted].to_vec();
+                        bootstrap.spawn_local(bootstrap::run(options.bootstrap_user.clone(), shards, options.label()));
                     }
                 },
+                Some(Ok(outcome)) = bootstrap.join_next(), if stopping.is_none() => {
+                    outcome?;
+                    self.open(options, acceptor, run, on_ready)?;
+                }
                 () = sleep_until_some(shutdown_at) => {
                     shutdown_at = None;
                     shut_down(&self.senders);
@@ -359,7 +384,7 @@ impl Shards {
                 }
                 () = sleep_until_some(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
                 (stream, permit) = acceptor.accept() => {
-                    assign_connection(stream, permit, &self.senders[next % wanted]);
+                    self.handshakes.assign(stream, permit, &self.senders[next % wanted]);
                     next += 1;
                 }
             }
@@ -369,17 +394,6 @@ impl Shards {
             Some(_) => Ok(Halt::Clean),
             None => Ok(last),
         }
-    }
-}
-
-/// Moves a socket to a shard's thread, whose own runtime will drive it.
-fn assign_connection(
-    stream: tokio::net::TcpStream,
-    permit: ConnectionPermit,
-    shard: &UnboundedSender<Event>,
-) {
-    if let Ok(stream) = stream.into_std() {
-        let _ = shard.send(Event::Accepted(stream, permit));
     }
 }
 

@@ -45,6 +45,8 @@ pub enum ServerError {
     TooFewFiles { limit: u64, shards: u16 },
     #[error("{shard} stopped: {reason}")]
     Halted { shard: String, reason: String },
+    #[error("cannot create the user of --bootstrap-user: {0}")]
+    Bootstrap(String),
     #[error("the shard threads ended unexpectedly")]
     ShardsGone,
     #[error(

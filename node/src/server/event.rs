@@ -3,9 +3,11 @@
 
 use std::sync::mpsc::Sender;
 
+use rustls::ServerConnection;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
+use seedlog_core::principal::Principal;
 use tokio::sync::{oneshot, OwnedSemaphorePermit};
 
 use crate::metrics::options::SeriesLimits;
@@ -24,9 +26,24 @@ pub enum Event {
     /// A datagram from another broker. Dropping the permit frees its bytes in the link's receive budget.
     Peer(Box<Datagram>, OwnedSemaphorePermit),
     /// A client connected.
-    Accepted(std::net::TcpStream, ConnectionPermit),
+    Accepted(Box<Accepted>),
     /// A query from the metrics port.
     MetricsQuery(MetricsQuery),
+    /// Asks whether the shard's metadata has superusers or an authorizer mode.
+    HasAuthorizer(Sender<bool>),
+}
+
+/// A client connection on its way to a shard, whose own runtime will drive it.
+#[derive(Debug)]
+pub struct Accepted {
+    pub stream: std::net::TcpStream,
+    /// The state of TLS after the handshake.
+    pub tls: Option<ServerConnection>,
+    /// The principal of the client's certificate, or the anonymous one.
+    pub principal: Principal,
+    /// The time from the accept to the end of the TLS handshake.
+    pub handshake_ms: u64,
+    pub permit: ConnectionPermit,
 }
 
 /// A topic's name and a partition's index.

@@ -25,6 +25,29 @@ pub struct Run<'a> {
     warned_at: Instant,
 }
 
+/// Names the listeners that other hosts can reach without a login or without TLS.
+fn warn_of_open_listeners(options: &Options) {
+    let reachable = options
+        .listeners
+        .iter()
+        .filter(|it| !it.listen.is_loopback());
+    let open = Vec::from_iter(reachable.filter_map(|it| {
+        let lacks = match (it.has_login(), it.has_tls) {
+            (true, true) => return None,
+            (true, false) => "no TLS",
+            (false, true) => "no login",
+            (false, false) => "no login and no TLS",
+        };
+        Some(format!("listener {} at {} has {lacks}", it.name, it.listen))
+    }));
+    if !open.is_empty() {
+        let text = format!("{}; let only trusted hosts connect", open.join(", "));
+        Line::event(Level::WARN, "open_listeners", text)
+            .of(options.label())
+            .log();
+    }
+}
+
 impl<'a> Run<'a> {
     /// Logs the start.
     pub fn begin(
@@ -80,6 +103,7 @@ impl<'a> Run<'a> {
         .with("last_run", last_run)
         .of(options.label())
         .log();
+        warn_of_open_listeners(options);
         let began = Instant::now();
         Run {
             options,

@@ -3,14 +3,18 @@
 //! Start with `broker.rs`, which starts and stops the shards, and `shard_loop.rs`, which runs one of them.
 
 pub mod acceptor;
+pub mod admission;
+mod bootstrap;
 pub mod broker;
 pub mod cpu_pool;
 pub mod descriptors;
 pub mod error;
 pub mod event;
+mod handshakes;
 pub mod health;
 pub mod journal_startup;
 pub mod lifecycle;
+pub mod logins;
 pub mod memory;
 pub mod options;
 pub mod panics;
@@ -20,3 +24,4 @@ pub mod shard_loop;
 pub mod signals;
 pub mod sockets;
 mod systemd;
+mod transport;

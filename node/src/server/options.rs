@@ -9,8 +9,10 @@ use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
 use seedlog_core::ids::{NodeId, ShardId};
 use seedlog_core::limits::Limits;
 
+use crate::config::bootstrap_user::BootstrapUser;
 use crate::config::listeners::Listener;
 use crate::config::settings::BrokerSettings;
+use crate::config::tls::Tls;
 use crate::disk::data_dir::DataDir;
 use crate::http;
 use crate::metrics::options::SeriesLimits;
@@ -23,6 +25,10 @@ use crate::server::peers::{self, Identity};
 pub struct Options {
     /// Where to listen for clients: at least one.
     pub listeners: Vec<Listener>,
+    /// The certificates, if a listener has TLS.
+    pub tls: Option<Tls>,
+    /// The superuser to create before the listeners open.
+    pub bootstrap_user: Option<BootstrapUser>,
     /// Where to serve metrics and health, if anywhere.
     pub metrics: Option<SocketAddr>,
     /// Which series the metrics have.
@@ -100,7 +106,10 @@ impl Options {
             (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
             config.advertised = listeners.first().map(|it| it.advertised.clone());
         }
-        self.settings.applied_to(config)
+        let mut config = self.settings.applied_to(config);
+        config.settings.has_keyless_peer_port =
+            self.with_peers().is_some_and(|it| it.me.key.0.is_empty());
+        config
     }
 
     /// Divides this broker's share of the open file limit for `running` data shards.

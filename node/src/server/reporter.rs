@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog_core::api::{Request, Response};
+use seedlog_core::config::ClientListener;
 use seedlog_core::contract::ShardEvent;
 use seedlog_core::ids::{ConnId, NodeId, RequestId};
 use seedlog_core::image::Image;
@@ -14,6 +15,7 @@ use seedlog_core::time::Instant;
 use tracing::Level;
 
 use crate::logging::admin::{self, AdminLog};
+use crate::logging::audit::AuditLog;
 use crate::logging::events::{self, FullDisk};
 use crate::logging::metadata::MetadataLog;
 use crate::logging::quorum::{Heartbeats, QuorumLog};
@@ -36,6 +38,7 @@ pub struct Reporter {
     /// `None` without a metrics port.
     pub counters: Option<Counters>,
     admin: AdminLog,
+    pub audit: AuditLog,
     quorum: QuorumLog,
     metadata: MetadataLog,
     rebalances: RateLimited,
@@ -46,12 +49,17 @@ pub struct Reporter {
 
 impl Reporter {
     /// A reporter for a shard that has just booted.
-    pub fn new(label: Option<NodeId>, health: Arc<Health>) -> Reporter {
+    pub fn new(
+        label: Option<NodeId>,
+        health: Arc<Health>,
+        listeners: &[ClientListener],
+    ) -> Reporter {
         Reporter {
             label,
             counters: health.is_scraped.then(Counters::default),
             health,
             admin: AdminLog::new(label),
+            audit: AuditLog::new(label, listeners),
             quorum: QuorumLog::default(),
             metadata: MetadataLog::default(),
             rebalances: RateLimited::new(REBALANCES_MAX, Duration::from_secs(10)),
@@ -75,8 +83,9 @@ impl Reporter {
             counters.requests.begin(call, request, image, now);
         }
         if let Some(action) = admin::action(request, image) {
+            let principal = shard.identity(call.0).map(|it| it.principal.clone());
             self.admin
-                .begin(call, request.api().name, action, client.0, client.1);
+                .begin(call, request.api().name, action, client, principal);
         }
     }
 
@@ -114,6 +123,9 @@ impl Reporter {
             if let Some(counters) = &mut self.counters {
                 counters.rebalances += u64::from(matches!(note, ShardEvent::Rebalance { .. }));
                 self.health.cluster.count_event(config.shard, note);
+            }
+            if let ShardEvent::Audit(audit) = note {
+                self.audit.log(audit);
             }
             let Some(line) = events::line(config, note).map(|it| it.of(self.label)) else {
                 continue;

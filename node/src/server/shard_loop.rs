@@ -12,30 +12,31 @@ use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Origin, ShardEvent};
+use seedlog_core::contract::{Effects, Halt, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, NodeId, PartitionId, RequestId, ShardId};
 use seedlog_core::principal::Identity;
+use seedlog_core::secret::Secret;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::time::Sleep;
-use tracing::Level;
 
 use crate::disk::executor::Executor;
+use crate::logging::closes::{self, CloseLog};
 use crate::logging::events;
-use crate::logging::line::Line;
-use crate::logging::rate_limit::RateLimited;
 use crate::metrics::report::ShardReport;
 use crate::metrics::shard_queries::PendingQueries;
-use crate::server::acceptor::ConnectionPermit;
-use crate::server::event::{Event, MetricsQuery};
+use crate::random;
+use crate::server::event::{Accepted, Event, MetricsQuery};
 use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
+use crate::server::logins::Logins;
 use crate::server::peers::Peers;
 use crate::server::reporter::Reporter;
 use crate::server::sockets::{self, ClientSocket, ShardSockets, Tasks};
+use crate::server::transport::Transport;
 
 /// The fairness limits of one turn: connections polled, and request bytes decoded per connection.
 const CONNS_PER_TURN: usize = 256;
@@ -69,6 +70,8 @@ pub struct ShardContext {
     pub disk: Executor,
     /// CPU jobs.
     pub work: crate::server::cpu_pool::Jobs,
+    /// Password checks.
+    pub logins: Logins,
     /// Reports this shard's halt to the main thread.
     pub halted: UnboundedSender<(ShardId, Halt)>,
     /// Reports [`ShardEvent::Ready`] and [`ShardEvent::HandedOver`] to the main thread.
@@ -104,6 +107,7 @@ const KINDS: [Waiting; 4] = {
 struct ShardLoop {
     me: ShardId,
     config: Config,
+    listeners: Vec<ClientListener>,
     started: StdInstant,
     shard: Shard,
     context: ShardContext,
@@ -119,7 +123,7 @@ struct ShardLoop {
     turns: u64,
     /// The last partition whose invariants were checked.
     checked: Option<PartitionId>,
-    closing: RateLimited,
+    closing: CloseLog,
     reporter: Reporter,
     queries: PendingQueries,
 }
@@ -138,29 +142,6 @@ fn now(started: StdInstant) -> Now {
     }
 }
 
-/// Describes why the core has closed a connection.
-fn reason(why: CloseReason) -> &'static str {
-    match why {
-        CloseReason::UnansweredFailure => {
-            "a produce request with acks=0 failed, and closing is the only way to report that"
-        }
-        CloseReason::Idle => "the client was idle for connections.max.idle.ms",
-        CloseReason::StalledRequest => "the client stalled in the middle of a request",
-        CloseReason::StalledReader => "the client does not read its responses",
-        CloseReason::LoginFailed => "the login failed",
-        CloseReason::NotLoggedIn => "the client sent a request before it had logged in",
-        CloseReason::LoginTimeout => {
-            "the client did not log in within connection.authentication.timeout.ms"
-        }
-        CloseReason::LoginsBusy => "too many logins are waiting to be checked",
-        CloseReason::SessionExpired => {
-            "the client's SASL session has ended, and it did not log in again"
-        }
-        CloseReason::UserDeleted => "its user was deleted",
-        CloseReason::ConnectionRate => "its address exceeds its connection_creation_rate",
-    }
-}
-
 /// Runs a shard until it halts.
 pub async fn run(
     config: Config,
@@ -175,13 +156,20 @@ pub async fn run(
     }
     let mut out = Effects::default();
     let mut recovering = context.journal_admission.admit(&config).await;
-    let shard = Shard::boot_with_listeners(config.clone(), listeners, seed, now(started), &mut out);
+    let shard = Shard::boot_with_listeners(
+        config.clone(),
+        listeners.clone(),
+        seed,
+        now(started),
+        &mut out,
+    );
     let mut this = ShardLoop {
         me,
         config,
         started,
         shard,
-        reporter: Reporter::new(context.label, context.health.clone()),
+        reporter: Reporter::new(context.label, context.health.clone(), &listeners),
+        listeners,
         context,
         events: Vec::new(),
         timer: Box::pin(tokio::time::sleep_until(started.into())),
@@ -193,7 +181,7 @@ pub async fn run(
         turns: 0,
         checked: None,
         queries: PendingQueries::default(),
-        closing: RateLimited::every(Duration::from_secs(5)),
+        closing: CloseLog::default(),
     };
     let mut halted = this.dispatch_effects(now(started), &mut out);
     let halt = loop {
@@ -203,6 +191,7 @@ pub async fn run(
         }
         recovering.take_if(|_| this.shard.has_recovered());
     };
+    this.reporter.audit.flush();
     if halt == Halt::Clean {
         // Send the queued responses before the process exits.
         let drained = async {
@@ -265,7 +254,11 @@ impl ShardLoop {
                 }
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
                 Event::MetricsQuery(query) => self.handle_query(now, query, out),
-                Event::Accepted(stream, permit) => self.accept(now, stream, permit, out),
+                Event::Accepted(accepted) => self.accept(now, *accepted, out),
+                Event::HasAuthorizer(caller) => {
+                    let authorizer = self.shard.image().map(|it| it.security().authorizer());
+                    let _ = caller.send(authorizer.is_some_and(|it| *it != Default::default()));
+                }
             }
         }
         events.shrink_to(EVENTS_KEPT);
@@ -351,14 +344,8 @@ impl ShardLoop {
         self.shard.read_budget().of(produce, small) > 0
     }
 
-    fn accept(
-        &mut self,
-        now: Now,
-        stream: std::net::TcpStream,
-        permit: ConnectionPermit,
-        out: &mut Effects,
-    ) {
-        let Ok(stream) = TcpStream::from_std(stream) else {
+    fn accept(&mut self, now: Now, accepted: Accepted, out: &mut Effects) {
+        let Ok(stream) = TcpStream::from_std(accepted.stream) else {
             return;
         };
         // A connection that is already closed has no address.
@@ -367,14 +354,22 @@ impl ShardLoop {
         };
         let _ = stream.set_nodelay(true);
         let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
-        let (conn, listener) = (self.new_conn(), permit.listener);
+        let mut entropy = [0; 32];
+        if let Err(error) = random::fill(&mut entropy) {
+            return self.closing.log(peer, &error.to_string());
+        }
+        let (conn, listener) = (self.new_conn(), accepted.permit.listener);
         if let Some(counters) = &mut self.reporter.counters {
             counters.requests.counts.accepted_connections += 1;
         }
         let host = local.ip().to_string();
-        let codec = Connection::new(host, local.port(), self.config.limits)
+        let mut codec = Connection::new(host, local.port(), self.config.limits)
             .with_peer(&peer.ip().to_string());
-        let (socket, tasks) = sockets::serve(conn, stream, permit, codec, &self.sockets);
+        if !self.listeners[listener].mechanisms.is_empty() {
+            codec = codec.with_login();
+        }
+        let stream = Transport::new(stream, accepted.tls);
+        let (socket, tasks) = sockets::serve(conn, stream, accepted.permit, codec, &self.sockets);
         self.clients.insert(
             conn,
             Client {
@@ -384,13 +379,14 @@ impl ShardLoop {
             },
         );
         let identity = Identity {
-            address: Some(peer.ip()),
-            ..Identity::default()
+            principal: accepted.principal,
+            address: Some(peer.ip().to_canonical()),
         };
         let origin = Box::new(Origin {
             listener,
             identity,
-            ..Origin::default()
+            entropy: Secret::new(&entropy),
+            handshake_ms: accepted.handshake_ms,
         });
         self.shard
             .handle(now, Input::ConnectTo { conn, origin }, out);
@@ -514,35 +510,58 @@ impl ShardLoop {
                 socket.mark_ready();
                 break;
             }
-            match codec.decode()? {
-                Some(call) => {
-                    taken += call.held;
-                    let client = (codec.last_header().1, peer);
-                    self.reporter.request(
-                        &self.shard,
-                        now.mono,
-                        (conn, call.call),
-                        &call.request,
-                        client,
-                    );
-                    let input = Input::Client {
-                        conn,
-                        call: call.call,
-                        request: call.request,
-                        held: call.held,
-                    };
-                    self.shard.handle(now, input, out);
-                }
-                None => {
-                    taken += LOCAL_REQUEST_COST;
-                    if let Some(counters) = &mut self.reporter.counters {
-                        counters.requests.count_local(codec.last_header().0);
-                    }
-                    socket.queue_response(codec.take_output(), 0);
-                }
-            }
+            taken += self.decode_one(now, socket, &mut codec, (conn, peer), out)?;
         }
         Ok(())
+    }
+
+    /// Decodes one request. Returns the bytes that it counts against the connection's share of the turn.
+    fn decode_one(
+        &mut self,
+        now: Now,
+        socket: &ClientSocket,
+        codec: &mut Connection,
+        (conn, peer): (ConnId, SocketAddr),
+        out: &mut Effects,
+    ) -> Result<u64, seedlog_net::server::Close> {
+        let pending = codec.pending_requests();
+        let decoded = codec.decode()?;
+        if let Some(id) = codec.take_client_id() {
+            self.shard.handle(now, Input::ClientId { conn, id }, out);
+        }
+        Ok(match decoded {
+            Some(call) => {
+                let client = (codec.last_header().1, peer);
+                self.reporter.request(
+                    &self.shard,
+                    now.mono,
+                    (conn, call.call),
+                    &call.request,
+                    client,
+                );
+                let input = Input::Client {
+                    conn,
+                    call: call.call,
+                    request: call.request,
+                    held: call.held,
+                };
+                self.shard.handle(now, input, out);
+                call.held
+            }
+            None => {
+                let output = codec.take_output();
+                // The codec has only cut the bytes that arrived behind a frame of the login.
+                if output.is_empty() && codec.pending_requests() == pending {
+                    return Ok(0);
+                }
+
+                if let Some(counters) = &mut self.reporter.counters {
+                    counters.requests.count_local(codec.last_header().0);
+                }
+                socket.queue_response(output, 0);
+                LOCAL_REQUEST_COST
+            }
+        })
     }
 
     /// Closes a connection that has sent an invalid request, as Kafka does.
@@ -558,7 +577,7 @@ impl ShardLoop {
         self.send_responses(out);
         if let Some(client) = self.remove_client(conn) {
             client.tasks.end_gracefully(socket.clone());
-            self.log_closed(client.peer, why);
+            self.closing.log(client.peer, why);
         }
         self.shard.handle(now, Input::Hangup { conn }, out);
     }
@@ -566,13 +585,6 @@ impl ShardLoop {
     fn remove_client(&mut self, conn: ConnId) -> Option<Client> {
         self.reporter.closed(conn);
         self.clients.remove(&conn)
-    }
-
-    fn log_closed(&mut self, peer: SocketAddr, why: &str) {
-        let text = format!("closed the connection from {peer}: {why}");
-        let line = Line::event(Level::INFO, "connection_closed", text);
-        self.closing
-            .log_line(line.with("client_address", peer.to_string()));
     }
 
     /// Dispatches the effects of a turn. Returns the halt, if the shard has halted.
@@ -585,6 +597,15 @@ impl ShardLoop {
         }
         for job in out.work.drain(..) {
             self.context.work.send(self.me, job);
+        }
+        for job in out.logins.drain(..) {
+            // The thread outlives every sender.
+            let _ = self.context.logins.send((self.me, job));
+        }
+        for (conn, is_paused) in out.pauses.drain(..) {
+            if let Some(client) = self.clients.get(&conn) {
+                client.socket.set_paused(is_paused);
+            }
         }
         for (to, message) in out.neighbours.drain(..) {
             let input = Input::Neighbour {
@@ -647,7 +668,11 @@ impl ShardLoop {
                 self.reporter
                     .response(&self.shard, || mono(self.started), (conn, call), &response);
                 let mut codec = socket.codec.borrow_mut();
+                let awaited_login = codec.awaits_login();
                 codec.reply(call, response);
+                if awaited_login && !codec.awaits_login() {
+                    socket.set_authenticated();
+                }
                 socket.queue_response(codec.take_output(), held);
                 if codec.has_frame() || socket.has_ended() {
                     // The next request may have waited for this response, or this was the last one.
@@ -671,7 +696,7 @@ impl ShardLoop {
             let Some(client) = self.remove_client(conn) else {
                 continue;
             };
-            self.log_closed(client.peer, reason(why));
+            self.closing.log(client.peer, closes::reason(why));
             if why.is_graceful() {
                 client.tasks.end_gracefully(client.socket);
             }

@@ -14,11 +14,12 @@ use bytes::{Buf, Bytes};
 use seedlog_core::ids::ConnId;
 use seedlog_net::server::{Close, Connection};
 use tokio::io::Interest;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::server::acceptor::ConnectionPermit;
+use crate::server::admission::EVICTED;
+use crate::server::transport::Transport;
 
 /// The size of one read.
 const READ_BYTES: usize = 256 << 10;
@@ -30,6 +31,8 @@ const PREFIX_BYTES: usize = 4 << 10;
 /// A connection may buffer this many bytes even when the receive budget is used up, so small requests always get
 /// through.
 const SMALL_BYTES: usize = 16 << 10;
+/// The size of one read before the login, so that a stranger buffers little beyond one frame.
+const LOGIN_READ_BYTES: usize = 4 << 10;
 /// The maximum number of slices in one write.
 const SLICES: usize = 64;
 /// Responses up to this size are copied into one slice.
@@ -191,7 +194,7 @@ struct QueuedResponse {
 /// A client connection.
 pub struct ClientSocket {
     conn: ConnId,
-    stream: TcpStream,
+    stream: Transport,
     /// Decodes the connection's requests and orders its responses.
     pub codec: RefCell<Connection>,
     sockets: Rc<ShardSockets>,
@@ -225,7 +228,7 @@ pub struct ClientSocket {
     /// Whether the core was told that the client has closed its sending side.
     pub reported_leaving: Cell<bool>,
     /// Dropped after `stream`, because a closing connection still uses its descriptor.
-    _permit: ConnectionPermit,
+    permit: ConnectionPermit,
 }
 
 impl Drop for ClientSocket {
@@ -274,11 +277,12 @@ impl Tasks {
 /// Starts the tasks of a new connection.
 pub fn serve(
     conn: ConnId,
-    stream: TcpStream,
+    stream: Transport,
     permit: ConnectionPermit,
     codec: Connection,
     sockets: &Rc<ShardSockets>,
 ) -> (Rc<ClientSocket>, Tasks) {
+    let awaits_login = codec.awaits_login();
     let socket = Rc::new(ClientSocket {
         conn,
         stream,
@@ -301,10 +305,13 @@ pub fn serve(
         reported: Cell::new((0, false)),
         blocked: Cell::new(0),
         reported_leaving: Cell::new(false),
-        _permit: permit,
+        permit,
     });
     let tasks = Tasks {
-        reader: tokio::task::spawn_local(read_all(socket.clone())),
+        reader: match awaits_login {
+            true => tokio::task::spawn_local(read_until_evicted(socket.clone())),
+            false => tokio::task::spawn_local(read_all(socket.clone())),
+        },
         writer: tokio::task::spawn_local(write_rest(socket.clone())),
     };
     (socket, tasks)
@@ -345,6 +352,20 @@ impl ClientSocket {
         self.may_read.notify_one();
     }
 
+    /// Stops or resumes the reading and decoding of requests, for a quota.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.codec.borrow_mut().set_paused(is_paused);
+        if !is_paused {
+            self.may_read.notify_one();
+            self.mark_ready();
+        }
+    }
+
+    /// Records that the client has logged in.
+    pub fn set_authenticated(&self) {
+        self.permit.admitted.set_authenticated();
+    }
+
     /// Whether nothing more will arrive beyond what the codec has buffered.
     pub fn has_ended(&self) -> bool {
         self.ended.get()
@@ -352,7 +373,7 @@ impl ClientSocket {
 
     /// Whether every request has its response, and the socket has accepted them all.
     pub fn all_responses_sent(&self) -> bool {
-        self.unsent.get() == 0 && self.codec.borrow().pending_requests() == 0
+        self.unsent() == 0 && self.codec.borrow().pending_requests() == 0
     }
 
     /// Whether responses can no longer be delivered. Buffered requests are then useless too.
@@ -372,7 +393,7 @@ impl ClientSocket {
 
     /// The response bytes that the socket has not accepted yet.
     pub fn unsent(&self) -> usize {
-        self.unsent.get()
+        self.unsent.get() + self.stream.unflushed()
     }
 
     /// The part of [`ClientSocket::unsent`] that the core does not account for.
@@ -407,7 +428,7 @@ impl ClientSocket {
 
     /// Waits until all queued responses are written, or cannot be.
     pub async fn drained(&self) {
-        while self.unsent.get() > 0 && !self.lost.get() {
+        while self.unsent() > 0 && !self.lost.get() {
             self.emptied.notified().await;
         }
     }
@@ -425,7 +446,7 @@ impl ClientSocket {
                     return true;
                 }
             }
-            if responses.is_empty() {
+            if responses.is_empty() && self.stream.unflushed() == 0 {
                 return true;
             }
         }
@@ -444,7 +465,7 @@ impl ClientSocket {
             size += piece.len();
         }
         match size {
-            0 => Ok(0),
+            0 => self.stream.try_flush().map(|()| 0),
             _ => self.stream.try_write(&joined[..size]),
         }
     }
@@ -501,7 +522,8 @@ impl ClientSocket {
         let mut codec = self.codec.borrow_mut();
         let open = self.sockets.has_budget();
         let overdraft = !open && self.sockets.has_overdraft(self.conn);
-        let read = if (open || overdraft) && codec.missing() >= DIRECT_FROM {
+        let read = if (open || overdraft) && !codec.awaits_login() && codec.missing() >= DIRECT_FROM
+        {
             let read = self.stream.try_read_buf(&mut codec.read_buffer());
             if let Ok(size) = read {
                 codec.filled(size);
@@ -510,6 +532,7 @@ impl ClientSocket {
         } else {
             let mut buffer = self.sockets.buffer.borrow_mut();
             let max_bytes = match open {
+                _ if codec.awaits_login() => LOGIN_READ_BYTES,
                 true if self.sends_large.get() => PREFIX_BYTES,
                 true => READ_BYTES,
                 false if overdraft => codec.missing().max(1),
@@ -543,6 +566,7 @@ impl ClientSocket {
         let small = codec.buffered_bytes() < SMALL_BYTES;
         let may = self.sockets.has_budget() || small;
         !codec.has_frame()
+            && !codec.is_paused()
             && (may || (codec.missing() > 0 && self.sockets.try_take_overdraft(self.conn)))
     }
 
@@ -554,6 +578,17 @@ impl ClientSocket {
             Ok(ready) if ready.is_read_closed() && !self.leaving.replace(true) => self.mark_ready(),
             Ok(_) => {}
             Err(_) => self.lose(),
+        }
+    }
+}
+
+/// Reads a connection that may have to make room for others until it has logged in.
+async fn read_until_evicted(socket: Rc<ClientSocket>) {
+    tokio::select! {
+        () = read_all(socket.clone()) => {}
+        () = socket.permit.admitted.evicted() => {
+            *socket.broken.borrow_mut() = Some(Close { reason: EVICTED.into() });
+            socket.end();
         }
     }
 }
@@ -571,7 +606,16 @@ async fn read_all(socket: Rc<ClientSocket>) {
         if socket.stream.readable().await.is_err() {
             break;
         }
-        match socket.read_some() {
+        // A quota may have paused the connection during the wait.
+        if socket.codec.borrow().is_paused() {
+            continue;
+        }
+        let read = socket.read_some();
+        // TLS answers some records by itself.
+        if socket.stream.unflushed() > 0 {
+            socket.may_write.notify_one();
+        }
+        match read {
             Ok(None) => continue,
             Ok(Some(0)) | Err(_) => break,
             Ok(Some(_)) => socket.mark_ready(),

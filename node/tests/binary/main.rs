@@ -27,8 +27,10 @@ mod process;
 mod recover;
 mod refusals;
 mod repair;
+mod security;
 mod sole_voter;
 mod systemd;
+mod tls;
 mod write_through;
 
 use std::fs;

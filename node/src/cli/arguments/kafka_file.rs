@@ -45,8 +45,8 @@ pub fn is_kafka_config(text: &str) -> bool {
 /// Returns the reason why ignoring this property would expose or delete data, if it would.
 fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
     const SECURITY: &str =
-        "Seedlog has no TLS, authentication or authorization yet, and would serve any client in \
-         plaintext";
+        "Seedlog does not read Kafka's security settings; use the options of --listener, --tls-cert and \
+         --bootstrap-user";
     let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
     let compaction = "compaction would remove records earlier; set the config on the topics";
     match &key[..] {
@@ -242,7 +242,7 @@ impl File<'_> {
                 let is_bound = listeners.bound.iter().any(|it| it.name == name);
                 let why = match mapped.map_or(name, |it| it.1.trim()) {
                     protocol @ ("SSL" | "SASL_SSL" | "SASL_PLAINTEXT") => {
-                        format!("the listener {name} uses {protocol}, and Seedlog has no TLS or SASL yet")
+                        format!("the listener {name} uses {protocol}, which this file cannot set up; use --listener with the options tls and sasl")
                     }
                     _ if !is_bound => format!("the listener {name} is not in listeners"),
                     "PLAINTEXT" => continue,

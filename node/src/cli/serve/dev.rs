@@ -35,7 +35,7 @@ pub struct Dev {
 
 /// Runs `dev`.
 pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
-    let mut options = given.flags.options(arguments, given.must_exist);
+    let mut options = given.flags.options(arguments, given.must_exist)?;
     if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
         return Err(CommandError::failed(format!(
             "{}: `dev` listens on loopback only; use `seedlog start` for other addresses",

@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use clap::Args;
 
+use super::security::SecurityFlags;
 use crate::cli::arguments::Arguments;
+use crate::cli::error::CommandError;
 use crate::config::listeners::Listener;
 use crate::config::settings::BrokerSettings;
 use crate::disk::data_dir;
@@ -39,8 +41,11 @@ pub struct BrokerFlags {
     #[arg(long, default_value_t = 10_000)]
     metrics_max_items: usize,
     /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
+    /// Further options, after &: max=N, tls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN, insecure.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
+    #[command(flatten)]
+    security: SecurityFlags,
     /// Data directory. The default is ./seedlog-data.
     #[arg(long)]
     pub data: Option<PathBuf>,
@@ -85,12 +90,14 @@ impl BrokerFlags {
     }
 
     /// Builds the options of a single broker that has only the named listeners.
-    pub fn options(self, arguments: &Arguments, must_exist: bool) -> Options {
+    pub fn options(self, arguments: &Arguments, must_exist: bool) -> Result<Options, CommandError> {
         let fits = |it: BrokerSettings| it.check_journal(self.journal_max_bytes).map(|()| it);
         let settings = BrokerSettings::parse(&self.configs)
             .and_then(fits)
             .unwrap_or_else(|error| arguments.refuse_setting(&error));
-        Options {
+        Ok(Options {
+            tls: self.security.tls(&self.listeners)?,
+            bootstrap_user: self.security.bootstrap_user()?,
             listeners: self.listeners,
             metrics: self
                 .metrics_port
@@ -111,7 +118,7 @@ impl BrokerFlags {
             settings,
             stop_max: Duration::from_secs(self.stop_max_seconds.into()),
             disk_bytes_per_second: self.disk_bytes_per_second,
-        }
+        })
     }
 }
 

@@ -7,4 +7,5 @@ pub mod dev;
 pub mod flags;
 pub mod format;
 pub mod process;
+mod security;
 pub mod start;

@@ -181,6 +181,14 @@ impl ClusterFlags {
                 .push(Listener::unnamed(listen, self.advertise.clone()));
         }
         let listeners = listeners::checked(options.listeners)?;
+        let is_keyless = self.peer_listen.is_some() && self.cluster_key_file.is_none();
+        if let Some(it) = listeners.iter().find(|it| is_keyless && it.has_login()) {
+            return Err(CommandError::failed(format!(
+                "the listener {} has a login, so --cluster-key-file is required; without a key anyone could \
+                 connect to the peer port as a broker",
+                it.name
+            )));
+        }
         let refusal = self.refusal_to_format(&options.data, is_default_dir);
         if let (None, Some(why)) = (stamp, &refusal) {
             return Err(CommandError::failed(why));

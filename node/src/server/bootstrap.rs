@@ -1,0 +1,125 @@
+//! Creates the cluster's first superuser before the listeners open.
+
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::Duration;
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_core::sasl::{ScramHash, ITERATIONS};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
+use tracing::Level;
+
+use crate::config::bootstrap_user::BootstrapUser;
+use crate::logging::line::Line;
+use crate::logging::rate_limit::LogOnce;
+use crate::random;
+use crate::server::error::ServerError;
+use crate::server::event::{Event, MetricsQuery};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+type Shard = UnboundedSender<Event>;
+
+fn request(user: &BootstrapUser) -> Result<Request, ServerError> {
+    let mut upsertions = Vec::new();
+    for hash in ScramHash::ALL {
+        let (mut salt, iterations) = ([0; 32], *ITERATIONS.start());
+        random::fill(&mut salt)?;
+        let salted = hash.salted_password(user.password.expose(), &salt, iterations.unsigned_abs());
+        upsertions.push(CredentialUpsertion {
+            name: user.name.clone(),
+            mechanism: hash.code(),
+            iterations,
+            salt: Bytes::copy_from_slice(&salt),
+            salted_password: Bytes::copy_from_slice(salted.expose()),
+        });
+    }
+    Ok(Request::AlterUserScramCredentials(
+        AlterUserScramCredentialsRequest {
+            deletions: Vec::new(),
+            upsertions,
+            bootstrap: if user.resets {
+                BOOTSTRAP_RESET
+            } else {
+                BOOTSTRAP_ONCE
+            },
+        },
+    ))
+}
+
+/// Sends the request until the controller decides it. Returns whether it has changed the cluster.
+fn submit(request: &Request, shard: &Shard) -> Result<bool, ServerError> {
+    let mut waits = LogOnce::default();
+    loop {
+        let (caller, responses) = channel();
+        let call = MetricsQuery::Call(Box::new(request.clone()), caller);
+        shard
+            .send(Event::MetricsQuery(call))
+            .or(Err(ServerError::ShardsGone))?;
+        if let Ok(Response::AlterUserScramCredentials(mut response)) = responses.recv() {
+            let Some(result) = response.results.pop() else {
+                return Ok(false);
+            };
+            let why = result.error_message.unwrap_or(result.error.name().into());
+            match result.error {
+                ErrorCode::None => return Ok(true),
+                ErrorCode::RequestTimedOut | ErrorCode::NotController => waits.log(
+                    Level::INFO,
+                    format!("waiting to create the bootstrap user: {why}"),
+                ),
+                _ => return Err(ServerError::Bootstrap(why)),
+            }
+        }
+        thread::sleep(RETRY_PAUSE);
+    }
+}
+
+/// Waits until a shard has applied the cluster's superusers. Before that, it would serve anybody.
+fn wait_until_applied(shard: &Shard) -> Result<(), ServerError> {
+    loop {
+        let (caller, responses) = channel();
+        shard
+            .send(Event::HasAuthorizer(caller))
+            .or(Err(ServerError::ShardsGone))?;
+        if responses.recv() == Ok(true) {
+            return Ok(());
+        }
+        thread::sleep(RETRY_PAUSE / 10);
+    }
+}
+
+fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
+    let has_changed = submit(&request(user)?, &shards[0])?;
+    shards.iter().try_for_each(wait_until_applied)?;
+    let (level, result, text) = match (has_changed, user.resets) {
+        (true, true) => (Level::WARN, "reset", "set the superuser's password; remove --bootstrap-reset, or every start sets it again"),
+        (true, false) => (Level::INFO, "created", "created the first superuser; the cluster enforces ACLs"),
+        (false, _) => (Level::INFO, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing"),
+    };
+    let line = Line::event(level, "bootstrap_user", text).with("result", result);
+    Ok(line.with("principal", format!("User:{}", user.name)))
+}
+
+/// Creates the user, if there is one, and completes once all these data shards know the outcome.
+pub async fn run(
+    user: Option<BootstrapUser>,
+    shards: Vec<Shard>,
+    label: Option<NodeId>,
+) -> Result<(), ServerError> {
+    let Some(user) = user else { return Ok(()) };
+    let (done, outcome) = oneshot::channel();
+    let thread = thread::Builder::new().name("bootstrap".into());
+    thread
+        .spawn(move || done.send(create(&user, &shards)).is_ok())
+        .map_err(ServerError::cannot("start a thread"))?;
+    outcome
+        .await
+        .or(Err(ServerError::ShardsGone))??
+        .of(label)
+        .log();
+    Ok(())
+}

@@ -1,0 +1,191 @@
+//! Hands accepted connections to their shards, after the TLS handshake if their listener has one.
+//!
+//! One thread does all handshakes, so that their signatures delay no shard. It also reloads the certificates.
+
+use std::cell::RefCell;
+use std::io::{self, ErrorKind};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use rustls::ServerConnection;
+use seedlog_core::principal::Principal;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
+use tokio::task::LocalSet;
+
+use crate::config::listeners::Listener;
+use crate::config::tls::Tls;
+use crate::logging::closes::CloseLog;
+use crate::server::acceptor::ConnectionPermit;
+use crate::server::admission::EVICTED;
+use crate::server::event::{Accepted, Event};
+use crate::server::options::Options;
+use crate::server::transport::{flush, Nonblocking};
+
+/// The interval at which the certificate files are read again.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A connection that waits for its handshake.
+struct Job {
+    accepted: Accepted,
+    began: Instant,
+    shard: UnboundedSender<Event>,
+}
+
+/// The way from the acceptor to the shards. The thread ends when this is dropped.
+pub struct Handshakes {
+    has_tls: Vec<bool>,
+    jobs: UnboundedSender<Job>,
+}
+
+impl Handshakes {
+    /// Starts the thread, if a listener has TLS.
+    pub fn start(options: &Options) -> io::Result<Handshakes> {
+        let (jobs, incoming) = unbounded_channel();
+        if let Some(tls) = options.tls.clone() {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            let worker = Worker {
+                tls: RefCell::new(tls),
+                listeners: options.listeners.clone(),
+                timeout: Duration::from_millis(options.settings.core().login_timeout_ms),
+                closes: RefCell::default(),
+            };
+            let thread = std::thread::Builder::new().name("tls".into());
+            thread
+                .spawn(move || LocalSet::new().block_on(&runtime, Rc::new(worker).run(incoming)))?;
+        }
+        let has_tls = options.listeners.iter().map(|it| it.has_tls).collect();
+        Ok(Handshakes { has_tls, jobs })
+    }
+
+    /// Moves a connection to a shard's thread. It is closed if that thread has ended.
+    pub fn assign(
+        &self,
+        stream: TcpStream,
+        permit: ConnectionPermit,
+        shard: &UnboundedSender<Event>,
+    ) {
+        let Ok(stream) = stream.into_std() else {
+            return;
+        };
+        let accepted = Accepted {
+            stream,
+            tls: None,
+            principal: Principal::ANONYMOUS,
+            handshake_ms: 0,
+            permit,
+        };
+        if self.has_tls[accepted.permit.listener] {
+            let (began, shard) = (Instant::now(), shard.clone());
+            let _ = self.jobs.send(Job {
+                accepted,
+                began,
+                shard,
+            });
+        } else {
+            let _ = shard.send(Event::Accepted(Box::new(accepted)));
+        }
+    }
+}
+
+/// Sends all ciphertext that rustls holds.
+async fn send(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
+    loop {
+        match flush(tls, tcp) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.writable().await?,
+            result => return result,
+        }
+    }
+}
+
+async fn handshake(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
+    while tls.is_handshaking() {
+        tcp.readable().await?;
+        match tls.read_tls(&mut Nonblocking(tcp)) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
+            read => read?,
+        };
+        let processed = tls.process_new_packets();
+        // After an error this sends the alert that tells the client why.
+        let sent = send(tls, tcp).await;
+        processed.map_err(|error| match error {
+            rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => {
+                io::Error::other("the client does not speak TLS")
+            }
+            other => io::Error::other(other),
+        })?;
+        sent?;
+        // A client that never stops sending must not delay the others, or its own timeout.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// The state of the thread.
+struct Worker {
+    tls: RefCell<Tls>,
+    listeners: Vec<Listener>,
+    /// `connection.authentication.timeout.ms`.
+    timeout: Duration,
+    closes: RefCell<CloseLog>,
+}
+
+impl Worker {
+    async fn run(self: Rc<Self>, mut jobs: UnboundedReceiver<Job>) {
+        let mut reloads = tokio::time::interval(RELOAD_INTERVAL);
+        loop {
+            tokio::select! {
+                _ = reloads.tick() => self.tls.borrow_mut().reload(),
+                job = jobs.recv() => match job {
+                    Some(job) => drop(tokio::task::spawn_local(self.clone().serve(job))),
+                    None => return,
+                },
+            }
+        }
+    }
+
+    async fn serve(self: Rc<Self>, job: Job) {
+        let peer = job.accepted.stream.peer_addr();
+        match (self.secure(job.accepted, job.began).await, peer) {
+            (Ok(accepted), _) => drop(job.shard.send(Event::Accepted(Box::new(accepted)))),
+            // A health check connects and leaves.
+            (Err(error), Ok(peer)) if error.kind() != ErrorKind::UnexpectedEof => {
+                let why = format!("the TLS handshake failed: {error}");
+                self.closes.borrow_mut().log(peer, &why);
+            }
+            (Err(_), _) => {}
+        }
+    }
+
+    async fn secure(&self, accepted: Accepted, began: Instant) -> io::Result<Accepted> {
+        let Accepted { stream, permit, .. } = accepted;
+        let (tcp, listener) = (
+            TcpStream::from_std(stream)?,
+            &self.listeners[permit.listener],
+        );
+        tcp.set_nodelay(true)?;
+        let config = self.tls.borrow().config();
+        let mut tls = ServerConnection::new(config).map_err(io::Error::other)?;
+        tokio::select! {
+            biased;
+            () = permit.admitted.evicted() => return Err(io::Error::other(EVICTED)),
+            () = tokio::time::sleep_until((began + self.timeout).into()) => {
+                return Err(io::Error::other("it took longer than connection.authentication.timeout.ms"));
+            }
+            done = handshake(&mut tls, &tcp) => done?,
+        }
+        if listener.mechanisms.is_empty() {
+            permit.admitted.set_authenticated();
+        }
+        Ok(Accepted {
+            stream: tcp.into_std()?,
+            principal: Principal::ANONYMOUS,
+            tls: Some(tls),
+            handshake_ms: began.elapsed().as_millis() as u64,
+            permit,
+        })
+    }
+}

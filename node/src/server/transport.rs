@@ -1,0 +1,183 @@
+//! A client's byte stream: TCP, with or without TLS. No call blocks.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
+
+use bytes::BufMut;
+use rustls::ServerConnection;
+use tokio::io::{Interest, Ready};
+use tokio::net::TcpStream;
+
+/// The most bytes that one read decrypts, so that other connections get their turn.
+const DECRYPT_BYTES_MAX: usize = 256 << 10;
+/// The most ciphertext that rustls buffers for sending.
+const SEND_BUFFER_BYTES: usize = 64 << 10;
+
+/// Gives rustls the reads and writes of a socket. They fail with `WouldBlock` instead of waiting.
+pub struct Nonblocking<'a>(pub &'a TcpStream);
+
+impl Read for Nonblocking<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.try_read(buffer)
+    }
+}
+
+impl Write for Nonblocking<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.try_write(bytes)
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.try_write_vectored(slices)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Writes the ciphertext that rustls holds.
+pub fn flush(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
+    while tls.wants_write() {
+        if tls.write_tls(&mut Nonblocking(tcp))? == 0 {
+            return Err(ErrorKind::WriteZero.into());
+        }
+    }
+    Ok(())
+}
+
+/// Decrypts some bytes into `buffer`. Returns 0 at the end of the stream.
+fn decrypt(
+    tls: &mut ServerConnection,
+    tcp: &TcpStream,
+    buffer: &mut impl BufMut,
+) -> io::Result<usize> {
+    loop {
+        let mut reader = tls.reader();
+        match reader.fill_buf() {
+            Ok(plaintext) => {
+                let size = plaintext.len().min(buffer.remaining_mut());
+                buffer.put_slice(&plaintext[..size]);
+                reader.consume(size);
+                return Ok(size);
+            }
+            // Many clients close without an alert. Requests carry their length, so a truncated one is never decoded.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        tls.read_tls(&mut Nonblocking(tcp))?;
+        tls.process_new_packets().map_err(io::Error::other)?;
+    }
+}
+
+/// One client connection.
+pub struct Transport {
+    tcp: TcpStream,
+    tls: Option<Box<RefCell<ServerConnection>>>,
+    /// Whether rustls may hold plaintext, for which the socket would not become readable.
+    may_hold_plaintext: Cell<bool>,
+}
+
+impl Transport {
+    /// Takes a socket, and the state of its finished TLS handshake if it had one.
+    pub fn new(tcp: TcpStream, mut tls: Option<ServerConnection>) -> Transport {
+        if let Some(tls) = &mut tls {
+            tls.set_buffer_limit(Some(SEND_BUFFER_BYTES));
+        }
+        Transport {
+            tcp,
+            may_hold_plaintext: Cell::new(tls.is_some()),
+            tls: tls.map(|it| Box::new(RefCell::new(it))),
+        }
+    }
+
+    /// Waits until a read may succeed.
+    pub async fn readable(&self) -> io::Result<()> {
+        match self.may_hold_plaintext.get() {
+            true => Ok(()),
+            false => self.tcp.readable().await,
+        }
+    }
+
+    /// Waits until a write may succeed.
+    pub async fn writable(&self) -> io::Result<()> {
+        self.tcp.writable().await
+    }
+
+    /// Waits for a state of the socket.
+    pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
+        self.tcp.ready(interest).await
+    }
+
+    /// Reads into a slice.
+    pub fn try_read(&self, mut buffer: &mut [u8]) -> io::Result<usize> {
+        self.try_read_buf(&mut buffer)
+    }
+
+    /// Reads into the free space of a buffer.
+    pub fn try_read_buf(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
+        let Some(tls) = &self.tls else {
+            return self.tcp.try_read_buf(buffer);
+        };
+        let mut size = 0;
+        self.may_hold_plaintext.set(true);
+        while buffer.has_remaining_mut() && size < DECRYPT_BYTES_MAX {
+            match decrypt(&mut tls.borrow_mut(), &self.tcp, buffer) {
+                Ok(0) => break,
+                Ok(more) => size += more,
+                // The next read meets the error again.
+                Err(_) if size > 0 => break,
+                Err(error) => {
+                    self.may_hold_plaintext.set(false);
+                    return Err(error);
+                }
+            }
+        }
+        Ok(size)
+    }
+
+    /// Writes a part of these bytes.
+    pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self.tls {
+            Some(_) => self.try_write_vectored(&[IoSlice::new(bytes)]),
+            None => self.tcp.try_write(bytes),
+        }
+    }
+
+    /// Writes a part of these slices. With TLS, the bytes are sent only once nothing is [unflushed](Self::unflushed).
+    pub fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        let Some(tls) = &self.tls else {
+            return self.tcp.try_write_vectored(slices);
+        };
+        self.try_flush()?;
+        tls.borrow_mut().writer().write_vectored(slices)
+    }
+
+    /// Writes the bytes that are encrypted but not sent.
+    pub fn try_flush(&self) -> io::Result<()> {
+        self.tls
+            .as_ref()
+            .map_or(Ok(()), |tls| flush(&mut tls.borrow_mut(), &self.tcp))
+    }
+
+    /// The number of bytes that are encrypted but not sent.
+    pub fn unflushed(&self) -> usize {
+        // Every read has processed its records, so this call only reports. After an error nothing more can be sent.
+        let state = self
+            .tls
+            .as_ref()
+            .and_then(|it| it.borrow_mut().process_new_packets().ok());
+        state.map_or(0, |it| it.tls_bytes_to_write())
+    }
+}
+
+impl Drop for Transport {
+    /// Sends TLS's closing alert if the socket takes it. Clients report a close without it as an error.
+    fn drop(&mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.get_mut().send_close_notify();
+            let _ = self.try_flush();
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Tests of TLS listeners, with certificates that each test makes.
+
+use std::fs;
+use std::io::Read;
+use std::net::TcpStream;
+use std::sync::Arc;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use seedlog_core::api::*;
+use seedlog_core::sasl::Mechanism;
+
+use crate::process::*;
+use crate::security::{connect, Client, Site, BOOTSTRAP, OK, PASSWORD};
+
+const FILES: &str = "--tls-cert cert --tls-key key";
+
+struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+impl Authority {
+    fn new(name: &str) -> Authority {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        let key = KeyPair::generate().expect("a key");
+        Authority(CertifiedIssuer::self_signed(params, key).expect("signed"))
+    }
+
+    fn issue(&self, name: &str) -> (rcgen::Certificate, KeyPair) {
+        let mut params = CertificateParams::new(["localhost".into()]).expect("a host name");
+        params.distinguished_name = rcgen::DistinguishedName::new();
+        params
+            .distinguished_name
+            .push(DnType::OrganizationName, "Acme, Inc");
+        params.distinguished_name.push(DnType::CommonName, name);
+        let key = KeyPair::generate().expect("a key");
+        (params.signed_by(&key, &self.0).expect("signed"), key)
+    }
+
+    /// Writes the broker's certificate and key.
+    fn install(&self, site: &Site) {
+        let (cert, key) = self.issue("broker");
+        site.write("cert", &cert.pem());
+        site.write("key", &key.serialize_pem());
+    }
+
+    /// A client that trusts this authority, and may show a certificate.
+    fn client(
+        &self,
+        broker: &Broker,
+        own: Option<(rcgen::Certificate, KeyPair)>,
+    ) -> Client<StreamOwned<ClientConnection, TcpStream>> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.0.der().clone()).expect("a root");
+        #[allow(deprecated, reason = "the broker has the same provider")]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config =
+            ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = config.expect("versions").with_root_certificates(roots);
+        let config = match own {
+            Some((cert, key)) => {
+                let key = key.serialize_der().try_into().expect("a key");
+                config
+                    .with_client_auth_cert(vec![cert.der().clone()], key)
+                    .expect("a pair")
+            }
+            None => config.with_no_client_auth(),
+        };
+        let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a name"));
+        Client::new(StreamOwned::new(tls.expect("a client"), connect(broker)))
+    }
+}
+
+#[test]
+fn a_user_logs_in_over_tls_and_large_records_pass_both_ways() {
+    let (site, authority) = (Site::new("tls"), Authority::new("a"));
+    authority.install(&site);
+    let broker = site.start("tls&sasl=PLAIN", &format!("{FILES} {BOOTSTRAP}"));
+    let mut client = authority.client(&broker, None);
+    assert_eq!(client.login(Mechanism::Plain, PASSWORD), OK);
+    assert_eq!(client.create("t"), OK);
+    let value = Vec::from_iter((0..900_000).map(|it| (it % 251) as u8));
+    client.produce("t", &value);
+    let Some(Response::Fetch(fetched)) = client.call(crate::fetch("t", 60_000)) else {
+        panic!("no response");
+    };
+    assert!(fetched.topics[0].partitions[0].bytes() > value.len());
+    assert_eq!(Client::new(connect(&broker)).create("u"), None);
+    site.logged(&["event=connection_closed", "the client does not speak TLS"]);
+}
+
+#[test]
+fn changed_files_take_effect_and_a_bad_pair_does_not() {
+    let (site, old, new) = (
+        Site::new("tls-reload"),
+        Authority::new("old"),
+        Authority::new("new"),
+    );
+    old.install(&site);
+    let broker = site.start("tls", FILES);
+    site.write("cert", &new.issue("broker").0.pem());
+    site.logged(&[
+        "event=tls_reload_failed",
+        "key is not the key of the first certificate in cert",
+    ]);
+    let mut open = old.client(&broker, None);
+    assert_eq!(open.create("a"), OK);
+    new.install(&site);
+    site.logged(&["event=tls_reloaded"]);
+    assert_eq!(new.client(&broker, None).create("b"), OK);
+    assert_eq!(old.client(&broker, None).create("c"), None);
+    assert_eq!(open.create("d"), OK);
+}
+
+#[test]
+fn a_silent_client_is_closed() {
+    let site = Site::new("tls-silent");
+    Authority::new("a").install(&site);
+    let broker = site.start(
+        "tls",
+        &format!("{FILES} --config connection.authentication.timeout.ms=50"),
+    );
+    assert_eq!(connect(&broker).read(&mut [0]).expect("closed"), 0);
+    site.logged(&["longer than connection.authentication.timeout.ms"]);
+}
+
+#[test]
+fn unusable_files_stop_the_start() {
+    let site = Site::new("tls-refused");
+    Authority::new("a").install(&site);
+    for (options, more, cause) in [
+        ("tls", "", "--tls-cert and --tls-key are required"),
+        ("", FILES, "no listener uses --tls-cert"),
+        (
+            "tls",
+            "--tls-cert key --tls-key key",
+            "key: expected certificates",
+        ),
+        (
+            "tls",
+            "--tls-cert cert --tls-key cert",
+            "cert: expected a private key",
+        ),
+    ] {
+        let output = refused(&output_of(&mut site.command(options, more)));
+        assert!(output.contains(cause), "{output}");
+    }
+    assert!(!fs::exists(site.0.join("seedlog-data")).expect("readable"));
+}
