@@ -1,0 +1,137 @@
+"""The brokers of this stage, and how it runs Java."""
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from broker import bound, free_port, wait_until
+
+ROOT = Path(__file__).resolve().parents[2]
+ADMIN = "admin"
+PASSWORD = "a-password-of-this-stage"
+MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
+# Two brokers start at once, and neither has bound its ports when the other one chooses.
+TAKEN: set[int] = set()
+SETTINGS = {
+    "offsets.topic.num.partitions": 1,
+    "group.initial.rebalance.delay.ms": 0,
+    # A member that sends no heartbeats must outlive the comparison.
+    "group.consumer.session.timeout.ms": 900_000,
+    "group.consumer.max.session.timeout.ms": 900_000,
+}
+
+
+def java(*argv: str) -> list[str]:
+    tools = ROOT / "target/security"
+    # These JVMs live for seconds, too short to earn back what their optimising compiler costs.
+    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
+    quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
+    return [*bound(["java"]), *options, quiet, "-cp", f"{tools}/classes:{tools}/jars/*", *argv]
+
+
+def run(argv: list[str]) -> str:
+    """Returns the output of a command that must succeed."""
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180)
+    assert done.returncode == 0, f"{argv} ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
+    return done.stdout
+
+
+def write_properties(path: Path, settings: dict[str, object]) -> str:
+    path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    return str(path)
+
+
+def jaas(mechanism: str, user: str, more: str = "") -> str:
+    module = "plain.PlainLoginModule" if mechanism == "PLAIN" else "scram.ScramLoginModule"
+    return f'org.apache.kafka.common.security.{module} required username="{user}" password="{PASSWORD}" {more};'
+
+
+@contextmanager
+def serving(argv: list[str], log: Path, ready: str) -> Iterator[None]:
+    with log.open("wb") as out:
+        process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+    try:
+        wait_until(log.name, lambda: process.poll() is not None or ready in log.read_text(), limit=180)
+        assert process.poll() is None, "the broker did not start"
+        yield
+        assert process.poll() is None, "the broker ended by itself"
+    except BaseException:
+        print(f"The end of {log.name}:\n{log.read_text()[-2000:]}")
+        raise
+    finally:
+        process.kill()
+        process.wait()
+
+
+def free_ports(count: int) -> list[int]:
+    ports: list[int] = []
+    while len(ports) < count:
+        if (port := free_port()) not in TAKEN:
+            TAKEN.add(port)
+            ports.append(port)
+    return ports
+
+
+def make_certificates(folder: Path) -> None:
+    """Writes ca.pem, and broker.pem with broker.key, which that authority signs."""
+    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
+    run([*new, "-subj", "/CN=ca", "-addext", "keyUsage=keyCertSign",
+         "-keyout", f"{folder}/ca.key", "-out", f"{folder}/ca.pem"])
+    run([*new, "-subj", "/CN=broker", "-CA", f"{folder}/ca.pem", "-CAkey", f"{folder}/ca.key",
+         "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE",
+         "-keyout", f"{folder}/broker.key", "-out", f"{folder}/broker.pem"])
+
+
+class Ports(NamedTuple):
+    sasl: int
+    sasl_tls: int
+
+
+@contextmanager
+def seedlog(binary: str, folder: Path) -> Iterator[Ports]:
+    """Yields the ports of a broker that enforces ACLs. TLS clients must trust `folder/ca.pem`."""
+    ports = Ports(*free_ports(len(Ports._fields)))
+    (folder / "password").write_text(PASSWORD)
+    make_certificates(folder)
+    sasl = f"sasl={'+'.join(MECHANISMS)}"
+    argv = [
+        binary, "start", "--data", f"{folder}/seedlog", "--format-if-empty", "--shards", "1",
+        "--listener", f"sasl://127.0.0.1:{ports.sasl}?{sasl}",
+        "--listener", f"tls://127.0.0.1:{ports.sasl_tls}?tls&{sasl}",
+        "--tls-cert", f"{folder}/broker.pem", "--tls-key", f"{folder}/broker.key",
+        "--bootstrap-user", ADMIN, "--bootstrap-password-file", f"{folder}/password",
+        *(f"--config={key}={value}" for key, value in SETTINGS.items()),
+    ]
+    with serving(bound(argv), folder / "seedlog.log", "ready"):
+        yield ports
+
+
+@contextmanager
+def kafka(folder: Path, users: list[str]) -> Iterator[int]:
+    """Yields the port of a Kafka with the StandardAuthorizer, where these users log in with PLAIN."""
+    port, controller = free_ports(2)
+    passwords = " ".join(f'user_{user}="{PASSWORD}"' for user in users)
+    config = write_properties(folder / "kafka.properties", {
+        **SETTINGS,
+        "process.roles": "broker,controller",
+        "node.id": 0,
+        "log.dirs": folder / "kafka",
+        "listeners": f"SASL_PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}",
+        "controller.quorum.bootstrap.servers": f"127.0.0.1:{controller}",
+        "controller.listener.names": "CONTROLLER",
+        "listener.security.protocol.map": "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "inter.broker.listener.name": "SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.mechanism.inter.broker.protocol": "PLAIN",
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": jaas("PLAIN", ADMIN, more=passwords),
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        # The broker reaches its controller without a login.
+        "super.users": f"User:{ADMIN};User:ANONYMOUS",
+        "offsets.topic.replication.factor": 1,
+        "log.cleaner.dedupe.buffer.size": 2 << 20,
+    })
+    run(java("kafka.tools.StorageTool", "format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c", config))
+    announce = "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info"
+    with serving(java(announce, "kafka.Kafka", config), folder / "kafka.log", "Kafka Server started"):
+        yield port
