@@ -24,6 +24,9 @@ pub fn users(client: &mut Client, name: Option<&str>) -> Result<Vec<DescribedUse
             it.error_message.as_deref(),
         )?;
     }
+    for it in &mut response.users {
+        it.credentials.sort_by_key(|it| it.mechanism);
+    }
     response.users.sort_by(|a, b| a.user.cmp(&b.user));
     Ok(response.users)
 }

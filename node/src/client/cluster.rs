@@ -361,10 +361,15 @@ pub fn config(
             resources: some.to_vec(),
             ..Default::default()
         };
-        let results = call!(client, DescribeConfigs, request).results.into_iter();
-        values.extend(
-            results.filter_map(|mut it| Some((it.resource_name, it.configs.pop()?.value?))),
-        );
+        for mut it in call!(client, DescribeConfigs, request).results {
+            // A topic may be gone by now. One that the user may not see must not pass for one without the config.
+            if it.error == ErrorCode::TopicAuthorizationFailed {
+                let subject = format!("configs of {}", it.resource_name);
+                return Err(ClientError::broker(it.error, &subject, None));
+            }
+            let value = it.configs.pop().and_then(|it| it.value);
+            values.extend(value.map(|value| (it.resource_name, value)));
+        }
     }
     Ok(values)
 }

@@ -21,7 +21,7 @@ fn json_of(broker: &Broker, line: &str) -> Value {
 }
 
 #[track_caller]
-fn assert_fails(broker: &Broker, line: &str, code: i32, cause: &str) {
+pub fn assert_fails(broker: &Broker, line: &str, code: i32, cause: &str) {
     let out = tried(broker, line);
     let error = String::from_utf8_lossy(&out.stderr);
     assert!(

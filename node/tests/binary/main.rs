@@ -7,6 +7,7 @@ mod balance;
 mod bench;
 mod check;
 mod cluster;
+mod command_config;
 mod commands;
 mod doctor;
 mod export;

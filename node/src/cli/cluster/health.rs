@@ -94,7 +94,7 @@ impl Health {
         kinds.join(", ")
     }
 
-    /// Checks once, or with `--wait` until the cluster is healthy or the time is over.
+    /// Checks once, or with `--wait` until the cluster is healthy, a login fails or the time is over.
     fn last_check(&self, target: &Target) -> Result<Vec<Finding>, CommandError> {
         let (began, mut told) = (Instant::now(), String::new());
         loop {
@@ -105,7 +105,7 @@ impl Health {
             let may_wait = self
                 .wait
                 .is_some_and(|limit| limit.is_none_or(|it| began.elapsed() < it));
-            if obstacle.is_empty() || !may_wait {
+            if obstacle.is_empty() || !may_wait || target.security().check().is_err() {
                 return checked;
             }
             if obstacle != told {

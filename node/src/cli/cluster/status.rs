@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::FEATURE;
 use seedlog_core::metadata::DATA_LOSS;
@@ -82,6 +83,9 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
     let (quorum, targets, outcome) =
         match cluster::quorum(client).and_then(|it| Ok((it, cluster::targets(client)?))) {
             Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),
+            Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
+                return Err(error.into())
+            }
             Err(error) => (None, BTreeMap::new(), Err(error.into())),
         };
     let status = Status {
