@@ -7,6 +7,7 @@ use crate::cli::produce::line_error::LineError;
 use crate::client::error::ClientError;
 use crate::config::bootstrap_user::PasswordError;
 use crate::config::cluster_key::KeyError;
+use crate::config::jwks::JwksError;
 use crate::config::listeners::ListenerError;
 use crate::config::tls::TlsError;
 use crate::config::units::NotNameValue;
@@ -29,6 +30,8 @@ pub enum CommandError {
     Listener(#[from] ListenerError),
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    Jwks(#[from] JwksError),
     #[error(transparent)]
     Password(#[from] PasswordError),
     #[error(transparent)]

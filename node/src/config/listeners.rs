@@ -11,7 +11,8 @@ const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
-const OPTIONS: &str = "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls and insecure";
+const OPTIONS: &str =
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls and insecure";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -123,6 +124,8 @@ pub struct Listener {
     pub mechanisms: Vec<Mechanism>,
     /// Whether clients connect with TLS.
     pub has_tls: bool,
+    /// Whether clients must also show a certificate.
+    pub has_mtls: bool,
 }
 
 /// Parses the value of the option `sasl`.
@@ -130,12 +133,13 @@ fn mechanisms(names: &str) -> Result<Vec<Mechanism>, &'static str> {
     let mut all = Vec::new();
     for name in names.split('+') {
         match Mechanism::named(&name.to_ascii_uppercase()) {
-            Some(Mechanism::OAuthBearer) => {
-                return Err("this broker cannot check OAUTHBEARER tokens; use SCRAM or PLAIN")
-            }
             Some(it) if all.contains(&it) => return Err("sasl names a mechanism twice"),
             Some(it) => all.push(it),
-            None => return Err("sasl takes SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN, joined by +"),
+            None => {
+                return Err(
+                    "sasl takes SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER, joined by +",
+                )
+            }
         }
     }
     Ok(all)
@@ -151,6 +155,7 @@ impl Listener {
             connections_max: usize::MAX,
             mechanisms: Vec::new(),
             has_tls: false,
+            has_mtls: false,
         }
     }
 
@@ -198,6 +203,7 @@ impl Listener {
                 ("sasl", names) => listener.mechanisms = mechanisms(names)?,
                 ("insecure", "") => is_insecure = true,
                 ("tls", "") => listener.has_tls = true,
+                ("mtls", "") => (listener.has_tls, listener.has_mtls) = (true, true),
                 _ => {
                     return Err(format!(
                         "the listener options are {OPTIONS}, separated by &"
@@ -212,13 +218,16 @@ impl Listener {
     /// Refuses a name that promises more than the options give, and passwords in clear text on a network.
     fn check_security(&self, is_insecure: bool) -> Result<(), &'static str> {
         let is_private = self.has_tls || self.listen.is_loopback();
+        let sends_secret = [Mechanism::Plain, Mechanism::OAuthBearer]
+            .iter()
+            .any(|it| self.mechanisms.contains(it));
         match &self.name[..] {
             "ssl" | "sasl_ssl" if !self.has_tls => Err("this name implies TLS; add the option tls"),
             "sasl_ssl" | "sasl_plaintext" if self.mechanisms.is_empty() => {
                 Err("this name implies SASL; add an option such as sasl=SCRAM-SHA-512")
             }
-            _ if self.mechanisms.contains(&Mechanism::Plain) && !is_private && !is_insecure => Err(
-                "PLAIN sends passwords in clear text; add the option tls, or insecure if the network is private",
+            _ if sends_secret && !is_private && !is_insecure => Err(
+                "PLAIN and OAUTHBEARER send secrets in clear text; add the option tls, or insecure on a private network",
             ),
             _ => Ok(()),
         }
@@ -226,7 +235,7 @@ impl Listener {
 
     /// Whether a client must prove who it is.
     pub fn has_login(&self) -> bool {
-        !self.mechanisms.is_empty()
+        self.has_mtls || !self.mechanisms.is_empty()
     }
 
     /// The advertised address. Port 0 stands for the bound port.
@@ -291,7 +300,7 @@ mod tests {
             ("a://h:1,b://h:2", "host name"),
             ("a://h:1?tls=false", "options are"),
             ("a://h:1?sasl", "joined by +"),
-            ("a://h:1?sasl=OAUTHBEARER", "cannot check OAUTHBEARER"),
+            ("a://h:1?sasl=OAUTHBEARER", "clear text"),
             ("a://h:1?sasl=SCRAM-SHA-256+PLAIN", "clear text"),
             ("SASL_PLAINTEXT://h:1", "implies SASL"),
             ("SASL_SSL://h:1", "implies TLS"),

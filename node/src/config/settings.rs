@@ -9,6 +9,7 @@ use seedlog_core::image::broker_name_of;
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
+use crate::config::principal_rules::PrincipalRules;
 use crate::config::suggest::closest;
 use crate::config::units::{name_and_value, NotNameValue};
 use crate::logging::escape;
@@ -20,6 +21,7 @@ const REQUEST_MAX: &str = "socket.request.max.bytes";
 const IDLE: &str = "connections.max.idle.ms";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
+const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 
 /// The default of `fetch.max.bytes`. Kafka's is 55 MiB, but librdkafka reads smaller responses faster: it takes one
 /// buffer per response, and pauses for a second once it holds 100,000 records.
@@ -69,6 +71,8 @@ pub struct BrokerSettings {
     fetch_max_bytes: Option<usize>,
     limits: Limits,
     settings: Settings,
+    /// `ssl.principal.mapping.rules`.
+    pub principal_rules: PrincipalRules,
 }
 
 /// The command that changes a default for the topics of a running cluster.
@@ -127,6 +131,7 @@ impl BrokerSettings {
             fetch_max_bytes: None,
             limits: Limits::DEFAULT,
             settings: Settings::DEFAULT,
+            principal_rules: PrincipalRules::default(),
         };
         // A later setting may resolve a conflict. One that remains is blamed on the setting that introduced it.
         let mut conflict: Option<(&str, &str)> = None;
@@ -153,6 +158,10 @@ impl BrokerSettings {
             IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_MEMORY => self.limits.tail_bytes = within(1 << 20..=1 << 40)?,
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
+            PRINCIPAL_RULES => {
+                self.principal_rules =
+                    PrincipalRules::parse(value).map_err(|why| invalid(format!("{name}: {why}")))?
+            }
             _ if Self::list().iter().all(|it| it.0 != name) => {
                 return Err(SettingError::Unknown { name: name.into() })
             }
@@ -237,6 +246,11 @@ impl BrokerSettings {
                 Limits::DEFAULT.through_bytes.to_string(),
                 "When this many bytes of one partition wait for the disk, they are synced directly in the segment \
                  and bypass the journal; 0 disables this.",
+            ),
+            (
+                PRINCIPAL_RULES,
+                "DEFAULT".into(),
+                "Rules that turn the subject of a client's certificate into a user's name. DEFAULT keeps the subject.",
             ),
         ];
         let settings = Settings::DEFAULT

@@ -1,4 +1,4 @@
-//! Reads the broker's certificate and key, and reads them again when they change.
+//! Reads the broker's certificate, its key and the authorities of its clients, and reads them again when they change.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -8,7 +8,9 @@ use std::sync::Arc;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::ServerConfig;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{RootCertStore, ServerConfig};
 use seedlog_core::secret::Secret;
 use tracing::Level;
 
@@ -25,6 +27,8 @@ pub enum TlsError {
     NoCertificate(PathBuf),
     #[error("{0}: expected a private key in PEM format, without a passphrase")]
     NoKey(PathBuf),
+    #[error("{0}: a certificate cannot serve as an authority")]
+    NoAuthority(PathBuf),
     #[error("{key} is not the key of the first certificate in {cert}")]
     Mismatch { cert: PathBuf, key: PathBuf },
     #[error("cannot use {cert} with {key}: {source}")]
@@ -41,6 +45,8 @@ pub struct TlsFiles {
     /// The broker's certificate, followed by those of intermediate authorities.
     pub cert: PathBuf,
     pub key: PathBuf,
+    /// The authorities that sign the certificates of clients.
+    pub client_ca: Option<PathBuf>,
 }
 
 /// What the files hold. Comparing contents also notices a swapped symlink, as Kubernetes uses.
@@ -48,6 +54,14 @@ pub struct TlsFiles {
 struct Contents {
     cert: Vec<u8>,
     key: Secret,
+    client_ca: Option<Vec<u8>>,
+}
+
+/// The configurations of the listeners without and with client certificates.
+#[derive(Clone, Debug)]
+struct Configs {
+    tls: Arc<ServerConfig>,
+    mtls: Option<Arc<ServerConfig>>,
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -79,24 +93,56 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
+fn client_verifier(path: &Path, pem: &[u8]) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let mut roots = RootCertStore::empty();
+    let (_, unusable) = roots.add_parsable_certificates(certificates(path, pem)?);
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build();
+    verifier
+        .ok()
+        .filter(|_| unusable == 0)
+        .ok_or_else(|| TlsError::NoAuthority(path.into()))
+}
+
 impl TlsFiles {
     fn read(&self) -> Result<Contents, TlsError> {
         Ok(Contents {
             cert: read(&self.cert)?,
             key: Secret::new(&read(&self.key)?),
+            client_ca: self.client_ca.as_deref().map(read).transpose()?,
         })
     }
 
-    fn config(&self, contents: &Contents) -> Result<Arc<ServerConfig>, TlsError> {
+    fn configs(&self, contents: &Contents) -> Result<Configs, TlsError> {
+        let tls = self
+            .config(contents, WebPkiClientVerifier::no_client_auth())?
+            .into();
+        let Some((path, pem)) = self.client_ca.as_ref().zip(contents.client_ca.as_ref()) else {
+            return Ok(Configs { tls, mtls: None });
+        };
+        let mut mtls = self.config(contents, client_verifier(path, pem)?)?;
+        // A resumed session would skip the check of a certificate that has expired since.
+        mtls.session_storage = Arc::new(NoServerSessionStorage {});
+        mtls.send_tls13_tickets = 0;
+        Ok(Configs {
+            tls,
+            mtls: Some(mtls.into()),
+        })
+    }
+
+    fn config(
+        &self,
+        contents: &Contents,
+        clients: Arc<dyn ClientCertVerifier>,
+    ) -> Result<ServerConfig, TlsError> {
         let chain = certificates(&self.cert, &contents.cert)?;
         let key = PrivateKeyDer::from_pem_slice(contents.key.expose());
         let key = key.map_err(|_| TlsError::NoKey(self.key.clone()))?;
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports TLS 1.2 and 1.3")
-            .with_no_client_auth()
+            .with_client_cert_verifier(clients)
             .with_single_cert(chain, key);
-        config.map(Arc::new).map_err(|source| {
+        config.map_err(|source| {
             let (cert, key) = (self.cert.clone(), self.key.clone());
             match source {
                 rustls::Error::InconsistentKeys(_) => TlsError::Mismatch { cert, key },
@@ -111,7 +157,7 @@ impl TlsFiles {
 pub struct Tls {
     files: TlsFiles,
     contents: Contents,
-    config: Arc<ServerConfig>,
+    configs: Configs,
     /// Why the last reload failed. The same failure is logged once.
     failure: Option<String>,
 }
@@ -121,16 +167,19 @@ impl Tls {
     pub fn load(files: TlsFiles) -> Result<Tls, TlsError> {
         let contents = files.read()?;
         Ok(Tls {
-            config: files.config(&contents)?,
+            configs: files.configs(&contents)?,
             files,
             contents,
             failure: None,
         })
     }
 
-    /// The configuration for a new connection.
-    pub fn config(&self) -> Arc<ServerConfig> {
-        self.config.clone()
+    /// The configuration for a new connection. There is none with client certificates unless the files name authorities.
+    pub fn config(&self, has_mtls: bool) -> Option<Arc<ServerConfig>> {
+        match has_mtls {
+            true => self.configs.mtls.clone(),
+            false => Some(self.configs.tls.clone()),
+        }
     }
 
     /// Adopts files that have changed. If they cannot be used, the old ones stay in force.
@@ -146,7 +195,7 @@ impl Tls {
     fn adopt_changes(&mut self) -> Result<(), TlsError> {
         let contents = self.files.read()?;
         if contents != self.contents {
-            self.config = self.files.config(&contents)?;
+            self.configs = self.files.configs(&contents)?;
             self.contents = contents;
             Line::event(
                 Level::INFO,

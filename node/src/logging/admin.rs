@@ -12,6 +12,7 @@ use seedlog_core::sasl::{Mechanism, ScramHash};
 use tracing::Level;
 
 use crate::logging::audit::acl_text;
+use crate::logging::audit_file::write_to_both;
 use crate::logging::line::{listed, shortened, Line, ITEMS_MAX};
 use crate::logging::rate_limit::RateLimited;
 use crate::metrics::errors::for_each_error;
@@ -341,7 +342,8 @@ impl AdminLog {
                 let created = Vec::from_iter(names.iter().filter(exists));
                 if !created.is_empty() {
                     let text = format!("auto-create topic {}", listed(&created, created.len()));
-                    self.done.log_line(pending.line(&text, "ok").of(self.label));
+                    self.done
+                        .write_with(write_to_both, pending.line(&text, "ok").of(self.label));
                 }
                 return;
             }
@@ -357,11 +359,12 @@ impl AdminLog {
                 let line = pending
                     .line(done, "ok")
                     .with("metadata_offset", image.offset());
-                self.done.log_line(line.of(self.label))
+                self.done.write_with(write_to_both, line.of(self.label))
             }
-            false => self
-                .failed
-                .log_line(pending.line(failed, &errors.join(",")).of(self.label)),
+            false => self.failed.write_with(
+                write_to_both,
+                pending.line(failed, &errors.join(",")).of(self.label),
+            ),
         }
     }
 
@@ -369,8 +372,10 @@ impl AdminLog {
     pub fn close(&mut self, conn: ConnId) {
         for pending in self.pending.remove(&conn).unwrap_or_default().values() {
             if let Action::Change { failed, .. } = &pending.action {
-                self.failed
-                    .log_line(pending.line(failed, "unknown").of(self.label));
+                self.failed.write_with(
+                    write_to_both,
+                    pending.line(failed, "unknown").of(self.label),
+                );
             }
         }
     }

@@ -14,6 +14,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::sasl::Mechanism;
 use tracing::Level;
 
+use crate::logging::audit_file;
 use crate::logging::line::{shortened, Line};
 
 const WINDOW: Duration = Duration::from_secs(1);
@@ -179,7 +180,7 @@ impl AuditLog {
                     .borrow_mut()
                     .end(label)
                     .into_iter()
-                    .for_each(Line::log);
+                    .for_each(audit_file::write);
             });
         }
         let line = line
@@ -190,7 +191,7 @@ impl AuditLog {
             )
             .with("listener", self.listeners.get(audit.listener).cloned());
         if let Some(line) = window.borrow_mut().add(line.of(self.label)) {
-            line.log();
+            audit_file::write(line);
         }
     }
 
@@ -200,7 +201,7 @@ impl AuditLog {
             .windows
             .iter()
             .flat_map(|it| it.borrow_mut().end(self.label));
-        lines.for_each(Line::log);
+        lines.for_each(audit_file::write);
     }
 }
 

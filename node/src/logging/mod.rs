@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod audit;
+pub mod audit_file;
 pub mod closes;
 pub mod escape;
 pub mod events;

@@ -82,10 +82,14 @@ impl RateLimited {
     }
 
     /// Logs the line, unless the interval has had all its lines.
-    pub fn log_line(&mut self, mut line: Line) {
-        if !is_enabled(line.level) {
-            return;
+    pub fn log_line(&mut self, line: Line) {
+        if is_enabled(line.level) {
+            self.write_with(Line::log, line);
         }
+    }
+
+    /// Passes the line to `write`, unless the interval has had all its lines.
+    pub fn write_with(&mut self, write: fn(Line), mut line: Line) {
         self.current.take_if(|it| it.0.elapsed() >= self.interval);
         let (_, logged) = self.current.get_or_insert_with(|| (Instant::now(), 0));
         if *logged == self.lines {
@@ -97,7 +101,7 @@ impl RateLimited {
         if let more @ 1.. = std::mem::take(&mut self.suppressed) {
             line.message += &format!(" ({more} earlier lines were suppressed)");
         }
-        line.log();
+        write(line);
     }
 }
 

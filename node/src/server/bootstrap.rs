@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tracing::Level;
 
 use crate::config::bootstrap_user::BootstrapUser;
+use crate::logging::audit_file;
 use crate::logging::line::Line;
 use crate::logging::rate_limit::LogOnce;
 use crate::random;
@@ -116,10 +117,7 @@ pub async fn run(
     thread
         .spawn(move || done.send(create(&user, &shards)).is_ok())
         .map_err(ServerError::cannot("start a thread"))?;
-    outcome
-        .await
-        .or(Err(ServerError::ShardsGone))??
-        .of(label)
-        .log();
+    let line = outcome.await.or(Err(ServerError::ShardsGone))??;
+    audit_file::write_to_both(line.of(label));
     Ok(())
 }

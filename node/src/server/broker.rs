@@ -236,8 +236,8 @@ impl Shards {
         health.sockets.store(sockets as usize, Relaxed);
         let work = crate::server::cpu_pool::start(&sends)
             .map_err(ServerError::cannot("start a thread"))?;
-        let logins =
-            crate::server::logins::start(&sends).map_err(ServerError::cannot("start a thread"))?;
+        let logins = crate::server::logins::start(&sends, options.tokens.clone())
+            .map_err(ServerError::cannot("start a thread"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
             let config = shard_config(data_dir, shard, wanted, running, options.journal_bytes);

@@ -14,12 +14,15 @@ use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
 use tokio::task::LocalSet;
 
 use crate::config::listeners::Listener;
+use crate::config::principal_rules::PrincipalRules;
 use crate::config::tls::Tls;
 use crate::logging::closes::CloseLog;
+use crate::logging::line::shortened;
 use crate::server::acceptor::ConnectionPermit;
 use crate::server::admission::EVICTED;
 use crate::server::event::{Accepted, Event};
 use crate::server::options::Options;
+use crate::server::subject::subject;
 use crate::server::transport::{flush, Nonblocking};
 
 /// The interval at which the certificate files are read again.
@@ -50,6 +53,7 @@ impl Handshakes {
                 tls: RefCell::new(tls),
                 listeners: options.listeners.clone(),
                 timeout: Duration::from_millis(options.settings.core().login_timeout_ms),
+                rules: options.settings.principal_rules.clone(),
                 closes: RefCell::default(),
             };
             let thread = std::thread::Builder::new().name("tls".into());
@@ -130,6 +134,7 @@ struct Worker {
     listeners: Vec<Listener>,
     /// `connection.authentication.timeout.ms`.
     timeout: Duration,
+    rules: PrincipalRules,
     closes: RefCell<CloseLog>,
 }
 
@@ -160,6 +165,21 @@ impl Worker {
         }
     }
 
+    fn principal(&self, certificate: &[u8]) -> Result<Principal, String> {
+        let subject =
+            subject(certificate).ok_or("the subject of the client's certificate is malformed")?;
+        let user = self
+            .rules
+            .apply(&subject)
+            .and_then(|it| Principal::user(&it));
+        user.ok_or_else(|| {
+            format!(
+                "ssl.principal.mapping.rules gives no valid name for {}",
+                shortened(&subject)
+            )
+        })
+    }
+
     async fn secure(&self, accepted: Accepted, began: Instant) -> io::Result<Accepted> {
         let Accepted { stream, permit, .. } = accepted;
         let (tcp, listener) = (
@@ -167,7 +187,11 @@ impl Worker {
             &self.listeners[permit.listener],
         );
         tcp.set_nodelay(true)?;
-        let config = self.tls.borrow().config();
+        let config = self
+            .tls
+            .borrow()
+            .config(listener.has_mtls)
+            .ok_or(ErrorKind::Unsupported)?;
         let mut tls = ServerConnection::new(config).map_err(io::Error::other)?;
         tokio::select! {
             biased;
@@ -177,12 +201,19 @@ impl Worker {
             }
             done = handshake(&mut tls, &tcp) => done?,
         }
+        let principal = match tls.peer_certificates() {
+            // The name of a SASL login replaces the certificate's, so that one need not match a rule.
+            Some([own, ..]) if listener.mechanisms.is_empty() => {
+                self.principal(own).map_err(io::Error::other)?
+            }
+            _ => Principal::ANONYMOUS,
+        };
         if listener.mechanisms.is_empty() {
             permit.admitted.set_authenticated();
         }
         Ok(Accepted {
             stream: tcp.into_std()?,
-            principal: Principal::ANONYMOUS,
+            principal,
             tls: Some(tls),
             handshake_ms: began.elapsed().as_millis() as u64,
             permit,

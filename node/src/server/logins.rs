@@ -1,4 +1,4 @@
-//! Checks the passwords of PLAIN logins on one thread.
+//! Checks the passwords of PLAIN and the tokens of OAUTHBEARER on one thread.
 //!
 //! A check takes milliseconds, and any stranger can ask for one. So it runs neither on a shard nor in the CPU pool, and
 //! the client addresses take turns.
@@ -12,6 +12,7 @@ use seedlog_core::ids::ShardId;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::server::event::Event;
+use crate::server::tokens::Tokens;
 
 /// The most jobs that wait. More would outlast the time that a client has for its login.
 const WAITING_MAX: usize = 1_024;
@@ -54,18 +55,21 @@ impl Waiting {
     }
 }
 
-fn check(job: &LoginJob) -> LoginResult {
+fn check(job: &LoginJob, tokens: Option<&mut Tokens>) -> LoginResult {
     match &job.check {
         LoginCheck::Password {
             hash,
             credential,
             password,
         } => LoginResult::Password(credential.is_of(*hash, password)),
-        LoginCheck::Token(_) => LoginResult::Token(Err("this broker has no keys to check tokens")),
+        LoginCheck::Token(token) => {
+            let tokens = tokens.ok_or("this broker has no keys to check tokens");
+            LoginResult::Token(tokens.and_then(|it| it.check(token.expose())))
+        }
     }
 }
 
-fn run(jobs: &Receiver<Job>, shards: &[UnboundedSender<Event>]) {
+fn run(jobs: &Receiver<Job>, shards: &[UnboundedSender<Event>], mut tokens: Option<Tokens>) {
     let respond = |(shard, LoginJob { conn, .. }): Job, result| {
         // This fails only if the shard has ended.
         let _ = shards[usize::from(shard.0)].send(Event::Input(Input::Login { conn, result }));
@@ -74,7 +78,7 @@ fn run(jobs: &Receiver<Job>, shards: &[UnboundedSender<Event>]) {
     while let Ok(first) = jobs.recv() {
         waiting.push(first);
         while let Some(job) = waiting.pop() {
-            let result = check(&job.1);
+            let result = check(&job.1, tokens.as_mut());
             respond(job, result);
             for refused in jobs.try_iter().filter_map(|it| waiting.push(it)) {
                 respond(refused, LoginResult::Busy);
@@ -84,10 +88,10 @@ fn run(jobs: &Receiver<Job>, shards: &[UnboundedSender<Event>]) {
 }
 
 /// Starts the thread, which sends each result to the shard of its job.
-pub fn start(shards: &[UnboundedSender<Event>]) -> io::Result<Logins> {
+pub fn start(shards: &[UnboundedSender<Event>], tokens: Option<Tokens>) -> io::Result<Logins> {
     let ((logins, jobs), shards) = (channel(), shards.to_vec());
     let thread = std::thread::Builder::new().name("logins".into());
-    thread.spawn(move || run(&jobs, &shards))?;
+    thread.spawn(move || run(&jobs, &shards, tokens))?;
     Ok(logins)
 }
 

@@ -23,5 +23,7 @@ pub mod reporter;
 pub mod shard_loop;
 pub mod signals;
 pub mod sockets;
+mod subject;
 mod systemd;
+pub mod tokens;
 mod transport;

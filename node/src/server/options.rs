@@ -19,6 +19,7 @@ use crate::metrics::options::SeriesLimits;
 use crate::server::descriptors::{raise_open_files, Descriptors};
 use crate::server::error::ServerError;
 use crate::server::peers::{self, Identity};
+use crate::server::tokens::Tokens;
 
 /// Everything that a broker is started with.
 #[derive(Clone, Debug)]
@@ -27,6 +28,8 @@ pub struct Options {
     pub listeners: Vec<Listener>,
     /// The certificates, if a listener has TLS.
     pub tls: Option<Tls>,
+    /// The keys and rules for tokens, if a listener has OAUTHBEARER.
+    pub tokens: Option<Tokens>,
     /// The superuser to create before the listeners open.
     pub bootstrap_user: Option<BootstrapUser>,
     /// Where to serve metrics and health, if anywhere.

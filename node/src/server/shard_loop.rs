@@ -70,7 +70,7 @@ pub struct ShardContext {
     pub disk: Executor,
     /// CPU jobs.
     pub work: crate::server::cpu_pool::Jobs,
-    /// Password checks.
+    /// Checks of passwords and tokens.
     pub logins: Logins,
     /// Reports this shard's halt to the main thread.
     pub halted: UnboundedSender<(ShardId, Halt)>,

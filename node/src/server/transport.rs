@@ -66,6 +66,8 @@ fn decrypt(
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
         }
+        // This repeats the error of a bad record, even if nothing more arrives.
+        tls.process_new_packets().map_err(io::Error::other)?;
         tls.read_tls(&mut Nonblocking(tcp))?;
         tls.process_new_packets().map_err(io::Error::other)?;
     }

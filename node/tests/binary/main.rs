@@ -32,6 +32,7 @@ mod security;
 mod sole_voter;
 mod systemd;
 mod tls;
+mod tokens;
 mod write_through;
 
 use std::fs;

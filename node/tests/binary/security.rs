@@ -343,3 +343,26 @@ fn a_start_that_would_be_insecure_is_refused() {
         assert!(output.contains(cause), "{output}");
     }
 }
+
+#[test]
+fn the_audit_file_takes_every_level_and_follows_a_rotation() {
+    let site = Site::new("audit-file");
+    let mut broker = site.start(
+        SASL,
+        &format!("{BOOTSTRAP} --audit-log audit --log-level error"),
+    );
+    let read = || fs::read_to_string(site.0.join("audit")).unwrap_or_default();
+    let mut client = plaintext(&broker);
+    assert_eq!(client.login(SCRAM, PASSWORD), OK);
+    until(read, |it| {
+        it.contains(r#""event":"bootstrap_user""#) && it.contains(r#""event":"login""#)
+    });
+    fs::rename(site.0.join("audit"), site.0.join("audit.1")).expect("moved");
+    assert_eq!(client.create("t"), OK);
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let line: serde_json::Value = serde_json::from_str(&read()).expect("one object");
+    assert_eq!(
+        [&line["api"], &line["principal"]],
+        ["CreateTopics", "User:admin"]
+    );
+}

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::Mechanism;
 
 use crate::process::*;
@@ -129,7 +130,8 @@ fn unusable_files_stop_the_start() {
     let site = Site::new("tls-refused");
     Authority::new("a").install(&site);
     for (options, more, cause) in [
-        ("tls", "", "--tls-cert and --tls-key are required"),
+        ("tls", "", "has tls, so --tls-cert is required"),
+        ("mtls", FILES, "has mtls, so --tls-client-ca is required"),
         ("", FILES, "no listener uses --tls-cert"),
         (
             "tls",
@@ -146,4 +148,30 @@ fn unusable_files_stop_the_start() {
         assert!(output.contains(cause), "{output}");
     }
     assert!(!fs::exists(site.0.join("seedlog-data")).expect("readable"));
+}
+
+#[test]
+fn a_client_certificate_names_the_user_by_the_mapping_rules() {
+    let (site, ours, foreign) = (Site::new("mtls"), Authority::new("a"), Authority::new("b"));
+    ours.install(&site);
+    site.write("ca", &ours.0.pem());
+    let rules = "--config ssl.principal.mapping.rules=RULE:CN=(ADMIN),.*/$1/L,RULE:(CN=ann,.*)/$1/";
+    let broker = site.start(
+        "mtls",
+        &format!("{FILES} --tls-client-ca ca {BOOTSTRAP} {rules}"),
+    );
+    let create = |own| ours.client(&broker, own).create("t");
+    assert_eq!(create(Some(ours.issue("unmapped"))), None);
+    site.logged(&["no valid name for CN=unmapped"]);
+    assert_eq!(create(None), None);
+    assert_eq!(create(Some(foreign.issue("ADMIN"))), None);
+    assert_eq!(
+        create(Some(ours.issue("ann"))),
+        Some(ErrorCode::TopicAuthorizationFailed)
+    );
+    assert_eq!(create(Some(ours.issue("ADMIN"))), OK);
+    site.logged(&[
+        "mechanism=certificate",
+        r#"principal="User:CN=ann,O=Acme\\, Inc""#,
+    ]);
 }

@@ -41,7 +41,7 @@ pub struct BrokerFlags {
     #[arg(long, default_value_t = 10_000)]
     metrics_max_items: usize,
     /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
-    /// Further options, after &: max=N, tls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN, insecure.
+    /// Further options, after &: max=N, tls, mtls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN+OAUTHBEARER, insecure.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
     #[command(flatten)]
@@ -95,7 +95,9 @@ impl BrokerFlags {
         let settings = BrokerSettings::parse(&self.configs)
             .and_then(fits)
             .unwrap_or_else(|error| arguments.refuse_setting(&error));
+        self.security.open_audit_log()?;
         Ok(Options {
+            tokens: self.security.tokens(&self.listeners)?,
             tls: self.security.tls(&self.listeners)?,
             bootstrap_user: self.security.bootstrap_user()?,
             listeners: self.listeners,

@@ -24,6 +24,7 @@ pub fn serve(
         .iter()
         .for_each(|it| log(Level::WARN, it));
     let reason = run().err().map(|error| error.to_string());
+    crate::logging::audit_file::finish();
     writer::finish(reason.as_deref());
     // After a failure other threads may still run, and the process must not wait for them.
     reason.map_or(ExitCode::SUCCESS, |_| std::process::exit(1))
