@@ -26,9 +26,9 @@ pub struct ClientLogin {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    SentFirst { nonce: String, bare: String },
-    SentProof { server_signature: Secret },
-    SentSecret,
+    AwaitsChallenge { nonce: String, bare: String },
+    AwaitsSignature { server_signature: Secret },
+    Finished,
 }
 
 /// One login. Each message goes into a SaslAuthenticate request.
@@ -56,16 +56,16 @@ impl SaslClient {
                 let nonce = BASE64_STANDARD.encode(random);
                 let bare = format!("n={},r={nonce}", escape(&login.user));
                 let message = (header + &bare).into_bytes();
-                (Stage::SentFirst { nonce, bare }, message)
+                (Stage::AwaitsChallenge { nonce, bare }, message)
             }
             Mechanism::Plain => {
                 let id = login.authorization_id.as_deref().unwrap_or_default();
                 let fields = [id.as_bytes(), login.user.as_bytes(), secret];
-                (Stage::SentSecret, fields.join(&0))
+                (Stage::Finished, fields.join(&0))
             }
             Mechanism::OAuthBearer => {
                 let pieces = [header.as_bytes(), b"\x01auth=Bearer ", secret, b"\x01\x01"];
-                (Stage::SentSecret, pieces.concat())
+                (Stage::Finished, pieces.concat())
             }
         };
         (SaslClient { login, stage }, message.into())
@@ -89,7 +89,7 @@ impl SaslClient {
         salted_password: impl FnOnce(ScramHash, &[u8], &[u8], u32) -> Secret,
     ) -> Result<Option<Bytes>, &'static str> {
         match (&self.stage, self.login.mechanism) {
-            (Stage::SentFirst { nonce, bare }, Mechanism::Scram(hash)) => {
+            (Stage::AwaitsChallenge { nonce, bare }, Mechanism::Scram(hash)) => {
                 let challenge = Challenge::parse(message, nonce)?;
                 let (password, count) = (self.login.secret.expose(), challenge.iterations);
                 let salted = salted_password(hash, password, &challenge.salt, count.unsigned_abs());
@@ -99,13 +99,13 @@ impl SaslClient {
                 let signed = [bare, challenge.text, &last].join(",");
                 let signature = hash.hmac(keys.stored_key.expose(), signed.as_bytes());
                 let proof = xor(&client_key(hash, salted.expose()), &signature);
-                self.stage = Stage::SentProof {
+                self.stage = Stage::AwaitsSignature {
                     server_signature: hash.hmac(keys.server_key.expose(), signed.as_bytes()),
                 };
                 let last = format!("{last},p={}", BASE64_STANDARD.encode(proof));
                 Ok(Some(last.into()))
             }
-            (Stage::SentProof { server_signature }, _) => {
+            (Stage::AwaitsSignature { server_signature }, _) => {
                 let told = attribute(&mut scram_text(message)?.split(','), "v=")?;
                 match Secret::new(&base64(told)?) == *server_signature {
                     true => Ok(None),

@@ -78,9 +78,10 @@ impl Shard {
         request: Request,
         out: &mut Effects,
     ) {
+        let turn = turn!(self, now, out);
         match &mut self.member {
             Some(member) if !member.is_sole_voter() => {
-                member.forward(turn!(self, now, out), caller, &client, &request)
+                member.forward(turn, caller, &client, &request)
             }
             _ => self.run_or_block(now, Blocked::Admin(caller, client, request), out),
         }

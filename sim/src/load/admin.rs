@@ -425,6 +425,7 @@ mod tests {
             ..PartitionProduced::default()
         };
         Response::Produce(ProduceResponse {
+            throttle_time_ms: 0,
             endpoints: Vec::new(),
             topics: vec![TopicProduced::new(TopicRef::default(), vec![told])],
         })

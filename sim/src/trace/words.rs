@@ -133,6 +133,7 @@ mod tests {
         };
         let response = |error| {
             Response::Produce(ProduceResponse {
+                throttle_time_ms: 0,
                 endpoints: Vec::new(),
                 topics: vec![TopicProduced::new(topic.clone(), vec![part(error)])],
             })
