@@ -2,12 +2,8 @@
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
-use std::hash::Hasher;
 use std::ops::Bound::{Included, Unbounded};
 
-use siphasher::sip::SipHasher13;
-
-use super::record::{encode_records, Record};
 use crate::api::{AclBinding, AclFilter, AclPatternType, AclResourceType};
 
 /// The principal that stands for everybody, anonymous clients included.
@@ -71,7 +67,6 @@ pub struct Acls {
     /// By principal, and then by resource type and pattern type.
     index: BTreeMap<String, BTreeMap<(i8, i8), Names>>,
     bytes: u64,
-    fingerprint: u64,
 }
 
 /// The bytes of an ACL's record in a batch, to within a few.
@@ -79,18 +74,10 @@ pub fn acl_bytes(acl: &AclBinding) -> u64 {
     (30 + acl.resource_name.len() + acl.principal.len() + acl.host.len()) as u64
 }
 
-/// A hash of a record that is the same in every process.
-pub fn fingerprint_of(record: Record) -> u64 {
-    let mut hasher = SipHasher13::new();
-    hasher.write(&encode_records(&[record]));
-    hasher.finish()
-}
-
 impl Acls {
     pub const NONE: Acls = Acls {
         index: BTreeMap::new(),
         bytes: 0,
-        fingerprint: 0,
     };
 
     pub fn insert(&mut self, acl: &AclBinding) {
@@ -101,7 +88,6 @@ impl Acls {
         let rules = names.entry(acl.resource_name.clone()).or_default();
         if rules.insert(acl.clone(), Hosts::parse(&acl.host)).is_none() {
             self.bytes += acl_bytes(acl);
-            self.fingerprint ^= fingerprint_of(Record::Acl(acl.clone()));
         }
     }
 
@@ -121,7 +107,6 @@ impl Acls {
             self.index.remove(&acl.principal);
         }
         self.bytes -= acl_bytes(acl);
-        self.fingerprint ^= fingerprint_of(Record::Acl(acl.clone()));
         Some(())
     }
 
@@ -153,11 +138,6 @@ impl Acls {
 
     pub fn bytes(&self) -> u64 {
         self.bytes
-    }
-
-    /// Changes with the ACLs, and does not depend on the order in which they came.
-    pub fn fingerprint(&self) -> u64 {
-        self.fingerprint
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::acls::{fingerprint_of, Acls};
+use super::acls::Acls;
 use super::quotas::Quotas;
 use super::record::Record;
 use super::security_records::{
@@ -155,11 +155,6 @@ impl Security {
         let model = first.find_map(|it| it.get(&hash.code()));
         let key = self.salt_key.clone().unwrap_or_default();
         ScramCredential::fake(hash, &key, user, model.map(|it| &it.credential))
-    }
-
-    /// Changes whenever some client's rights may have changed.
-    pub(crate) fn fingerprint(&self) -> u64 {
-        self.acls.fingerprint() ^ fingerprint_of(Record::Authorizer(self.authorizer.clone()))
     }
 
     /// The bytes of its records in a snapshot, to within a few.

@@ -131,6 +131,48 @@ fn a_renewal_keeps_user_and_mechanism_and_is_rare() {
 }
 
 #[test]
+fn a_renewal_is_small_and_a_waiting_login_holds_no_pool() {
+    let mut broker = Broker::open(|_| {});
+    let (conn, _) = broker.try_login(token(&broker, "a", 0));
+    broker.driver.stop_for(1_000);
+    let huge = broker.log_in(conn, token(&broker, &"a".repeat(64 << 10), 0));
+    assert!(huge
+        .error_message
+        .is_some_and(|it| it.contains("SASL message is too long")));
+
+    let conn = broker.connect(1, Principal::ANONYMOUS);
+    broker.call(
+        conn,
+        Request::SaslHandshake(SaslHandshakeRequest {
+            mechanism: "PLAIN".into(),
+        }),
+    );
+    let request = Request::SaslAuthenticate(SaslAuthenticateRequest {
+        auth_bytes: "\0a\0b".into(),
+    });
+    broker.driver.queue(conn, request, 60_000);
+    broker.driver.run();
+    let shard = &broker.driver.shards[broker.driver.shard_of(conn)];
+    assert_eq!(
+        (broker.driver.logins.len(), shard.pools().requests.held()),
+        (1, 0)
+    );
+}
+
+#[test]
+fn a_fetch_waits_no_longer_than_its_session() {
+    let mut broker = Broker::open(|_| {});
+    let (conn, _) = broker.try_login(token(&broker, "a", 0));
+    let parked = broker
+        .driver
+        .queue(conn, Request::Fetch(fetch("t", 0, 300_000)), 1);
+    broker.driver.run();
+    assert_eq!(broker.driver.take_response(parked), None);
+    broker.driver.stop_for(30_000);
+    assert!(broker.driver.take_response(parked).is_some());
+}
+
+#[test]
 fn an_authorization_id_may_only_repeat_the_user() {
     finds(Bug::AuthorizationIdBelieved, |mut broker| {
         let logins = [

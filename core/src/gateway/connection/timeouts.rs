@@ -174,12 +174,23 @@ impl Gateway {
     }
 
     /// The connection that has stalled longest with this memory, and since when. When no more bytes may arrive, most
-    /// requests stall through no fault of their own, so the largest holder is chosen.
+    /// requests stall through no fault of their own, so the largest holder is chosen. The partial requests of clients
+    /// that have not logged in go before all others.
     fn stalled_longest(&self, held: Held) -> Option<(Instant, ConnId)> {
         let closed = matches!(held, Held::Request) && !self.pools.frames.has_space();
         let stalled = self.conns.iter().filter_map(|(conn, connection)| {
-            let most = if closed { connection.receiving } else { 0 };
-            Some((Reverse(most), connection.stalled_with(held)?, *conn))
+            let is_stranger =
+                matches!(held, Held::Request) && connection.login.deadline().is_some();
+            let most = if closed && !is_stranger {
+                connection.receiving
+            } else {
+                0
+            };
+            Some((
+                Reverse((is_stranger, most)),
+                connection.stalled_with(held)?,
+                *conn,
+            ))
         });
         stalled.min().map(|(_, since, conn)| (since, conn))
     }

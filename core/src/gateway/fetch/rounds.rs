@@ -68,6 +68,12 @@ impl Gateway {
 
     pub fn begin_fetch(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: FetchRequest) {
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
+        // A fetch does not wait for records that are written after its client's session has ended.
+        let ends_at = self
+            .conns
+            .get(&in_flight.conn)
+            .and_then(|it| it.login.ends_at());
+        let wait = ends_at.map_or(wait, |it| wait.min(it.millis_since(turn.now.mono)));
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);

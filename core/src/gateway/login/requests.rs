@@ -143,7 +143,7 @@ impl Gateway {
                     address,
                     check,
                 });
-                self.open_request(in_flight.of(Awaited::LoginJob, None));
+                self.wait(in_flight.of(Awaited::LoginJob, None));
                 return;
             }
             Ok(Step::LoggedIn(auth_bytes, lifetime_ms)) => {
@@ -204,7 +204,17 @@ impl Gateway {
             .now
             .mono
             .plus_millis(turn.config.settings.failed_login_delay_ms);
-        self.open_request(in_flight.of(Awaited::FailedLogin(Box::new(response)), Some(due)));
+        self.wait(in_flight.of(Awaited::FailedLogin(Box::new(response)), Some(due)));
+    }
+
+    /// Lets a request of a login wait. It releases its bytes first, so that strangers cannot fill the pool that other
+    /// clients need. The driver bounds its own queue of jobs.
+    fn wait(&mut self, in_flight: InFlight) {
+        self.pools.requests.give(in_flight.held);
+        self.open_request(InFlight {
+            held: 0,
+            ..in_flight
+        });
     }
 
     /// Closes the connections of the users that the metadata no longer has.

@@ -16,6 +16,9 @@ use crate::turn::Turn;
 /// A connection may log in again after so long, as in Kafka.
 const RENEWAL_PAUSE_MS: u64 = 1_000;
 
+/// The most bytes of a client's SASL message.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
 pub const UNKNOWN_USER: &str = "there is no such user";
 pub const WRONG_PASSWORD: &str = "the password is wrong";
 pub const UNEXPECTED: &str = "a SASL message is out of order";
@@ -181,6 +184,11 @@ impl Login {
         (!self.is_exempt() && !self.has_session()).then_some(self.due_at)
     }
 
+    /// When the session ends, if there is one.
+    pub fn ends_at(&self) -> Option<Instant> {
+        self.session.map(|it| it.ends_at)
+    }
+
     /// Why the connection closes instead of serving this request.
     pub fn objection(&self, turn: &Turn, request: &Request) -> Option<CloseReason> {
         let has_ended = self.session.is_some_and(|it| it.ends_at <= turn.now.mono);
@@ -225,6 +233,10 @@ impl Login {
     /// Takes the message of a SaslAuthenticate request.
     pub fn message(&mut self, turn: &Turn, message: &[u8]) -> Result<Step, Failure> {
         let security = turn.image.security();
+        // `net` bounds the frames of a connection's first login, but not those of a renewal.
+        if message.len() > MESSAGE_BYTES_MAX {
+            return Err("the SASL message is too long".into());
+        }
         match (
             std::mem::replace(&mut self.stage, Stage::Failed),
             self.mechanism,

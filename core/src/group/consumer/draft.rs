@@ -204,7 +204,7 @@ impl<'a> Draft<'a> {
         if changed || self.subscribed.checked != Some((image.offset(), self.group.epoch())) {
             let before = self.group.epoch.unwrap_or_default();
             let topics_hash = match resolved && !planted!(step, NewPartitionsKeepGroupEpoch) {
-                true => self.subscribed.hash(image, &self.group),
+                true => self.subscribed.hash(step, &self.group),
                 false => before.topics_hash,
             };
             if changed || topics_hash != before.topics_hash {

@@ -149,8 +149,15 @@ impl Subscribed {
             .collect()
     }
 
-    /// What this member reads. Its regular expression matches only the topics that it may describe.
+    /// What this member reads.
     pub(super) fn of_member(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
+        let mut topics = self.visible_matches(step, member);
+        topics.extend(self.topics(step.image(), &member.topic_names, []));
+        topics
+    }
+
+    /// The topics that match this member's regular expression, and that it may describe.
+    fn visible_matches(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
         let (image, identity) = (
             step.image(),
             Identity::from_texts(&member.principal, &member.address),
@@ -163,20 +170,28 @@ impl Subscribed {
                 authorizer.permits(AclOperation::Describe, AclResourceType::Topic, name(id))
             });
         }
-        topics.extend(self.topics(image, &member.topic_names, []));
         topics
     }
 
-    /// Changes when a topic that the group reads comes, goes or grows, or when its expressions may match other topics
-    /// because rights have changed.
-    pub(super) fn hash(&self, image: &Image, group: &ConsumerGroup) -> i64 {
-        let mut hasher = SipHasher13::new();
-        for (id, partitions) in self.topics(image, group.topics.keys(), group.patterns.keys()) {
-            hasher.write(&id.0);
-            hasher.write(&partitions.to_be_bytes());
-        }
-        if !group.patterns.is_empty() && image.security().mode() == AuthorizerMode::Enforce {
-            hasher.write(&image.security().fingerprint().to_be_bytes());
+    /// Changes when a topic that the group reads comes, goes or grows. A topic that no member may see must not change
+    /// it, because the members would learn of that topic from their epoch.
+    pub(super) fn hash(&self, step: &Step, group: &ConsumerGroup) -> i64 {
+        let (image, mut hasher) = (step.image(), SipHasher13::new());
+        let mut add = |topics: BTreeMap<Uuid, u32>| {
+            for (id, partitions) in topics {
+                hasher.write(&id.0);
+                hasher.write(&partitions.to_be_bytes());
+            }
+        };
+        if image.security().mode() == AuthorizerMode::Enforce {
+            add(self.topics(image, group.topics.keys(), []));
+            let members = group.members.values().filter(|it| it.topic_regex.is_some());
+            let distinct = members.map(|it| ((&it.topic_regex, &it.principal, &it.address), it));
+            for member in BTreeMap::from_iter(distinct).into_values() {
+                add(self.visible_matches(step, member));
+            }
+        } else {
+            add(self.topics(image, group.topics.keys(), group.patterns.keys()));
         }
         hasher.finish() as i64
     }
