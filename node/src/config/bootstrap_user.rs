@@ -1,11 +1,12 @@
 //! Reads `--bootstrap-user` and `--bootstrap-password-file`, which name a cluster's first superuser.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use seedlog_core::principal::{Principal, USER_NAME_MAX};
 use seedlog_core::secret::Secret;
+
+use crate::config::file;
 
 const PASSWORD_BYTES_MAX: usize = 4096;
 
@@ -40,22 +41,15 @@ pub fn user_name(text: &str) -> Result<String, String> {
 
 /// Reads a password without the line end and the byte order mark that editors add.
 pub fn read_password(path: &Path) -> Result<Secret, PasswordError> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| {
-            file.take(2 * PASSWORD_BYTES_MAX as u64)
-                .read_to_end(&mut bytes)
-        })
-        .map_err(|source| PasswordError::Read {
-            path: path.into(),
-            source,
-        })?;
+    let bytes = file::read(path, 2 * PASSWORD_BYTES_MAX).map_err(|source| PasswordError::Read {
+        path: path.into(),
+        source,
+    })?;
     let text = std::str::from_utf8(&bytes).unwrap_or_default();
     let line = text
         .trim_start_matches('\u{feff}')
         .trim_end_matches(['\r', '\n']);
-    let fits =
-        (1..=PASSWORD_BYTES_MAX).contains(&line.len()) && bytes.len() < 2 * PASSWORD_BYTES_MAX;
+    let fits = (1..=PASSWORD_BYTES_MAX).contains(&line.len());
     match fits && !line.contains(['\n', '\0']) {
         true => Ok(Secret::new(line.as_bytes())),
         false => Err(PasswordError::Invalid(path.into())),

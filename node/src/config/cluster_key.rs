@@ -1,12 +1,12 @@
 //! Reads `--cluster-key-file`, the shared secret that authenticates nodes to each other.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use tracing::Level;
 
 use crate::config::encoding::Encoding;
+use crate::config::file;
 use crate::logging::writer::log;
 use crate::server::peers::Key;
 
@@ -30,13 +30,14 @@ pub enum KeyError {
 ///
 /// A byte order mark stays part of the key. Dropping it would split a running cluster during an upgrade.
 pub fn read_key(path: &Path) -> Result<Key, KeyError> {
-    let (name, mut bytes) = (path.display(), Vec::new());
-    File::open(path)
-        .and_then(|file| file.take(KEY_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|source| KeyError::Read {
+    let name = path.display();
+    let bytes = file::read(path, KEY_MAX).map_err(|source| match source.kind() {
+        io::ErrorKind::FileTooLarge => KeyError::Length(path.into()),
+        _ => KeyError::Read {
             path: path.into(),
             source,
-        })?;
+        },
+    })?;
     if let Some((encoding, _)) = Encoding::marked(&bytes) {
         let warning = format!(
             "{name}: the file starts with a {encoding} byte order mark, which counts as part of the cluster key; \
@@ -45,7 +46,7 @@ pub fn read_key(path: &Path) -> Result<Key, KeyError> {
         log(Level::WARN, &warning);
     }
     match bytes.trim_ascii() {
-        key if key.len() >= KEY_MIN && bytes.len() <= KEY_MAX => Ok(Key(key.into())),
+        key if key.len() >= KEY_MIN => Ok(Key(key.into())),
         _ => Err(KeyError::Length(path.into())),
     }
 }

@@ -1,14 +1,15 @@
 //! Reads the public keys of a token issuer from a JSON Web Key Set (RFC 7517).
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-const FILE_BYTES_MAX: u64 = 1 << 20;
+use crate::config::file;
+
+const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// The file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -97,13 +98,10 @@ impl Jwk {
 
 /// Reads the usable keys of a file: at least one.
 pub fn read_jwks(path: &Path) -> Result<Vec<Jwk>, JwksError> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut bytes))
-        .map_err(|source| JwksError::Read {
-            path: path.into(),
-            source,
-        })?;
+    let bytes = file::read(path, FILE_BYTES_MAX).map_err(|source| JwksError::Read {
+        path: path.into(),
+        source,
+    })?;
     let set: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let keys = Vec::from_iter(
         set["keys"]

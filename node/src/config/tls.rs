@@ -1,34 +1,21 @@
 //! Reads the broker's certificate, its key and the authorities of its clients, and reads them again when they change.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::{RootCertStore, ServerConfig};
-use seedlog_core::secret::Secret;
+use rustls::ServerConfig;
 use tracing::Level;
 
+use crate::config::pem::{provider, PemError, PemFile};
 use crate::logging::line::Line;
-
-const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The files cannot be used. No message quotes their contents, which may be a key.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("{path}: {source}")]
-    Read { path: PathBuf, source: io::Error },
-    #[error("{0}: expected certificates in PEM format")]
-    NoCertificate(PathBuf),
-    #[error("{0}: expected a private key in PEM format, without a passphrase")]
-    NoKey(PathBuf),
-    #[error("{0}: a certificate cannot serve as an authority")]
-    NoAuthority(PathBuf),
+    #[error(transparent)]
+    Pem(#[from] PemError),
     #[error("{key} is not the key of the first certificate in {cert}")]
     Mismatch { cert: PathBuf, key: PathBuf },
     #[error("cannot use {cert} with {key}: {source}")]
@@ -52,9 +39,9 @@ pub struct TlsFiles {
 /// What the files hold. Comparing contents also notices a swapped symlink, as Kubernetes uses.
 #[derive(Clone, Debug, PartialEq)]
 struct Contents {
-    cert: Vec<u8>,
-    key: Secret,
-    client_ca: Option<Vec<u8>>,
+    cert: PemFile,
+    key: PemFile,
+    client_ca: Option<PemFile>,
 }
 
 /// The configurations of the listeners without and with client certificates.
@@ -64,51 +51,25 @@ struct Configs {
     mtls: Option<Arc<ServerConfig>>,
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    let source = match read {
-        Ok(size) if size as u64 <= FILE_BYTES_MAX => return Ok(bytes),
-        Ok(_) => io::ErrorKind::FileTooLarge.into(),
-        Err(error) => error,
-    };
-    Err(TlsError::Read {
-        path: path.into(),
-        source,
-    })
-}
-
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    all.ok()
-        .filter(|it| !it.is_empty())
-        .ok_or_else(|| TlsError::NoCertificate(path.into()))
-}
-
-#[allow(
-    deprecated,
-    reason = "ring lacks post-quantum key exchange, but builds without cmake"
-)]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
-fn client_verifier(path: &Path, pem: &[u8]) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let mut roots = RootCertStore::empty();
-    let (_, unusable) = roots.add_parsable_certificates(certificates(path, pem)?);
+fn client_verifier(file: &PemFile) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
+    let roots = file.roots()?;
+    let are_all_valid = roots.len() == file.certificates()?.len();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build();
     verifier
         .ok()
-        .filter(|_| unusable == 0)
-        .ok_or_else(|| TlsError::NoAuthority(path.into()))
+        .filter(|_| are_all_valid)
+        .ok_or_else(|| file.error("a certificate cannot serve as an authority"))
 }
 
 impl TlsFiles {
-    fn read(&self) -> Result<Contents, TlsError> {
+    fn read(&self) -> Result<Contents, PemError> {
+        let client_ca = self.client_ca.as_ref();
         Ok(Contents {
-            cert: read(&self.cert)?,
-            key: Secret::new(&read(&self.key)?),
-            client_ca: self.client_ca.as_deref().map(read).transpose()?,
+            cert: PemFile::read("the certificate", &self.cert)?,
+            key: PemFile::read("the key", &self.key)?,
+            client_ca: client_ca
+                .map(|it| PemFile::read("the client CA", it))
+                .transpose()?,
         })
     }
 
@@ -116,10 +77,10 @@ impl TlsFiles {
         let tls = self
             .config(contents, WebPkiClientVerifier::no_client_auth())?
             .into();
-        let Some((path, pem)) = self.client_ca.as_ref().zip(contents.client_ca.as_ref()) else {
+        let Some(client_ca) = &contents.client_ca else {
             return Ok(Configs { tls, mtls: None });
         };
-        let mut mtls = self.config(contents, client_verifier(path, pem)?)?;
+        let mut mtls = self.config(contents, client_verifier(client_ca)?)?;
         // A resumed session would skip the check of a certificate that has expired since.
         mtls.session_storage = Arc::new(NoServerSessionStorage {});
         mtls.send_tls13_tickets = 0;
@@ -134,9 +95,7 @@ impl TlsFiles {
         contents: &Contents,
         clients: Arc<dyn ClientCertVerifier>,
     ) -> Result<ServerConfig, TlsError> {
-        let chain = certificates(&self.cert, &contents.cert)?;
-        let key = PrivateKeyDer::from_pem_slice(contents.key.expose());
-        let key = key.map_err(|_| TlsError::NoKey(self.key.clone()))?;
+        let (chain, key) = (contents.cert.certificates()?, contents.key.key()?);
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports TLS 1.2 and 1.3")

@@ -16,7 +16,7 @@ use crate::client::groups::lag;
 use crate::logging::escape;
 use crate::metrics::options::{Detail, SeriesLimits};
 use crate::metrics::page::Page;
-use crate::server::event::{Event, MetricsQuery, Partition};
+use crate::server::event::{Event, Partition, Query};
 
 /// The number of groups per request, which keeps the responses small.
 const GROUPS_AT_ONCE: usize = 100;
@@ -102,16 +102,16 @@ struct Broker<'a>(&'a UnboundedSender<Event>);
 impl Broker<'_> {
     fn send_query<T>(
         &self,
-        query: impl FnOnce(std::sync::mpsc::Sender<T>) -> MetricsQuery,
+        query: impl FnOnce(std::sync::mpsc::Sender<T>) -> Query,
     ) -> Receiver<T> {
         let (response, responses) = channel();
         // A shard that is gone drops the sender.
-        let _ = self.0.send(Event::MetricsQuery(query(response)));
+        let _ = self.0.send(Event::Query(query(response)));
         responses
     }
 
     fn call(&self, request: Request) -> Result<Response, ScrapeError> {
-        let responses = self.send_query(|response| MetricsQuery::Call(Box::new(request), response));
+        let responses = self.send_query(|response| Query::Call(Box::new(request), response));
         let response = responses.recv_timeout(RESPONSE_TIMEOUT);
         response.map_err(|_| ScrapeError::Timeout)
     }
@@ -207,8 +207,7 @@ impl Broker<'_> {
     }
 
     fn high_watermarks(&self, partitions: BTreeSet<Partition>) -> BTreeMap<Partition, i64> {
-        let responses =
-            self.send_query(|it| MetricsQuery::HighWatermarks(Vec::from_iter(partitions), it));
+        let responses = self.send_query(|it| Query::HighWatermarks(Vec::from_iter(partitions), it));
         std::iter::from_fn(|| responses.recv_timeout(LEADER_TIMEOUT).ok()).collect()
     }
 }

@@ -22,7 +22,7 @@ use crate::metrics::process::{write_log, write_process};
 use crate::metrics::report::{PartitionReport, ReplicasReport, ShardReport};
 use crate::metrics::requests::{RequestCounts, Traffic};
 use crate::metrics::syncs::{SyncCounts, KINDS};
-use crate::server::event::{Event, MetricsQuery};
+use crate::server::event::{Event, Query};
 use crate::server::health::Health;
 
 /// How long a scrape waits for the shards' reports, and for the groups. Prometheus gives up after 10 s.
@@ -126,7 +126,7 @@ async fn shard_reports(health: &Health, limits: SeriesLimits) -> (Vec<ShardRepor
     let asked = Vec::from_iter(health.shards.borrow().iter().map(|shard| {
         let (sender, receiver) = oneshot::channel();
         // A shard that is gone drops the sender.
-        let _ = shard.send(Event::MetricsQuery(MetricsQuery::Report(limits, sender)));
+        let _ = shard.send(Event::Query(Query::Report(limits, sender)));
         receiver
     }));
     let (count, deadline, mut reports) = (asked.len(), Instant::now() + SHARDS_TIMEOUT, Vec::new());

@@ -132,6 +132,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn of_equal_addresses_the_oldest_connection_that_has_not_authenticated_is_closed() {
+        let admission = Admission::new(9, 2);
+        let admit = |host| {
+            admission
+                .admit(IpAddr::from([10, 0, 0, host]), true)
+                .expect("admitted")
+        };
+        let user = admit(3);
+        user.set_authenticated();
+        let [oldest, second, third] = [3, 1, 4].map(admit);
+        let mut context = Context::from_waker(Waker::noop());
+        let evicted = [user, oldest, second, third]
+            .map(|it| pin!(it.evicted()).poll(&mut context).is_ready());
+        assert_eq!(evicted, [false, true, false, false]);
+    }
+
+    #[test]
     fn a_flood_evicts_its_own_oldest_connections() {
         let admission = Admission::new(4, 3);
         let admit = |host| admission.admit(IpAddr::from([10, 0, 0, host]), true);

@@ -19,7 +19,7 @@ use crate::logging::line::Line;
 use crate::logging::rate_limit::LogOnce;
 use crate::random;
 use crate::server::error::ServerError;
-use crate::server::event::{Event, MetricsQuery};
+use crate::server::event::{Event, Query};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -57,9 +57,9 @@ fn submit(request: &Request, shard: &Shard) -> Result<bool, ServerError> {
     let mut waits = LogOnce::default();
     loop {
         let (caller, responses) = channel();
-        let call = MetricsQuery::Call(Box::new(request.clone()), caller);
+        let call = Query::Call(Box::new(request.clone()), caller);
         shard
-            .send(Event::MetricsQuery(call))
+            .send(Event::Query(call))
             .or(Err(ServerError::ShardsGone))?;
         if let Ok(Response::AlterUserScramCredentials(mut response)) = responses.recv() {
             let Some(result) = response.results.pop() else {

@@ -1,5 +1,5 @@
 //! The messages that other threads send to a shard's thread: disk and CPU completions, messages from other shards and
-//! brokers, new connections, and metrics queries.
+//! brokers, new connections, and queries from inside the process.
 
 use std::sync::mpsc::Sender;
 
@@ -27,8 +27,8 @@ pub enum Event {
     Peer(Box<Datagram>, OwnedSemaphorePermit),
     /// A client connected.
     Accepted(Box<Accepted>),
-    /// A query from the metrics port.
-    MetricsQuery(MetricsQuery),
+    /// A query from the metrics port or the bootstrap.
+    Query(Query),
     /// Asks whether the shard's metadata has superusers or an authorizer mode.
     HasAuthorizer(Sender<bool>),
 }
@@ -49,10 +49,10 @@ pub struct Accepted {
 /// A topic's name and a partition's index.
 pub type Partition = (String, i32);
 
-/// A query that the metrics port sends to a shard.
+/// A query that another thread of the broker sends to a shard.
 #[derive(Debug)]
-pub enum MetricsQuery {
-    /// A Kafka request, handled as if a client had sent it.
+pub enum Query {
+    /// A Kafka request, handled as if a client with every right had sent it.
     Call(Box<Request>, Sender<Response>),
     /// The high watermarks of these partitions, from any broker. The shard drops the sender after the last.
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use seedlog_core::config::ClientListener;
 use tracing::Level;
 
+use crate::client::routing::join_host_port;
 use crate::disk::data_dir::DataDir;
 use crate::disk::last_run::RunState;
 use crate::logging::line::Line;
@@ -72,10 +73,7 @@ impl<'a> Run<'a> {
                 format!("the last run failed: {reason}"),
             ),
         };
-        let address = |(host, port): &(String, u16)| match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
-        };
+        let address = |(host, port): &(String, u16)| join_host_port(host, (*port).into());
         let node = data_dir.stamp.node.0;
         Line::event(
             level,

@@ -1,7 +1,7 @@
 //! Checks the passwords of PLAIN and the tokens of OAUTHBEARER on one thread.
 //!
-//! A check takes milliseconds, and any stranger can ask for one. So it runs neither on a shard nor in the CPU pool, and
-//! the client addresses take turns.
+//! A check takes milliseconds, and any unauthenticated client can ask for one. So it runs neither on a shard nor in the
+//! CPU pool, and the client addresses take turns.
 
 use std::collections::VecDeque;
 use std::io;

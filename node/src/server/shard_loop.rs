@@ -29,7 +29,7 @@ use crate::logging::events;
 use crate::metrics::report::ShardReport;
 use crate::metrics::shard_queries::PendingQueries;
 use crate::random;
-use crate::server::event::{Accepted, Event, MetricsQuery};
+use crate::server::event::{Accepted, Event, Query};
 use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
 use crate::server::logins::Logins;
@@ -253,7 +253,7 @@ impl ShardLoop {
                     self.shard.handle(now, input, out)
                 }
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
-                Event::MetricsQuery(query) => self.handle_query(now, query, out),
+                Event::Query(query) => self.handle_query(now, query, out),
                 Event::Accepted(accepted) => self.accept(now, *accepted, out),
                 Event::HasAuthorizer(caller) => {
                     let authorizer = self.shard.image().map(|it| it.security().authorizer());
@@ -290,9 +290,9 @@ impl ShardLoop {
         }
     }
 
-    fn handle_query(&mut self, now: Now, query: MetricsQuery, out: &mut Effects) {
+    fn handle_query(&mut self, now: Now, query: Query, out: &mut Effects) {
         match query {
-            MetricsQuery::Call(request, caller) => {
+            Query::Call(request, caller) => {
                 let (conn, call, request) = (self.new_conn(), RequestId(0), *request);
                 self.queries.register(conn, caller);
                 let origin = Box::new(Origin {
@@ -313,11 +313,11 @@ impl ShardLoop {
                     out,
                 );
             }
-            MetricsQuery::HighWatermarks(partitions, responses) => out.peers.extend(
+            Query::HighWatermarks(partitions, responses) => out.peers.extend(
                 self.queries
                     .request_high_watermarks(&self.shard, partitions, responses),
             ),
-            MetricsQuery::Report(limits, scrape) => {
+            Query::Report(limits, scrape) => {
                 // The scrape may have timed out while the shard stalled.
                 let counters = self
                     .reporter

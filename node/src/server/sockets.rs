@@ -31,7 +31,7 @@ const PREFIX_BYTES: usize = 4 << 10;
 /// A connection may buffer this many bytes even when the receive budget is used up, so small requests always get
 /// through.
 const SMALL_BYTES: usize = 16 << 10;
-/// The size of one read before the login, so that a stranger buffers little beyond one frame.
+/// The size of one read before the login, so that an unauthenticated client buffers little beyond one frame.
 const LOGIN_READ_BYTES: usize = 4 << 10;
 /// The maximum number of slices in one write.
 const SLICES: usize = 64;

@@ -200,7 +200,7 @@ fn the_first_superuser_logs_in_with_each_mechanism_and_nobody_else_is_served() {
             "client_address=127.0.0.1",
         ]);
     }
-    assert_eq!(plaintext(&broker).create("stranger"), None);
+    assert_eq!(plaintext(&broker).create("anonymous"), None);
     let log = site.logged(&[
         "event=admin_request",
         "principal=User:admin",
@@ -289,8 +289,8 @@ fn a_quota_for_a_client_id_pauses_and_releases_its_connection() {
 }
 
 #[test]
-fn the_oldest_stranger_makes_room_and_a_user_stays() {
-    let site = Site::new("strangers");
+fn the_oldest_unauthenticated_client_makes_room_and_a_user_stays() {
+    let site = Site::new("unauthenticated");
     let limits = "--config max.unauthenticated.connections=1 --config connection.authentication.timeout.ms=600000";
     let broker = site.start(SASL, &format!("{BOOTSTRAP} {limits}"));
     let mut user = plaintext(&broker);

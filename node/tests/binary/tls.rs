@@ -136,12 +136,12 @@ fn unusable_files_stop_the_start() {
         (
             "tls",
             "--tls-cert key --tls-key key",
-            "key: expected certificates",
+            "key: the file has no PEM certificate",
         ),
         (
             "tls",
             "--tls-cert cert --tls-key cert",
-            "cert: expected a private key",
+            "cert: the file has no unencrypted PEM private key",
         ),
     ] {
         let output = refused(&output_of(&mut site.command(options, more)));
