@@ -1,4 +1,6 @@
 //! `ssl.principal.mapping.rules`: turns the subject of a client's certificate into a user's name.
+//!
+//! `node/fuzz` compiles this file by itself, so it imports nothing else of the node.
 
 use regex_lite::Regex;
 

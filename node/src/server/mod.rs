@@ -13,6 +13,7 @@ pub mod event;
 mod handshakes;
 pub mod health;
 pub mod journal_startup;
+pub mod jwt;
 pub mod lifecycle;
 pub mod logins;
 pub mod memory;

@@ -11,7 +11,8 @@ use crate::config::bootstrap_user::{read_password, user_name, BootstrapUser};
 use crate::config::listeners::Listener;
 use crate::config::tls::{Tls, TlsFiles};
 use crate::logging::audit_file;
-use crate::server::tokens::{TokenRules, Tokens};
+use crate::server::jwt::TokenRules;
+use crate::server::tokens::Tokens;
 
 #[derive(Args, Debug)]
 pub struct SecurityFlags {
@@ -87,13 +88,15 @@ impl SecurityFlags {
         else {
             return Ok(None);
         };
-        Ok(Some(Tokens::load(TokenRules {
+        Ok(Some(Tokens::load(
             jwks_file,
-            issuer: self.oauth_issuer.clone().unwrap_or_default(),
-            audience: self.oauth_audience.clone().unwrap_or_default(),
-            user_claim: self.oauth_user_claim.clone(),
-            user_prefix: self.oauth_user_prefix.clone().unwrap_or_default(),
-        })?))
+            TokenRules {
+                issuer: self.oauth_issuer.clone().unwrap_or_default(),
+                audience: self.oauth_audience.clone().unwrap_or_default(),
+                user_claim: self.oauth_user_claim.clone(),
+                user_prefix: self.oauth_user_prefix.clone().unwrap_or_default(),
+            },
+        )?))
     }
 
     /// Reads the certificates.
