@@ -33,7 +33,7 @@ pub const TARGETS: &[Target] = &[
         name: "subjects",
         run: subjects::run,
         // Only a mapping rule needs this much, for the states and groups of its pattern.
-        memory: 48 << 20,
+        memory: 16 << 20,
         memory_per_byte: 256,
     },
 ];

@@ -2,10 +2,14 @@
 //!
 //! `node/fuzz` compiles this file by itself, so it imports nothing else of the node.
 
-use regex_lite::Regex;
+use regex_lite::{Regex, RegexBuilder};
 
 /// One rule and its comma. A backslash escapes a slash in the pattern and in the replacement.
 const RULE: &str = r"^(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,\s*|$)";
+
+/// A match takes memory for each group in each state of the compiled pattern, so both are bounded.
+const COMPILED_BYTES_MAX: usize = 128 << 10;
+const GROUPS_MAX: usize = 32;
 
 #[derive(Clone, Debug)]
 enum Rule {
@@ -60,8 +64,12 @@ fn replacement(java: &str, pattern: &Regex) -> Result<String, String> {
 impl Rule {
     fn new(pattern: &str, java_replacement: &str, case: &str) -> Result<Rule, String> {
         // The pattern must compile by itself, or a stray parenthesis could escape the anchors.
-        let whole = Regex::new(pattern).and_then(|_| Regex::new(&format!("^(?:{pattern})$")));
+        let compile = |it: &str| RegexBuilder::new(it).size_limit(COMPILED_BYTES_MAX).build();
+        let whole = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
         let whole = whole.map_err(|error| format!("cannot compile {pattern}: {error}"))?;
+        if whole.captures_len() - 1 > GROUPS_MAX {
+            return Err(format!("{pattern} has more than {GROUPS_MAX} groups"));
+        }
         Ok(Rule::Replace {
             replacement: replacement(java_replacement, &whole)?,
             whole,
@@ -125,6 +133,15 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_may_bound_the_length_of_each_part() {
+        let rules = PrincipalRules::parse("RULE:CN=([^,]{1,255}),OU=([^,]{1,255})/$1@$2/");
+        assert_eq!(
+            rules.expect("valid").apply("CN=a,OU=b").as_deref(),
+            Some("a@b")
+        );
+    }
+
+    #[test]
     fn a_malformed_rule_is_refused() {
         for text in [
             "",
@@ -134,6 +151,8 @@ mod tests {
             "RULE:a)|(b/c/",
             "RULE:(a)/$2/",
             "RULE:(?=a)/b/",
+            "RULE:(a{99}){99}/b/",
+            &format!("RULE:{}/b/", "(a)".repeat(33)),
         ] {
             assert!(PrincipalRules::parse(text).is_err(), "{text}");
         }
