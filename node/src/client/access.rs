@@ -3,10 +3,13 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
+use seedlog_core::sasl::ScramHash;
+use seedlog_core::secret::Secret;
 
 use crate::client::cluster::call;
 use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
+use crate::random::{self, RandomError};
 
 /// Describes one user, or all of them in the order of their names.
 pub fn users(client: &mut Client, name: Option<&str>) -> Result<Vec<DescribedUser>, ClientError> {
@@ -200,4 +203,23 @@ pub fn alter_quotas(client: &mut Client, changes: QuotaChanges) -> Result<(), Cl
     entries
         .iter()
         .try_for_each(|it| check_code(it.error, "quotas", it.error_message.as_deref()))
+}
+
+/// Builds a user's new credential, with a random salt.
+pub fn upsertion(
+    name: &str,
+    password: &Secret,
+    hash: ScramHash,
+    iterations: i32,
+) -> Result<CredentialUpsertion, RandomError> {
+    let mut salt = vec![0; 32];
+    random::fill(&mut salt)?;
+    let salted = hash.salted_password(password.expose(), &salt, iterations.unsigned_abs());
+    Ok(CredentialUpsertion {
+        name: name.into(),
+        mechanism: hash.code(),
+        iterations,
+        salt: salt.into(),
+        salted_password: salted.expose().to_vec().into(),
+    })
 }

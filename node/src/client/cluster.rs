@@ -9,8 +9,13 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
 use crate::client::error::{check_code, ClientError, ClientErrorKind};
-use crate::client::routing::Client;
+use crate::client::routing::{join_host_port, Client};
 use crate::client::topics::topic_ref;
+
+/// A broker's address, as `--bootstrap` takes it.
+pub fn address_of(broker: &DescribedBroker) -> String {
+    join_host_port(broker.host.as_deref().unwrap_or_default(), broker.port)
+}
 
 /// The timeout of requests that the controller handles.
 pub const TIMEOUT_MS: i32 = 15_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
-use seedlog_core::ids::Uuid;
+use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::routing::Client;
@@ -200,15 +200,34 @@ pub fn alter_configs(
         resource_name: topic.unwrap_or_default().into(),
         configs: configs.to_vec(),
     });
+    alter_resources(client, resources.collect())
+}
+
+/// Changes one config of one node.
+pub fn alter_node_config(
+    client: &mut Client,
+    node: NodeId,
+    change: ConfigChange,
+) -> Result<(), ClientError> {
+    let resource = ConfigChanges {
+        resource_type: RESOURCE_BROKER,
+        resource_name: node.0.to_string(),
+        configs: vec![change],
+    };
+    alter_resources(client, vec![resource])
+}
+
+fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result<(), ClientError> {
     let request = IncrementalAlterConfigsRequest {
-        resources: resources.collect(),
+        resources,
         validate_only: false,
     };
     match client.call(&Request::IncrementalAlterConfigs(request))? {
         Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
             let what = match it.resource_type {
                 RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
-                _ => "all brokers",
+                _ if it.resource_name.is_empty() => "all brokers",
+                _ => &format!("node {}", it.resource_name),
             };
             check_code(it.error, what, it.error_message.as_deref())
         }),

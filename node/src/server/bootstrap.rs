@@ -4,7 +4,6 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
@@ -13,11 +12,11 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::Level;
 
+use crate::client::access::upsertion;
 use crate::config::bootstrap_user::BootstrapUser;
 use crate::logging::audit_file;
 use crate::logging::line::Line;
 use crate::logging::rate_limit::LogOnce;
-use crate::random;
 use crate::server::error::ServerError;
 use crate::server::event::{Event, Query};
 
@@ -26,23 +25,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 type Shard = UnboundedSender<Event>;
 
 fn request(user: &BootstrapUser) -> Result<Request, ServerError> {
-    let mut upsertions = Vec::new();
-    for hash in ScramHash::ALL {
-        let (mut salt, iterations) = ([0; 32], *ITERATIONS.start());
-        random::fill(&mut salt)?;
-        let salted = hash.salted_password(user.password.expose(), &salt, iterations.unsigned_abs());
-        upsertions.push(CredentialUpsertion {
-            name: user.name.clone(),
-            mechanism: hash.code(),
-            iterations,
-            salt: Bytes::copy_from_slice(&salt),
-            salted_password: Bytes::copy_from_slice(salted.expose()),
-        });
-    }
+    let upsertions =
+        ScramHash::ALL.map(|it| upsertion(&user.name, &user.password, it, *ITERATIONS.start()));
     Ok(Request::AlterUserScramCredentials(
         AlterUserScramCredentialsRequest {
             deletions: Vec::new(),
-            upsertions,
+            upsertions: upsertions.into_iter().collect::<Result<_, _>>()?,
             bootstrap: if user.resets {
                 BOOTSTRAP_RESET
             } else {
@@ -97,6 +85,7 @@ fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
     let has_changed = submit(&request(user)?, &shards[0])?;
     shards.iter().try_for_each(wait_until_applied)?;
     let (level, result, text) = match (has_changed, user.resets) {
+        (true, true) if user.is_generated => (Level::INFO, "reset", "set the superuser's password from its file"),
         (true, true) => (Level::WARN, "reset", "set the superuser's password; remove --bootstrap-reset, or every start sets it again"),
         (true, false) => (Level::INFO, "created", "created the first superuser; the cluster enforces ACLs"),
         (false, _) => (Level::INFO, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing"),

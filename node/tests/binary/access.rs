@@ -62,7 +62,7 @@ fn users_are_set_listed_and_deleted() {
             broker,
             "user set a --password-file /dev/zero",
             1,
-            "longer than",
+            "larger than",
         );
         assert_fails(broker, "user set a --iterations 1", 2, "4096 to 16384");
     });

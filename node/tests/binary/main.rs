@@ -9,6 +9,7 @@ mod check;
 mod cluster;
 mod command_config;
 mod commands;
+mod dev_secure;
 mod doctor;
 mod export;
 mod formats;

@@ -336,7 +336,7 @@ fn a_start_that_would_be_insecure_is_refused() {
         (
             SASL,
             "--bootstrap-user a --bootstrap-password-file empty",
-            "empty: the file must hold a password",
+            "empty: the password is empty",
         ),
     ] {
         let output = failed(&output_of(&mut site.command(options, more)));

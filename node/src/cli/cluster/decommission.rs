@@ -14,10 +14,10 @@ use super::obstacles::{awaited_broker, of_drain, Obstacles};
 use super::rebalance::{delete, rate, set};
 use crate::cli::error::CommandError;
 use crate::cli::output::{bar_of, ids, Output};
-use crate::client::cluster::{self, call, Partitions};
-use crate::client::error::{check_code, with_retries, ClientError};
-use crate::client::routing::{join_host_port, Client};
-use crate::client::topics::alter_configs;
+use crate::client::cluster::{self, address_of, Partitions};
+use crate::client::error::{with_retries, ClientError};
+use crate::client::routing::Client;
+use crate::client::topics::{alter_configs, alter_node_config};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -46,14 +46,14 @@ pub fn decommission(
     let (node, id) = (NodeId(options.node), options.node);
     let say = |text: &str| output.print_line(text, json!({"message": text}));
     if options.cancel {
-        mark(client, node, delete(DECOMMISSIONING))?;
+        alter_node_config(client, node, delete(DECOMMISSIONING))?;
         return say(&format!("node {id} stays in the cluster"));
     }
     check_space(client, node)?;
     if let Some(rate) = options.throttle {
         alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
     }
-    mark(client, node, set(DECOMMISSIONING, true))?;
+    alter_node_config(client, node, set(DECOMMISSIONING, true))?;
     say(&format!(
         "node {id} is being decommissioned; the controller goes on if this command ends"
     ))?;
@@ -92,26 +92,6 @@ fn check_space(client: &mut Client, node: NodeId) -> Result<(), CommandError> {
         ))),
         None => Ok(()),
     }
-}
-
-fn mark(client: &mut Client, node: NodeId, change: ConfigChange) -> Result<(), ClientError> {
-    let resource = ConfigChanges {
-        resource_type: RESOURCE_BROKER,
-        resource_name: node.0.to_string(),
-        configs: vec![change],
-    };
-    let request = IncrementalAlterConfigsRequest {
-        resources: vec![resource],
-        validate_only: false,
-    };
-    let results = call!(client, IncrementalAlterConfigs, request).results;
-    let what = format!("node {}", node.0);
-    let mut results = results.iter();
-    results.try_for_each(|it| check_code(it.error, &what, it.error_message.as_deref()))
-}
-
-fn address_of(broker: &DescribedBroker) -> String {
-    join_host_port(broker.host.as_deref().unwrap_or_default(), broker.port)
 }
 
 /// Whether the node is marked, and then the quorum and all partitions. In this order, a node that has lost its mark and is

@@ -29,7 +29,7 @@ impl Member<'_> {
     }
 
     fn address(&self) -> Option<String> {
-        (self.broker).map(|it| format!("{}:{}", it.host.as_deref().unwrap_or_default(), it.port))
+        self.broker.map(cluster::address_of)
     }
 
     fn rack(&self) -> Option<&str> {

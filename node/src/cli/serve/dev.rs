@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use seedlog_core::ids::NodeId;
+use tracing::Level;
 
 use super::flags::BrokerFlags;
-use super::process::{print_banner, run_broker};
+use super::process::{examples, print_banner};
 use super::start::{bind, BROKERS_MAX};
+use super::{dev_files, dev_secure};
 use crate::cli::arguments::Arguments;
 use crate::cli::error::CommandError;
 use crate::config::listeners::{self, HostPort, Listener};
 use crate::disk::data_dir::stamp_of;
+use crate::logging::writer::log;
 use crate::random;
 use crate::server::broker;
 use crate::server::options::{Membership, Options};
@@ -29,6 +32,10 @@ pub struct Dev {
     /// Refuse to start unless the data directory already holds a broker's data. This guards against an unmounted disk.
     #[arg(long)]
     must_exist: bool,
+    /// Require TLS and a SCRAM login, and enforce ACLs. Keeps a certificate, a superuser's password and the settings for
+    /// clients in the subdirectory secure of --data.
+    #[arg(long, conflicts_with_all = ["listeners", "tls_cert", "bootstrap_user"])]
+    secure: bool,
     #[command(flatten)]
     pub flags: BrokerFlags,
 }
@@ -46,7 +53,7 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
         .listeners
         .push(Listener::unnamed(HostPort::loopback(given.port), None));
     options.listeners = listeners::checked(options.listeners)?;
-    if given.brokers == 1 {
+    let mut all = if given.brokers == 1 {
         let inside = (1..)
             .take_while(|id| broker_dir(&options.data, *id).is_dir())
             .count();
@@ -56,14 +63,32 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
                 options.data.display()
             )));
         }
-        return run_broker(options, None);
+        vec![options.clone()]
+    } else {
+        in_one_process(&options, given.brokers)?
+    };
+    if !given.secure && options.data.join(dev_files::NAME).is_dir() {
+        let text = "an earlier start with --secure has turned ACLs on, and they may deny every client; add --secure";
+        log(Level::WARN, text);
     }
-    let all = in_one_process(&options, given.brokers)?;
-    let data_dirs = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
+    let files = given
+        .secure
+        .then(|| dev_secure::secure(&mut all, &options.data))
+        .transpose()?;
+    let in_cluster = all.iter().filter(|it| it.cluster.is_some());
+    let data_dirs = Vec::from_iter(in_cluster.map(|it| it.data.display().to_string()));
     Ok(broker::run(all, move |addresses| {
         let rows = (1..).zip(addresses).zip(&data_dirs);
         let rows = rows.map(|((id, address), dir)| format!("  broker {id}  {address}  {dir}\n"));
-        print_banner(addresses[0], &options.data, &String::from_iter(rows));
+        let advice = match &files {
+            Some(files) => dev_secure::advice(files, addresses[0]),
+            None => examples(addresses[0]),
+        };
+        print_banner(
+            addresses[0],
+            &options.data,
+            &(String::from_iter(rows) + &advice),
+        );
     })?)
 }
 

@@ -4,6 +4,9 @@
 //! `process.rs` sets up the log, prints the banner and chooses the exit code.
 
 pub mod dev;
+mod dev_certificates;
+mod dev_files;
+mod dev_secure;
 pub mod flags;
 pub mod format;
 pub mod process;

@@ -35,29 +35,43 @@ pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), Co
     let data = options.data.clone();
     Ok(broker::run(vec![options], move |addresses| {
         when_ready.iter().for_each(|it| log(Level::INFO, it));
-        print_banner(addresses[0], &data, "");
+        print_banner(addresses[0], &data, &examples(addresses[0]));
     })?)
 }
 
-/// Prints the startup banner. Scripts parse its first line.
-pub fn print_banner(address: SocketAddr, data: &std::path::Path, table: &str) {
-    let me = std::env::current_exe().map_or("seedlog".into(), |path| path.display().to_string());
+/// Quotes a path for the shell, so that a command works when it is pasted.
+pub fn quoted(path: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
-    let me = match me.chars().all(plain) {
-        true => me,
-        // Quote the path, so that the commands work when they are pasted.
-        false => format!("'{}'", me.replace('\'', r"'\''")),
-    };
+    match path.chars().all(plain) {
+        true => path.into(),
+        false => format!("'{}'", path.replace('\'', r"'\''")),
+    }
+}
+
+/// The command that runs this program.
+pub fn program() -> String {
+    std::env::current_exe().map_or("seedlog".into(), |path| quoted(&path.display().to_string()))
+}
+
+/// The lines of the banner that show first commands.
+pub fn examples(address: SocketAddr) -> String {
+    let me = program();
     let to = match address.port() {
         9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
         _ => format!(" -b {address}"),
     };
-    let dir = data.display();
-    writer::write_banner(&format!(
-        "seedlog is ready on {address}, data in {dir}\n\
-         {table}try:\n  \
+    format!(
+        "try:\n  \
          {me} topic create clicks --partitions 3{to}\n  \
          echo 'user1:hello' | {me} produce clicks --key-separator :{to}\n  \
          {me} consume clicks --until-end{to}"
+    )
+}
+
+/// Prints the startup banner. Scripts parse its first line.
+pub fn print_banner(address: SocketAddr, data: &std::path::Path, rest: &str) {
+    let dir = data.display();
+    writer::write_banner(&format!(
+        "seedlog is ready on {address}, data in {dir}\n{rest}"
     ));
 }

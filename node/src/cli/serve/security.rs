@@ -64,6 +64,7 @@ impl SecurityFlags {
             name: name.clone(),
             password: read_password(file)?,
             resets: self.bootstrap_reset,
+            is_generated: false,
         }))
     }
 

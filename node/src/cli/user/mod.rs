@@ -4,7 +4,6 @@ mod password;
 
 use std::path::PathBuf;
 
-use bytes::Bytes;
 use clap::{Args, Subcommand};
 use seedlog_core::api::*;
 use seedlog_core::sasl::{Mechanism, ScramHash, ITERATIONS};
@@ -13,8 +12,7 @@ use serde_json::{json, Value};
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_json, print_rows, Output};
 use crate::cli::target::Target;
-use crate::client::access::{alter_credentials, users};
-use crate::random;
+use crate::client::access::{alter_credentials, upsertion, users};
 
 #[derive(Debug, Subcommand)]
 pub enum User {
@@ -91,23 +89,13 @@ pub fn run(command: &User, target: &Target, output: Output) -> Result<(), Comman
 
 fn set(options: &Set, target: &Target, output: Output) -> Result<(), CommandError> {
     let password = password::read(options.password_file.as_deref())?;
-    let mut upsertions = Vec::new();
-    for hash in options
+    let hashes = options
         .mechanism
-        .map_or(ScramHash::ALL.into(), |it| vec![it])
-    {
-        let mut salt = vec![0; 32];
-        random::fill(&mut salt)?;
-        let salted =
-            hash.salted_password(password.expose(), &salt, options.iterations.unsigned_abs());
-        upsertions.push(CredentialUpsertion {
-            name: options.name.clone(),
-            mechanism: hash.code(),
-            iterations: options.iterations,
-            salt: salt.into(),
-            salted_password: Bytes::copy_from_slice(salted.expose()),
-        });
-    }
+        .map_or(ScramHash::ALL.into(), |it| vec![it]);
+    let each = hashes
+        .into_iter()
+        .map(|it| upsertion(&options.name, &password, it, options.iterations));
+    let upsertions = each.collect::<Result<Vec<_>, _>>()?;
     alter_credentials(&mut target.connect()?, &[], &upsertions)?;
     print_change(
         "set",

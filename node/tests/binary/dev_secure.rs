@@ -1,0 +1,100 @@
+//! Tests of `seedlog dev --secure`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Stdio;
+
+use crate::process::*;
+
+/// Runs a command with the generated settings.
+fn as_admin(broker: &Broker, data: &Path, command: &str, input: &str) -> String {
+    let settings = data.join("secure/client.properties").display().to_string();
+    let args = [words(command), vec!["--command-config", &settings]].concat();
+    client_with(broker, &args, input.as_bytes())
+}
+
+fn error_without_login(broker: &Broker) -> String {
+    let out = output_of(seedlog().args(["topic", "create", "b", "-b", &broker.address]));
+    String::from_utf8_lossy(&out.stderr).into()
+}
+
+#[test]
+fn the_files_are_private_and_outlast_a_restart() {
+    // Java's properties must escape this name.
+    let data = scratch_dir("secure å\\n");
+    let mut broker = started(dev(&data).arg("--secure"));
+    as_admin(&broker, &data, "produce a", "kept\n");
+    assert!(as_admin(&broker, &data, "acl mode", "").contains("enforce"));
+    assert!(error_without_login(&broker).contains("expects TLS"));
+    let files = contents(&data.join("secure"));
+    assert_eq!(files.len(), 6);
+    for path in files.keys() {
+        let mode = fs::metadata(path).expect("a file").permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "{path:?}");
+    }
+    let second = failed(&output_of(dev(&data).arg("--secure")));
+    assert!(
+        second.contains(&broker.process.id().to_string()),
+        "{second}"
+    );
+    as_admin(&broker, &data, "user set admin", "another");
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+
+    let broker = started(dev(&data).arg("--secure"));
+    assert!(
+        contents(&data.join("secure")) == files,
+        "a file has changed"
+    );
+    assert_eq!(
+        as_admin(&broker, &data, "consume a --until-end", ""),
+        "kept\n"
+    );
+    assert!(as_admin(&broker, &data, "acl mode", "").contains("enforce"));
+    drop(broker);
+
+    let mut broker = started(dev(&data).stderr(Stdio::piped()));
+    assert!(error_without_login(&broker).contains("AUTHORIZATION_FAILED"));
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let log = std::io::read_to_string(broker.process.stderr.take().expect("piped"));
+    assert!(log.expect("text").contains("add --secure"));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn three_brokers_share_the_certificate_and_an_edited_password() {
+    let data = scratch_dir("secure-three");
+    fs::create_dir_all(data.join("secure")).expect("made");
+    fs::write(data.join("secure/admin.password"), "a \"b\\å\n").expect("written");
+    let broker = started(dev(&data).args(words("--secure --brokers 3 --shards 1")));
+    as_admin(&broker, &data, "topic create a --partitions 3", "");
+    for partition in 0..3 {
+        as_admin(
+            &broker,
+            &data,
+            &format!("produce a --partition {partition}"),
+            "x\n",
+        );
+    }
+    assert_eq!(
+        as_admin(&broker, &data, "consume a --until-end", ""),
+        "x\nx\nx\n"
+    );
+    drop(broker);
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_foreign_directory_and_an_open_listener_are_refused() {
+    let data = scratch_dir("secure-foreign");
+    fs::create_dir(&data).expect("made");
+    fs::write(data.join("thesis"), "").expect("written");
+    let output = failed(&output_of(dev(&data).arg("--secure")));
+    assert!(
+        output.contains("is not empty") && !data.join("secure").exists(),
+        "{output}"
+    );
+    let out = output_of(dev(&data).args(words("--secure --listener a://127.0.0.1:0")));
+    assert!(String::from_utf8_lossy(&out.stderr).contains("cannot be used with"));
+    fs::remove_dir_all(&data).expect("removed");
+}
