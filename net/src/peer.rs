@@ -115,6 +115,8 @@ schema! {
         challenge: Uuid;
         /// Where it listens for peers; empty from a build of level 1.
         address: String, tag(0);
+        /// It offers TLS. If both ends do, the TLS handshake follows the two hellos.
+        offers_tls: bool, tag(1);
     }
 }
 

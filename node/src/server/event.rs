@@ -3,7 +3,7 @@
 
 use std::sync::mpsc::Sender;
 
-use rustls::ServerConnection;
+use rustls::Connection;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
@@ -38,7 +38,7 @@ pub enum Event {
 pub struct Accepted {
     pub stream: std::net::TcpStream,
     /// The state of TLS after the handshake.
-    pub tls: Option<ServerConnection>,
+    pub tls: Option<Connection>,
     /// The principal of the client's certificate, or the anonymous one.
     pub principal: Principal,
     /// The time from the accept to the end of the TLS handshake.

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use rustls::ServerConnection;
+use rustls::{Connection, ServerConnection};
 use seedlog_core::principal::Principal;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
@@ -23,7 +23,7 @@ use crate::server::admission::EVICTED;
 use crate::server::event::{Accepted, Event};
 use crate::server::options::Options;
 use crate::server::subject::subject;
-use crate::server::transport::{flush, Nonblocking};
+use crate::server::transport::handshake;
 
 /// The interval at which the certificate files are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -94,40 +94,6 @@ impl Handshakes {
     }
 }
 
-/// Sends all ciphertext that rustls holds.
-async fn send(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
-    loop {
-        match flush(tls, tcp) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.writable().await?,
-            result => return result,
-        }
-    }
-}
-
-async fn handshake(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
-    while tls.is_handshaking() {
-        tcp.readable().await?;
-        match tls.read_tls(&mut Nonblocking(tcp)) {
-            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
-            read => read?,
-        };
-        let processed = tls.process_new_packets();
-        // After an error this sends the alert that tells the client why.
-        let sent = send(tls, tcp).await;
-        processed.map_err(|error| match error {
-            rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => {
-                io::Error::other("the client does not speak TLS")
-            }
-            other => io::Error::other(other),
-        })?;
-        sent?;
-        // A client that never stops sending must not delay the others, or its own timeout.
-        tokio::task::yield_now().await;
-    }
-    Ok(())
-}
-
 /// The state of the thread.
 struct Worker {
     tls: RefCell<Tls>,
@@ -192,7 +158,7 @@ impl Worker {
             .borrow()
             .config(listener.has_mtls)
             .ok_or(ErrorKind::Unsupported)?;
-        let mut tls = ServerConnection::new(config).map_err(io::Error::other)?;
+        let mut tls = Connection::from(ServerConnection::new(config).map_err(io::Error::other)?);
         tokio::select! {
             biased;
             () = permit.admitted.evicted() => return Err(io::Error::other(EVICTED)),

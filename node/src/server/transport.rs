@@ -1,10 +1,10 @@
-//! A client's byte stream: TCP, with or without TLS. No call blocks.
+//! Drives rustls over a socket, and wraps a client's byte stream with or without TLS. No call blocks.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 
 use bytes::BufMut;
-use rustls::ServerConnection;
+use rustls::Connection;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
 
@@ -14,7 +14,7 @@ const DECRYPT_BYTES_MAX: usize = 256 << 10;
 const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 /// Gives rustls the reads and writes of a socket. They fail with `WouldBlock` instead of waiting.
-pub struct Nonblocking<'a>(pub &'a TcpStream);
+struct Nonblocking<'a>(&'a TcpStream);
 
 impl Read for Nonblocking<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -37,7 +37,7 @@ impl Write for Nonblocking<'_> {
 }
 
 /// Writes the ciphertext that rustls holds.
-pub fn flush(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
+fn flush(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
     while tls.wants_write() {
         if tls.write_tls(&mut Nonblocking(tcp))? == 0 {
             return Err(ErrorKind::WriteZero.into());
@@ -46,9 +46,48 @@ pub fn flush(tls: &mut ServerConnection, tcp: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
+/// Sends all ciphertext that rustls holds.
+pub async fn send(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
+    loop {
+        match flush(tls, tcp) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => tcp.writable().await?,
+            result => return result,
+        }
+    }
+}
+
+/// Performs either side of a TLS handshake.
+pub async fn handshake(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
+    send(tls, tcp).await?;
+    while tls.is_handshaking() {
+        tcp.readable().await?;
+        match tls.read_tls(&mut Nonblocking(tcp)) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
+            read => read?,
+        };
+        let processed = tls.process_new_packets();
+        // After an error this sends the alert that tells the other end why.
+        let sent = send(tls, tcp).await;
+        processed.map_err(|error| match error {
+            rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => {
+                io::Error::other(match tls {
+                    Connection::Server(_) => "the client does not speak TLS",
+                    Connection::Client(_) => "the server does not speak TLS",
+                })
+            }
+            other => io::Error::other(other),
+        })?;
+        sent?;
+        // A client that never stops sending must not delay the others, or its own timeout.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
 /// Decrypts some bytes into `buffer`. Returns 0 at the end of the stream.
-fn decrypt(
-    tls: &mut ServerConnection,
+pub fn decrypt(
+    tls: &mut Connection,
     tcp: &TcpStream,
     buffer: &mut impl BufMut,
 ) -> io::Result<usize> {
@@ -76,14 +115,14 @@ fn decrypt(
 /// One client connection.
 pub struct Transport {
     tcp: TcpStream,
-    tls: Option<Box<RefCell<ServerConnection>>>,
+    tls: Option<Box<RefCell<Connection>>>,
     /// Whether rustls may hold plaintext, for which the socket would not become readable.
     may_hold_plaintext: Cell<bool>,
 }
 
 impl Transport {
     /// Takes a socket, and the state of its finished TLS handshake if it had one.
-    pub fn new(tcp: TcpStream, mut tls: Option<ServerConnection>) -> Transport {
+    pub fn new(tcp: TcpStream, mut tls: Option<Connection>) -> Transport {
         if let Some(tls) = &mut tls {
             tls.set_buffer_limit(Some(SEND_BUFFER_BYTES));
         }

@@ -321,12 +321,23 @@ fn an_address_at_its_limit_is_refused_until_a_connection_closes() {
 fn a_start_that_would_be_insecure_is_refused() {
     let site = Site::new("insecure");
     site.write("empty", "\n");
+    crate::tls::Authority::new("a").install(&site);
     let peers = format!("--peer-listen {}", crate::cluster::address(23_599));
     for (options, more, cause) in [
         (
             SASL,
             &peers[..],
             "has a login, so --cluster-key-file is required",
+        ),
+        (
+            "mtls",
+            &format!("{peers} --tls-cert cert --tls-key key --tls-client-ca cert"),
+            "has a login, so --cluster-key-file is required",
+        ),
+        (
+            "",
+            &format!("{peers} --peer-tls required"),
+            "--peer-tls required needs --cluster-key-file",
         ),
         (
             "",

@@ -16,10 +16,10 @@ use crate::security::{connect, Client, Site, BOOTSTRAP, OK, PASSWORD};
 
 const FILES: &str = "--tls-cert cert --tls-key key";
 
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub struct Authority(pub CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    fn new(name: &str) -> Authority {
+    pub fn new(name: &str) -> Authority {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
@@ -27,7 +27,7 @@ impl Authority {
         Authority(CertifiedIssuer::self_signed(params, key).expect("signed"))
     }
 
-    fn issue(&self, name: &str) -> (rcgen::Certificate, KeyPair) {
+    pub fn issue(&self, name: &str) -> (rcgen::Certificate, KeyPair) {
         let mut params = CertificateParams::new(["localhost".into()]).expect("a host name");
         params.distinguished_name = rcgen::DistinguishedName::new();
         params
@@ -39,7 +39,7 @@ impl Authority {
     }
 
     /// Writes the broker's certificate and key.
-    fn install(&self, site: &Site) {
+    pub fn install(&self, site: &Site) {
         let (cert, key) = self.issue("broker");
         site.write("cert", &cert.pem());
         site.write("key", &key.serialize_pem());

@@ -19,7 +19,7 @@ use crate::logging::writer::log;
 use crate::random;
 use crate::server::broker;
 use crate::server::options::{Membership, Options};
-use crate::server::peers::{Identity, Key};
+use crate::server::peers::{Identity, Key, PeerTls};
 
 #[derive(Args, Debug)]
 pub struct Dev {
@@ -157,6 +157,7 @@ fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, Comma
                     address: voters[usize::from(id) - 1].1.clone(),
                     voters: voters.clone(),
                     key: key.clone(),
+                    tls: PeerTls::Auto,
                 },
                 listener: Some(listener),
                 rack: None,

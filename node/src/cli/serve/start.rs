@@ -15,7 +15,7 @@ use crate::config::node_id::node_id;
 use crate::disk::data_dir::stamp_of;
 use crate::random;
 use crate::server::options::{Membership, Options};
-use crate::server::peers::{Identity, Key};
+use crate::server::peers::{Identity, Key, PeerTls};
 
 /// The maximum number of voters. Each connects to every other one.
 pub const BROKERS_MAX: u16 = 15;
@@ -69,9 +69,12 @@ pub struct ClusterFlags {
     #[arg(long)]
     controller_only: bool,
     /// File with the shared secret that authenticates nodes to each other. Required unless all peer addresses are
-    /// loopback. Traffic is not encrypted.
+    /// loopback.
     #[arg(long)]
     cluster_key_file: Option<PathBuf>,
+    /// Whether traffic between nodes uses TLS. It needs --cluster-key-file, and no certificate.
+    #[arg(long, default_value = "auto")]
+    peer_tls: PeerTls,
     /// Format the data directory if it is empty or missing, and start as a new replica. This is the default if neither
     /// --data nor --voters is given.
     #[arg(long)]
@@ -91,6 +94,9 @@ impl ClusterFlags {
             .chain(&self.peer_listen);
         match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
             (Some(path), _) => Ok(read_key(path)?),
+            (None, None) if self.peer_tls == PeerTls::Required => Err(CommandError::failed(
+                "--peer-tls required needs --cluster-key-file, because the key authenticates the TLS sessions",
+            )),
             (None, None) => Ok(Key::default()),
             (None, Some(at)) => Err(CommandError::failed(format!(
                 "peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone \
@@ -132,6 +138,7 @@ impl ClusterFlags {
             address,
             voters,
             key,
+            tls: self.peer_tls,
         })
     }
 

@@ -7,16 +7,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
-use super::handshake::{is_protocol_error, HANDSHAKE_TIMEOUT};
+use super::handshake::HANDSHAKE_TIMEOUT;
 use super::links::{Link, LinkId, Peers, Queued};
 use super::resolver::Resolver;
-use crate::logging::rate_limit::LogOnce;
+use super::stream::{is_protocol_error, Stream};
+use crate::logging::line::Line;
+use crate::logging::rate_limit::{LogOnce, RateLimited};
 use crate::logging::writer::log;
 
 /// The backoff between connection attempts doubles from the minimum to the maximum.
@@ -26,16 +28,26 @@ const BACKOFF_MAX: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of frames in one write.
 const FRAMES_AT_ONCE: usize = 64;
+/// The minimum time between two warnings about a link without TLS.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keeps a link connected, forever.
 pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
     let LinkId { node, is_bulk } = link.id;
     let (mut pause, mut was_up, mut refusals) = (BACKOFF_MIN, false, LogOnce::default());
-    let mut resolvers = Default::default();
+    let (mut resolvers, mut warnings) = (Default::default(), RateLimited::every(WARN_INTERVAL));
     loop {
         let peer = format!("broker {} at {}", node.0, *link.address.borrow());
         let error = match dial(&peers, &link, &mut resolvers).await {
             Ok(stream) => {
+                if !is_bulk && peers.me.offers_tls() && stream.tls.is_none() {
+                    let text = format!(
+                        "{peer} does not offer TLS, so the traffic with it is not encrypted"
+                    );
+                    warnings.log_line(
+                        Line::event(Level::WARN, "peer_without_tls", text).with("node", node.0),
+                    );
+                }
                 link.last_error.send_replace(None);
                 (was_up, refusals) = (true, LogOnce::default());
                 let since = Instant::now();
@@ -78,7 +90,7 @@ async fn dial(
     peers: &Peers,
     link: &Link,
     [of_voters, of_peer]: &mut [Resolver; 2],
-) -> io::Result<TcpStream> {
+) -> io::Result<Stream> {
     let advertised = link.address.borrow().clone();
     if let Some((_, named)) = peers
         .me
@@ -94,12 +106,7 @@ async fn dial(
 }
 
 /// Connects and performs the handshake. The name is resolved each time, because a broker may return at another address.
-async fn dial_at(
-    peers: &Peers,
-    id: LinkId,
-    name: &mut Resolver,
-    text: &str,
-) -> io::Result<TcpStream> {
+async fn dial_at(peers: &Peers, id: LinkId, name: &mut Resolver, text: &str) -> io::Result<Stream> {
     let mut connected = Err(io::Error::other("the host name has no address"));
     for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
@@ -111,7 +118,7 @@ async fn dial_at(
             break;
         }
     }
-    let mut stream = connected?;
+    let mut stream = Stream::new(connected?);
     timeout(
         HANDSHAKE_TIMEOUT,
         peers.me.dial_handshake(&mut stream, id.node, id.is_bulk),
@@ -133,7 +140,7 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// Writes queued frames until the connection breaks.
 async fn write(
-    mut stream: TcpStream,
+    mut stream: Stream,
     queue: &mut UnboundedReceiver<Queued>,
 ) -> io::Result<Infallible> {
     let mut frames = Vec::new();
@@ -145,13 +152,7 @@ async fn write(
         }
         let pieces = frames.iter().flat_map(|(pieces, _)| pieces);
         let mut slices = Vec::from_iter(pieces.map(|piece| IoSlice::new(piece)));
-        let mut left = &mut slices[..];
-        while !left.is_empty() {
-            match stream.write_vectored(left).await? {
-                0 => return Err(ErrorKind::WriteZero.into()),
-                written => IoSlice::advance_slices(&mut left, written),
-            }
-        }
+        stream.write_all_vectored(&mut slices).await?;
         frames.clear();
     }
 }

@@ -1,8 +1,9 @@
 //! The handshake between two brokers: each identifies itself and proves that it has the cluster key.
 //!
-//! The order is the dialer's hello, the listener's hello, the dialer's proof and the listener's proof. A proof is an
-//! HMAC-SHA256 of the sender's role and both hellos, so it cannot be replayed or reflected. Later traffic is neither
-//! encrypted nor signed.
+//! The order is the dialer's hello, the listener's hello, the TLS handshake if both offer it, the dialer's proof and the
+//! listener's proof. A proof is an HMAC-SHA256 of the sender's role, both hellos and the TLS exporter value. It cannot
+//! be replayed or reflected, and it fails if a relay strips the offer or terminates TLS. Without TLS, later traffic is
+//! neither encrypted nor signed.
 
 use std::time::Duration;
 use std::{fmt, io};
@@ -14,8 +15,11 @@ use seedlog_core::codec::Malformed;
 use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_net::peer::{frame_len, Hello, HEADER_LEN, HELLO_BYTES_MAX};
 use sha2::Sha256;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
+
+use super::stream::{protocol_error, Stream};
+use super::tls::{self, PeerTls};
 
 /// The time limit for a handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,7 +28,10 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const PROOF_LEN: usize = 32;
 const DIALER: &[u8] = b"seedlog dialer";
 const LISTENER: &[u8] = b"seedlog listener";
-const OTHER_KEY: &str = "its cluster key differs from this broker's";
+const WRONG_PROOF: &str =
+    "its cluster key differs from this broker's, or a relay has changed the connection";
+const NO_TLS: &str =
+    "it does not offer TLS, and this broker has --peer-tls required; it runs an older build or has --peer-tls off";
 
 /// The secret that a cluster's brokers share; empty if they have none.
 #[derive(Clone, Default)]
@@ -49,16 +56,16 @@ pub struct Identity {
     pub voters: Vec<(NodeId, String)>,
     /// The cluster key.
     pub key: Key,
+    /// `--peer-tls`.
+    pub tls: PeerTls,
 }
 
-/// An error that the peer caused, as opposed to the network. Such errors are logged.
-pub fn protocol_error(why: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.into())
-}
-
-/// Whether the error came from [`protocol_error`].
-pub fn is_protocol_error(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::InvalidData
+/// What the proofs cover.
+struct Transcript {
+    /// The dialer's hello and the listener's.
+    hellos: [Bytes; 2],
+    /// The TLS exporter value. Without TLS it is empty, so that the proofs equal those of builds without TLS.
+    exported: Vec<u8>,
 }
 
 /// The [`protocol_error`] for bytes that cannot be decoded.
@@ -101,6 +108,11 @@ impl Identity {
         self.voters.iter().map(|(node, _)| *node).collect()
     }
 
+    /// Whether this node offers TLS. Without a key, TLS would authenticate nobody.
+    pub fn offers_tls(&self) -> bool {
+        self.tls != PeerTls::Off && !self.key.0.is_empty()
+    }
+
     fn hello(&self, to: NodeId, is_bulk: bool) -> io::Result<Hello> {
         let mut challenge = Uuid::ZERO;
         getrandom::fill(&mut challenge.0).map_err(|e| io::Error::other(e.to_string()))?;
@@ -113,61 +125,83 @@ impl Identity {
             has_key: !self.key.0.is_empty(),
             challenge,
             address: self.address.clone(),
+            offers_tls: self.offers_tls(),
         })
     }
 
-    fn proof(&self, role: &[u8], [first, second]: &[Bytes; 2]) -> Hmac<Sha256> {
+    fn proof(&self, role: &[u8], transcript: &Transcript) -> Hmac<Sha256> {
         let mac = Hmac::<Sha256>::new_from_slice(&self.key.0).expect("a key may have any length");
         mac.chain_update(role)
-            .chain_update(first)
-            .chain_update(second)
+            .chain_update(&transcript.hellos[0])
+            .chain_update(&transcript.hellos[1])
+            .chain_update(&transcript.exported)
+    }
+
+    /// Checks the peer's hello, and starts TLS if both ends offer it. Returns [`Transcript::exported`].
+    async fn negotiate(
+        &self,
+        stream: &mut Stream,
+        ours: &Hello,
+        theirs: &Hello,
+        session: fn() -> Result<rustls::Connection, rustls::Error>,
+    ) -> io::Result<Vec<u8>> {
+        if let Some(why) = ours.mismatch(theirs) {
+            return Err(protocol_error(why));
+        }
+        match ours.offers_tls && theirs.offers_tls {
+            true => stream.start_tls(session().map_err(io::Error::other)?).await,
+            false if self.tls == PeerTls::Required => Err(protocol_error(NO_TLS)),
+            false => Ok(Vec::new()),
+        }
     }
 
     /// Performs the dialer's side of the handshake.
     pub async fn dial_handshake(
         &self,
-        stream: &mut TcpStream,
+        stream: &mut Stream,
         to: NodeId,
         is_bulk: bool,
     ) -> io::Result<()> {
-        set_keepalive(stream)?;
+        set_keepalive(&stream.tcp)?;
         let ours = self.hello(to, is_bulk)?;
         stream.write_all(&ours.encode()).await?;
         let hellos = [ours.encode(), read_frame(stream, HELLO_BYTES_MAX).await?];
         let theirs = Hello::decode(hellos[1].clone()).map_err(malformed)?;
-        if let Some(why) = ours.mismatch(&theirs) {
-            return Err(protocol_error(why));
-        }
+        let exported = self.negotiate(stream, &ours, &theirs, tls::client).await?;
+        let transcript = Transcript { hellos, exported };
         stream
-            .write_all(&self.proof(DIALER, &hellos).finalize().into_bytes())
+            .write_all(&self.proof(DIALER, &transcript).finalize().into_bytes())
             .await?;
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
-        let proven = self.proof(LISTENER, &hellos).verify_slice(&proof);
-        proven.map_err(|_| protocol_error(OTHER_KEY))
+        let proven = self.proof(LISTENER, &transcript).verify_slice(&proof);
+        proven.map_err(|_| protocol_error(WRONG_PROOF))
     }
 
     /// Performs the listener's side of the handshake. Returns the dialer's authenticated hello.
-    pub async fn accept_handshake(&self, stream: &mut TcpStream) -> io::Result<Hello> {
-        set_keepalive(stream)?;
+    pub async fn accept_handshake(&self, stream: &mut Stream) -> io::Result<Hello> {
+        set_keepalive(&stream.tcp)?;
         let first = read_frame(stream, HELLO_BYTES_MAX).await?;
         let theirs = Hello::decode(first.clone()).map_err(malformed)?;
         let ours = self.hello(theirs.from, theirs.is_bulk)?;
         let hellos = [first, ours.encode()];
         // Respond before checking, so that a refused peer can log the reason.
         stream.write_all(&hellos[1]).await?;
-        if let Some(why) = ours.mismatch(&theirs) {
-            return Err(protocol_error(why));
-        }
+        let exported = self.negotiate(stream, &ours, &theirs, tls::server).await?;
+        let transcript = Transcript { hellos, exported };
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
-        if self.proof(DIALER, &hellos).verify_slice(&proof).is_err() {
+        if self
+            .proof(DIALER, &transcript)
+            .verify_slice(&proof)
+            .is_err()
+        {
             // Send no real proof: it would let an attacker guess keys offline.
             stream.write_all(&[0; PROOF_LEN]).await?;
-            return Err(protocol_error(OTHER_KEY));
+            return Err(protocol_error(WRONG_PROOF));
         }
         stream
-            .write_all(&self.proof(LISTENER, &hellos).finalize().into_bytes())
+            .write_all(&self.proof(LISTENER, &transcript).finalize().into_bytes())
             .await?;
         Ok(theirs)
     }

@@ -10,17 +10,15 @@ use std::time::Duration;
 
 use seedlog_core::ids::NodeId;
 use seedlog_net::peer::{decode, Hello};
-use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::task::{yield_now, AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use super::handshake::{
-    is_protocol_error, malformed, protocol_error, read_frame, HANDSHAKE_TIMEOUT,
-};
+use super::handshake::{malformed, read_frame, HANDSHAKE_TIMEOUT};
 use super::links::{Link, LinkId, Peers};
+use super::stream::{is_protocol_error, protocol_error, Stream};
 use crate::logging::rate_limit::{LogOnce, RateLimited};
 
 /// The maximum number of unauthenticated connections. The oldest is closed first, so silent ones cannot keep a peer
@@ -105,8 +103,9 @@ fn duplicate(NodeId(node): NodeId, host: IpAddr, [first, second]: [&str; 2], win
 
 async fn authenticate(
     peers: Arc<Peers>,
-    mut stream: TcpStream,
-) -> io::Result<(Hello, std::net::TcpStream)> {
+    tcp: TcpStream,
+) -> io::Result<(Hello, Stream<std::net::TcpStream>)> {
+    let mut stream = Stream::new(tcp);
     let hello = timeout(HANDSHAKE_TIMEOUT, peers.me.accept_handshake(&mut stream)).await??;
     Ok((hello, stream.into_std()?))
 }
@@ -115,9 +114,9 @@ async fn authenticate(
 async fn read(
     peers: Arc<Peers>,
     link: Arc<Link>,
-    stream: std::net::TcpStream,
+    stream: Stream<std::net::TcpStream>,
 ) -> io::Result<Infallible> {
-    let mut stream = BufReader::new(TcpStream::from_std(stream)?);
+    let mut stream = stream.into_reader()?;
     loop {
         let frame = read_frame(&mut stream, peers.frame_max).await?;
         let bytes = frame.len();

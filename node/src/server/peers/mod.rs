@@ -10,8 +10,12 @@ mod handshake;
 mod links;
 mod listener;
 mod resolver;
+mod stream;
 #[cfg(test)]
 mod tests;
+mod tls;
+#[cfg(test)]
+mod tls_tests;
 
 use std::sync::Arc;
 use std::{io, thread};
@@ -21,6 +25,7 @@ use tokio::runtime::{Builder, Handle};
 
 pub use handshake::{Identity, Key};
 pub use links::Peers;
+pub use tls::PeerTls;
 
 /// The descriptors to reserve for a cluster of up to 16 nodes: four connections per peer, unauthenticated connections,
 /// the listener and two runtimes.

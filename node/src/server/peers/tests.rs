@@ -7,31 +7,32 @@ use seedlog_core::contract::peer::{Address, Datagram, Forwarded, PeerMessage, QU
 use seedlog_core::contract::Input;
 use seedlog_core::ids::{NodeId, Uuid};
 use seedlog_net::peer::encode;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
 use tokio::time::timeout;
 
+use super::stream::Stream;
 use super::*;
 use crate::server::event::Event;
 
 const FRAME_MAX: usize = 1 << 20;
 
-struct Fixture {
+pub struct Fixture {
     one: Arc<Peers>,
-    events: UnboundedReceiver<Event>,
-    two: Identity,
+    pub events: UnboundedReceiver<Event>,
+    pub two: Identity,
     port_of_two: TcpListener,
 }
 
-async fn soon<T>(future: impl Future<Output = T>) -> T {
+pub async fn soon<T>(future: impl Future<Output = T>) -> T {
     timeout(Duration::from_secs(60), future)
         .await
         .expect("in time")
 }
 
 impl Fixture {
-    async fn new() -> Fixture {
+    pub async fn new() -> Fixture {
         let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let port_of_two = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addresses =
@@ -42,6 +43,7 @@ impl Fixture {
             cluster: Uuid([1; 16]),
             voters: (1..).map(NodeId).zip(addresses.clone()).collect(),
             key: Key(b"secret".into()),
+            tls: PeerTls::Auto,
         };
         let one = start(identity(1), &port, FRAME_MAX).expect("started");
         let (sender, events) = unbounded_channel();
@@ -54,13 +56,12 @@ impl Fixture {
         }
     }
 
-    async fn connect(&self) -> TcpStream {
-        TcpStream::connect(&self.two.voters[0].1)
-            .await
-            .expect("connected")
+    pub async fn connect(&self) -> Stream {
+        let tcp = TcpStream::connect(&self.two.voters[0].1).await;
+        Stream::new(tcp.expect("connected"))
     }
 
-    async fn call(&self) -> TcpStream {
+    pub async fn call(&self) -> Stream {
         let mut stream = self.connect().await;
         self.two
             .dial_handshake(&mut stream, NodeId(1), false)
@@ -70,7 +71,7 @@ impl Fixture {
     }
 }
 
-fn datagram(from: i32, to: i32, bytes: usize) -> Datagram {
+pub fn datagram(from: i32, to: i32, bytes: usize) -> Datagram {
     let address = |node| Address {
         node: NodeId(node),
         incarnation: 1,
@@ -131,7 +132,7 @@ async fn silent_connections_keep_no_peer_out_and_are_closed() {
         .two
         .dial_handshake(&mut silent[0], NodeId(1), false)
         .await;
-    oldest.expect_err("it has given way");
+    oldest.expect_err("it is closed");
     for mut stream in silent {
         soon(stream.read_u8()).await.expect_err("closed");
     }
@@ -143,10 +144,10 @@ async fn the_current_shards_are_notified_of_a_lost_peer() {
     let (sender, mut events) = unbounded_channel();
     fixture.one.deliver_to(&[unbounded_channel().0, sender]);
     loop {
-        let (mut stream, _) = soon(fixture.port_of_two.accept()).await.expect("a call");
+        let (tcp, _) = soon(fixture.port_of_two.accept()).await.expect("a call");
         if fixture
             .two
-            .accept_handshake(&mut stream)
+            .accept_handshake(&mut Stream::new(tcp))
             .await
             .is_ok_and(|it| !it.is_bulk)
         {
