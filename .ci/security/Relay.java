@@ -11,10 +11,12 @@ import org.apache.kafka.common.message.ApiMessageType;
 import org.apache.kafka.common.protocol.*;
 import org.apache.kafka.common.record.internal.*;
 import org.apache.kafka.common.requests.*;
+import org.apache.kafka.common.utils.Utils;
 
 /**
  * Sends requests with Kafka's own codec. Each line of standard input is a JSON object with port, connection, api,
  * version and body. Each line of standard output is the response. Fields that a body omits keep Kafka's defaults.
+ * The api is a name or a key. Without a port, the output has the encoded request instead.
  */
 public class Relay {
     public static void main(String[] args) throws Exception {
@@ -23,6 +25,10 @@ public class Relay {
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
             JsonNode call = json.readTree(line);
+            if (!call.has("port")) {
+                System.out.println(json.createObjectNode().put("request", encode(call)));
+                continue;
+            }
             int port = call.get("port").asInt();
             String connection = port + " " + call.get("connection").asText();
             if (!sockets.containsKey(connection)) sockets.put(connection, new Socket("127.0.0.1", port));
@@ -30,14 +36,25 @@ public class Relay {
         }
     }
 
-    static Object exchange(Socket socket, JsonNode call) throws Exception {
-        ApiMessageType api = Arrays.stream(ApiMessageType.values())
-            .filter(it -> it.name.equals(call.get("api").asText())).findAny().orElseThrow();
+    static ApiMessageType api(JsonNode call) {
+        JsonNode api = call.get("api");
+        if (api.isInt()) return ApiMessageType.fromApiKey(api.shortValue());
+        return Arrays.stream(ApiMessageType.values()).filter(it -> it.name.equals(api.asText())).findAny().orElseThrow();
+    }
+
+    static byte[] encode(JsonNode call) throws Exception {
+        ApiMessageType api = api(call);
         short version = (short) call.get("version").asInt();
         var header = new RequestHeader(ApiKeys.forId(api.apiKey()), version, "relay", 1);
         var body = (Message) convert(call.get("body"), api.newRequest().getClass());
-        ByteBuffer request = RequestUtils.serialize(header.data(), header.headerVersion(), body, version);
-        int size = request.remaining();
+        return Utils.toArray(RequestUtils.serialize(header.data(), header.headerVersion(), body, version));
+    }
+
+    static Object exchange(Socket socket, JsonNode call) throws Exception {
+        ApiMessageType api = api(call);
+        short version = (short) call.get("version").asInt();
+        byte[] request = encode(call);
+        int size = request.length;
         socket.setSoTimeout(60_000);
         socket.getOutputStream().write(ByteBuffer.allocate(4 + size).putInt(size).put(request).array());
 

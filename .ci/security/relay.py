@@ -5,7 +5,8 @@ import json
 import subprocess
 from typing import Any
 
-from servers import ADMIN, PASSWORD, java
+from programs import java
+from servers import ADMIN, PASSWORD
 
 Json = dict[str, Any]
 
@@ -60,8 +61,14 @@ class Relay:
             self.send("SaslHandshake", 1, {"mechanism": "PLAIN"}, user)
             login = self.send("SaslAuthenticate", 2, {"authBytes": encode(f"\0{user}\0{PASSWORD}".encode())}, user)
             assert login["errorCode"] == 0, f"{user} cannot log in: {login}"
+        return self.call({"port": self.port, "connection": user, "api": api, "version": version, "body": body})
+
+    def encode(self, key: int, version: int, body: Json) -> bytes:
+        """Returns a request without its size, and sends nothing."""
+        return base64.b64decode(self.call({"api": key, "version": version, "body": body})["request"])
+
+    def call(self, call: Json) -> Json:
         assert self.process.stdin and self.process.stdout
-        call = {"port": self.port, "connection": user, "api": api, "version": version, "body": body}
         print(json.dumps(call), file=self.process.stdin, flush=True)
         line = self.process.stdout.readline()
         assert line, f"no response to {call}"
@@ -74,6 +81,9 @@ class Relay:
             upsertions = [credential(user, bits) for user in users if user != ADMIN]
             results = self.send("AlterUserScramCredentials", 0, {"upsertions": upsertions})["results"]
             assert not any(it["errorCode"] for it in results), results
+        self.grant(users)
+
+    def grant(self, users: dict[str, list[str]]) -> None:
         creations = [acl(user, right) for user, rights in users.items() for right in rights]
         results = self.send("CreateAcls", 3, {"creations": creations})["results"]
         assert not any(it["errorCode"] for it in results), results

@@ -134,7 +134,7 @@ def ask_kafka(folder: Path) -> Answers:
 
 
 def compare(binary: str, folder: Path) -> None:
-    with ThreadPoolExecutor() as pool, seedlog(binary, folder) as ports, Relay(ports.sasl) as relay:
+    with ThreadPoolExecutor() as pool, seedlog(binary, folder) as broker, Relay(broker.ports.sasl) as relay:
         theirs = pool.submit(ask_kafka, folder)
         apis = check_coverage(relay)
         ours = ask(relay)

@@ -2,11 +2,15 @@
 const fs = require('fs');
 const { Kafka, logLevel } = require('kafkajs');
 
-const [port, mechanism, username, password, ca, topic, groupId, value] = process.argv.slice(2);
+const [port, mechanism, username, secret, ca, topic, groupId, value] = process.argv.slice(2);
+const hasCertificate = mechanism === 'certificate';
+const identity = hasCertificate ? { cert: fs.readFileSync(secret), key: fs.readFileSync(secret) } : {};
+const oauthBearerProvider = async () => ({ value: fs.readFileSync(secret, 'utf8') });
+const sasl = { mechanism: mechanism.toLowerCase(), username, password: secret, oauthBearerProvider };
 const kafka = new Kafka({
   brokers: [`127.0.0.1:${port}`],
-  ssl: ca ? { ca: fs.readFileSync(ca) } : false,
-  sasl: { mechanism: mechanism.toLowerCase(), username, password },
+  ssl: ca ? { ca: fs.readFileSync(ca), ...identity } : false,
+  sasl: hasCertificate ? undefined : sasl,
   connectionTimeout: 30000,
   logLevel: logLevel.NOTHING,
 });

@@ -1,13 +1,16 @@
-"""The brokers of this stage, and how it runs Java."""
+"""The brokers of this stage."""
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import NamedTuple
 
 from broker import bound, free_port, wait_until
+from certificates import Authority
+from issuer import AUDIENCE, ISSUER, Issuer
+from programs import java, run
 
-ROOT = Path(__file__).resolve().parents[2]
 ADMIN = "admin"
 PASSWORD = "a-password-of-this-stage"
 MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
@@ -22,21 +25,6 @@ SETTINGS = {
 }
 
 
-def java(*argv: str) -> list[str]:
-    tools = ROOT / "target/security"
-    # These JVMs live for seconds, too short to earn back what their optimising compiler costs.
-    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
-    quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
-    return [*bound(["java"]), *options, quiet, "-cp", f"{tools}/classes:{tools}/jars/*", *argv]
-
-
-def run(argv: list[str]) -> str:
-    """Returns the output of a command that must succeed."""
-    done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180)
-    assert done.returncode == 0, f"{argv} ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
-    return done.stdout
-
-
 def write_properties(path: Path, settings: dict[str, object]) -> str:
     path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     return str(path)
@@ -48,13 +36,14 @@ def jaas(mechanism: str, user: str, more: str = "") -> str:
 
 
 @contextmanager
-def serving(argv: list[str], log: Path, ready: str) -> Iterator[None]:
+def serving(argv: list[str], log: Path, ready: str) -> Iterator[int]:
+    """Yields the process id."""
     with log.open("wb") as out:
         process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
     try:
         wait_until(log.name, lambda: process.poll() is not None or ready in log.read_text(), limit=180)
         assert process.poll() is None, "the broker did not start"
-        yield
+        yield process.pid
         assert process.poll() is None, "the broker ended by itself"
     except BaseException:
         print(f"The end of {log.name}:\n{log.read_text()[-2000:]}")
@@ -73,38 +62,48 @@ def free_ports(count: int) -> list[int]:
     return ports
 
 
-def make_certificates(folder: Path) -> None:
-    """Writes ca.pem, and broker.pem with broker.key, which that authority signs."""
-    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
-    run([*new, "-subj", "/CN=ca", "-addext", "keyUsage=keyCertSign",
-         "-keyout", f"{folder}/ca.key", "-out", f"{folder}/ca.pem"])
-    run([*new, "-subj", "/CN=broker", "-CA", f"{folder}/ca.pem", "-CAkey", f"{folder}/ca.key",
-         "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE",
-         "-keyout", f"{folder}/broker.key", "-out", f"{folder}/broker.pem"])
-
-
 class Ports(NamedTuple):
     sasl: int
     sasl_tls: int
+    mtls: int
+    metrics: int
+
+
+class Seedlog(NamedTuple):
+    pid: int
+    ports: Ports
+    folder: Path
+    authority: Authority
+    issuer: Issuer
+
+    def metrics(self) -> str:
+        with closing(HTTPConnection("127.0.0.1", self.ports.metrics, timeout=60)) as connection:
+            connection.request("GET", "/metrics")
+            response = connection.getresponse()
+            assert response.status == 200, response.status
+            return response.read().decode()
 
 
 @contextmanager
-def seedlog(binary: str, folder: Path) -> Iterator[Ports]:
-    """Yields the ports of a broker that enforces ACLs. TLS clients must trust `folder/ca.pem`."""
+def seedlog(binary: str, folder: Path, *options: str) -> Iterator[Seedlog]:
+    """Yields a broker that enforces ACLs. Each call makes a new authority and a new issuer."""
     ports = Ports(*free_ports(len(Ports._fields)))
     (folder / "password").write_text(PASSWORD)
-    make_certificates(folder)
+    authority, issuer = Authority(folder), Issuer(folder)
+    authority.issue("broker", "broker")
     sasl = f"sasl={'+'.join(MECHANISMS)}"
     argv = [
         binary, "start", "--data", f"{folder}/seedlog", "--format-if-empty", "--shards", "1",
         "--listener", f"sasl://127.0.0.1:{ports.sasl}?{sasl}",
-        "--listener", f"tls://127.0.0.1:{ports.sasl_tls}?tls&{sasl}",
+        "--listener", f"tls://127.0.0.1:{ports.sasl_tls}?tls&{sasl}+OAUTHBEARER",
+        "--listener", f"mtls://127.0.0.1:{ports.mtls}?mtls", "--tls-client-ca", authority.certificate,
         "--tls-cert", f"{folder}/broker.pem", "--tls-key", f"{folder}/broker.key",
+        "--oauth-jwks-file", str(issuer.jwks), "--oauth-issuer", ISSUER, "--oauth-audience", AUDIENCE,
         "--bootstrap-user", ADMIN, "--bootstrap-password-file", f"{folder}/password",
-        *(f"--config={key}={value}" for key, value in SETTINGS.items()),
+        "--metrics-port", str(ports.metrics), *(f"--config={key}={value}" for key, value in SETTINGS.items()), *options,
     ]
-    with serving(bound(argv), folder / "seedlog.log", "ready"):
-        yield ports
+    with serving(bound(argv), folder / "seedlog.log", "seedlog is ready") as pid:
+        yield Seedlog(pid, ports, folder, authority, issuer)
 
 
 @contextmanager

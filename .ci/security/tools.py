@@ -3,8 +3,9 @@ import subprocess
 from pathlib import Path
 
 from cases import WAIT, new_topic
+from programs import java, run
 from relay import Relay
-from servers import ADMIN, PASSWORD, jaas, java, run, seedlog, write_properties
+from servers import ADMIN, PASSWORD, jaas, seedlog, write_properties
 
 ACLS = "org.apache.kafka.tools.AclCommand"
 CONFIGS = "kafka.admin.ConfigCommand"
@@ -19,10 +20,10 @@ def login(user: str, ca: Path) -> dict[str, object]:
 
 
 def manage(binary: str, folder: Path) -> None:
-    with seedlog(binary, folder) as ports, Relay(ports.sasl) as relay:
+    with seedlog(binary, folder) as broker, Relay(broker.ports.sasl) as relay:
         def command(tool: str, words: str, user: str = ADMIN) -> list[str]:
             config = write_properties(folder / "client.properties", login(user, folder / "ca.pem"))
-            address = f"127.0.0.1:{ports.sasl_tls}"
+            address = f"127.0.0.1:{broker.ports.sasl_tls}"
             return java(tool, "--bootstrap-server", address, "--command-config", config, *words.split())
 
         def expect(tool: str, words: str, *texts: str) -> None:

@@ -11,12 +11,14 @@ import (
 )
 
 func kafkaGo(ctx context.Context, it trip) []byte {
-	var mechanism sasl.Mechanism = plain.Mechanism{Username: it.user, Password: it.password}
+	var mechanism sasl.Mechanism = plain.Mechanism{Username: it.user, Password: it.secret}
 	hashes := map[string]scram.Algorithm{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512}
 	if hash, isScram := hashes[it.mechanism]; isScram {
 		var err error
-		mechanism, err = scram.Mechanism(hash, it.user, it.password)
+		mechanism, err = scram.Mechanism(hash, it.user, it.secret)
 		must(err)
+	} else if it.mechanism == "certificate" {
+		mechanism = nil
 	}
 	writer := &kafka.Writer{
 		Addr:         kafka.TCP(it.addr),

@@ -12,16 +12,22 @@ import (
 )
 
 type trip struct {
-	addr, mechanism, user, password string
-	tls                             *tls.Config
-	topic, group                    string
-	value                           []byte
+	addr, mechanism, user, secret string
+	tls                           *tls.Config
+	topic, group                  string
+	value                         []byte
 }
 
 func must(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func (it trip) token() string {
+	token, err := os.ReadFile(it.secret)
+	must(err)
+	return string(token)
 }
 
 func trust(ca string) *tls.Config {
@@ -41,5 +47,10 @@ func main() {
 	defer cancel()
 	args := os.Args[2:]
 	it := trip{"127.0.0.1:" + args[0], args[1], args[2], args[3], trust(args[4]), args[5], args[6], []byte(args[7])}
+	if it.mechanism == "certificate" {
+		pair, err := tls.LoadX509KeyPair(it.secret, it.secret)
+		must(err)
+		it.tls.Certificates = []tls.Certificate{pair}
+	}
 	fmt.Printf("%s\n", clients[os.Args[1]](ctx, it))
 }

@@ -21,6 +21,11 @@ func (c *conversation) Begin(user, password, authorizationID string) error {
 	return err
 }
 
+// Token makes a trip a sarama.AccessTokenProvider.
+func (it trip) Token() (*sarama.AccessToken, error) {
+	return &sarama.AccessToken{Token: it.token()}, nil
+}
+
 // A group member that commits one record and leaves.
 type member struct {
 	value []byte
@@ -44,8 +49,9 @@ func saramaTrip(ctx context.Context, it trip) []byte {
 	config := sarama.NewConfig()
 	config.Net.TLS.Enable, config.Net.TLS.Config = it.tls != nil, it.tls
 	login := &config.Net.SASL
-	login.Enable, login.Mechanism = true, sarama.SASLMechanism(it.mechanism)
-	login.User, login.Password = it.user, it.password
+	login.Enable, login.Mechanism = it.mechanism != "certificate", sarama.SASLMechanism(it.mechanism)
+	login.User, login.Password = it.user, it.secret
+	login.TokenProvider = it
 	hashes := map[string]scram.HashGeneratorFcn{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512}
 	login.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &conversation{hash: hashes[it.mechanism]} }
 	config.Producer.Return.Successes = true

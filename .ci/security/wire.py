@@ -1,0 +1,103 @@
+"""A connection that sends frames as they are, for requests that no real client would send."""
+import base64
+import hashlib
+import hmac
+import socket
+import ssl
+import struct
+from typing import NamedTuple
+
+METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 17, 18, 36
+CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
+
+
+class Answer(NamedTuple):
+    """Of a SaslAuthenticate request."""
+    error: int
+    text: str = ""
+    message: bytes = b""
+
+
+def trusting(authority: str, certificate: str | None = None) -> ssl.SSLContext:
+    context = ssl.create_default_context(cafile=authority)
+    if certificate:
+        context.load_cert_chain(certificate)
+    return context
+
+
+def header(key: int, version: int) -> bytes:
+    return struct.pack(">hhih", key, version, 1, -1)
+
+
+class Connection:
+    def __init__(self, port: int, tls: ssl.SSLContext | None = None, source: str = "127.0.0.1") -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=120, source_address=(source, 0))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+
+    def __enter__(self) -> "Connection":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.socket.close()
+
+    def read(self, size: int) -> bytes:
+        data = b""
+        while len(data) < size:
+            if not (more := self.socket.recv(size - len(data))):
+                raise ConnectionResetError("the broker has closed the connection")
+            data += more
+        return data
+
+    def exchange(self, request: bytes) -> bytes | None:
+        """Returns the response after its correlation id, or None if the broker closes the connection instead."""
+        try:
+            self.socket.sendall(struct.pack(">i", len(request)) + request)
+            size = self.read(4)
+        except CLOSED:
+            return None
+        return self.read(int.from_bytes(size))[4:]
+
+    def is_served(self) -> bool:
+        return self.exchange(header(METADATA, 1) + bytes(4)) is not None
+
+    def versions(self) -> dict[int, tuple[int, int]]:
+        """The lowest and the highest version of each API key."""
+        response = self.exchange(header(API_VERSIONS, 0))
+        assert response and response[:2] == bytes(2), response
+        return {key: (low, high) for key, low, high in struct.iter_unpack(">hhh", response[6:])}
+
+    def handshake(self, mechanism: str) -> None:
+        response = self.exchange(header(SASL_HANDSHAKE, 1) + struct.pack(">h", len(mechanism)) + mechanism.encode())
+        assert response and response[:2] == bytes(2), f"{mechanism}: {response!r}"
+
+    def authenticate(self, message: str) -> Answer:
+        response = self.exchange(header(SASL_AUTHENTICATE, 1) + struct.pack(">i", len(message)) + message.encode())
+        assert response, "the broker has closed the connection without an error code"
+        error, length = struct.unpack_from(">hh", response)
+        end = 4 + max(length, 0)
+        return Answer(error, response[4:end].decode(), response[end + 4:-8])
+
+    def log_in(self, mechanism: str, user: str, secret: str) -> Answer:
+        """Returns the broker's last answer."""
+        self.handshake(mechanism)
+        if mechanism == "PLAIN":
+            return self.authenticate(f"\0{user}\0{secret}")
+        if mechanism == "OAUTHBEARER":
+            answer = self.authenticate(f"n,,\1auth=Bearer {secret}\1\1")
+            # In RFC 7628 a refusal is a challenge, and the error follows the client's acknowledgement.
+            return self.authenticate("\1") if answer.message else answer
+        return self.scram(f"sha{mechanism[-3:]}", user, secret)
+
+    def scram(self, digest: str, user: str, password: str) -> Answer:
+        first = f"n={user},r=the-nonce-of-this-stage"
+        answer = self.authenticate(f"n,,{first}")
+        assert answer.error == 0, f"the first answer shows whether the user exists: {answer}"
+        challenge = answer.message.decode()
+        nonce, salt, iterations = (it[2:] for it in challenge.split(","))
+        salted = hashlib.pbkdf2_hmac(digest, password.encode(), base64.b64decode(salt), int(iterations))
+        key, final = hmac.digest(salted, b"Client Key", digest), f"c=biws,r={nonce}"
+        signature = hmac.digest(hashlib.new(digest, key).digest(), f"{first},{challenge},{final}".encode(), digest)
+        proof = bytes(one ^ other for one, other in zip(key, signature, strict=True))
+        return self.authenticate(f"{final},p={base64.b64encode(proof).decode()}")
