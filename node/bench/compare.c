@@ -4,6 +4,8 @@
 //   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds, from the first record on
 //   compare latency BROKERS TOPIC PARTITIONS SIZE RECORDS RATE LINGER_MS   prints p50 and p99 of the acks, in ms
 //
+// The variable CLIENT_SETTINGS may hold further settings of librdkafka, as NAME=VALUE on one line each.
+//
 // It fails if a record is refused, or if the broker makes no progress for a minute.
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
@@ -53,6 +55,22 @@ static void delivered(rd_kafka_t *client, const rd_kafka_message_t *message, voi
     acked++;
 }
 
+static void set_from_environment(rd_kafka_conf_t *conf) {
+    const char *variable = getenv("CLIENT_SETTINGS");
+    char reason[512], *rest, *lines = strdup(variable ? variable : "");
+    for (char *line = strtok_r(lines, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+        char *value = strchr(line, '=');
+        if (!value) {
+            fail("a line of CLIENT_SETTINGS has no =");
+        }
+        *value++ = 0;
+        if (rd_kafka_conf_set(conf, line, value, reason, sizeof reason)) {
+            fail(reason);
+        }
+    }
+    free(lines);
+}
+
 // `settings` has names and values in turn, and ends with NULL.
 static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings) {
     char reason[512];
@@ -61,6 +79,7 @@ static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings)
     for (; !refused && *settings; settings += 2) {
         refused = rd_kafka_conf_set(conf, settings[0], settings[1], reason, sizeof reason);
     }
+    set_from_environment(conf);
     if (type == RD_KAFKA_PRODUCER) {
         rd_kafka_conf_set_dr_msg_cb(conf, delivered);
     }

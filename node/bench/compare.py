@@ -149,6 +149,21 @@ def accepts(port: int) -> bool:
 
 
 @contextlib.contextmanager
+def serving(name: str, command: list[str], log: Path, port: int) -> Iterator[int]:
+    """Runs a broker's command, and yields its process id once the port accepts connections."""
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
+        try:
+            deadline = time.monotonic() + START_SECONDS
+            while not accepts(port):
+                if process.poll() is not None or time.monotonic() > deadline:
+                    sys.exit(f"{name} does not start:\n{log.read_text()}")
+                time.sleep(0.05)
+            yield process.pid
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
 def started(broker: Broker) -> Iterator[tuple[int, str]]:
     """Runs the broker on an empty data directory, and yields its process id and address."""
     port, controller_port = free_ports()
@@ -158,17 +173,8 @@ def started(broker: Broker) -> Iterator[tuple[int, str]]:
             command = [str(broker.binary), "dev", "--port", str(port), "--data", str(directory / "data")]
         else:
             command = kafka_command(broker.jars, directory, port, controller_port)
-        log = directory / "log"
-        with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
-            try:
-                deadline = time.monotonic() + START_SECONDS
-                while not accepts(port):
-                    if process.poll() is not None or time.monotonic() > deadline:
-                        sys.exit(f"{broker.name} does not start:\n{log.read_text()}")
-                    time.sleep(0.05)
-                yield process.pid, f"127.0.0.1:{port}"
-            finally:
-                process.kill()
+        with serving(broker.name, command, directory / "log", port) as pid:
+            yield pid, f"127.0.0.1:{port}"
 
 
 def cpu_seconds(pid: int) -> float:
