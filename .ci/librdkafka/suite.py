@@ -17,6 +17,7 @@ import tempfile
 import time
 
 from broker import Broker, bound
+from secured import SecuredBroker, is_secured
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCES = os.path.join(HERE, "build", "librdkafka")
@@ -88,10 +89,16 @@ def run_case(binary, case):
     with tempfile.TemporaryDirectory(prefix="seedlog-librdkafka-") as folder:
         settings = SETTINGS | ({"group.initial.rebalance.delay.ms": 3000} if case[:4] in WITH_KAFKAS_DELAY else {})
         options = [word for pair in settings.items() for word in ("--config", "%s=%s" % pair)]
-        broker = Broker(binary, os.path.join(folder, "broker"), options=options)
-        with open(os.path.join(folder, "test.conf"), "w") as conf:
-            conf.write(f"bootstrap.servers={broker.addr}\n" + CLIENT_SETTINGS.get(case[:4], ""))
+        client_settings = CLIENT_SETTINGS.get(case[:4], "")
         argv, environment = command(case)
+        if is_secured(case):
+            broker = SecuredBroker(binary, os.path.join(folder, "broker"), options, case)
+            client_settings += broker.client_settings
+            environment |= {"KAFKA_PATH": HERE, "SEEDLOG": binary}
+        else:
+            broker = Broker(binary, os.path.join(folder, "broker"), options=options)
+        with open(os.path.join(folder, "test.conf"), "w") as conf:
+            conf.write(f"bootstrap.servers={broker.addr}\n" + client_settings)
         with open(log, "w") as out:
             try:
                 code = subprocess.run(bound(argv), cwd=folder, env=environment, stdin=subprocess.DEVNULL,
