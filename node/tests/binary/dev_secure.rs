@@ -40,6 +40,12 @@ fn the_files_are_private_and_outlast_a_restart() {
     );
     as_admin(&broker, &data, "user set admin", "another");
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let checked = output_of(seedlog().arg("check").arg(&data)).stdout;
+    let checked = String::from_utf8_lossy(&checked);
+    assert!(
+        checked.contains("damaged=0 records=1 "),
+        "ACLs hide nothing offline: {checked}"
+    );
 
     let broker = started(dev(&data).arg("--secure"));
     assert!(

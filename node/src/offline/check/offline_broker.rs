@@ -8,8 +8,9 @@ use std::mem;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
 use seedlog_core::contract::peer::VoterSet;
-use seedlog_core::contract::{Effects, Halt, HaltCause, Input, ShardEvent};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input, Origin, ShardEvent};
 use seedlog_core::ids::{ConnId, RequestId, ShardId};
+use seedlog_core::principal::Identity;
 use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
@@ -180,8 +181,18 @@ impl OfflineBroker {
     pub fn call(&mut self, request: Request) -> Result<Response, Refusal> {
         let home = ShardId(0);
         if self.calls == 0 {
-            self.inputs
-                .push_back((home, Input::Connect { conn: CLIENT }));
+            // ACLs would hide topics from a client, and quotas would cut its fetches.
+            let origin = Box::new(Origin {
+                identity: Identity::BROKER,
+                ..Origin::default()
+            });
+            self.inputs.push_back((
+                home,
+                Input::ConnectTo {
+                    conn: CLIENT,
+                    origin,
+                },
+            ));
         }
         self.calls += 1;
         let input = Input::Client {
