@@ -1,4 +1,4 @@
-//! Tests of `seedlog dev --secure`.
+//! Tests of `seedlog dev --secure`, and of a broker that uses its files.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -102,5 +102,25 @@ fn a_foreign_directory_and_an_open_listener_are_refused() {
     );
     let out = output_of(dev(&data).args(words("--secure --listener a://127.0.0.1:0")));
     assert!(String::from_utf8_lossy(&out.stderr).contains("cannot be used with"));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_kafka_config_serves_the_same_certificate_and_login() {
+    let data = scratch_dir("secure-kafka");
+    assert_eq!(
+        stop(&mut started(dev(&data).arg("--secure")), "-TERM"),
+        Some(0)
+    );
+    let text =
+        "log.dirs=kafka\nlisteners=SASL_SSL://127.0.0.1:0\nsasl.enabled.mechanisms=SCRAM-SHA-512\n\
+                ssl.keystore.type=PEM\nssl.keystore.location=secure/broker.pem";
+    fs::write(data.join("server.properties"), text).expect("written");
+    let flags = "start --config server.properties --format-if-empty --shards 1 --journal-initial-bytes 128KiB \
+                 --bootstrap-user admin --bootstrap-password-file secure/admin.password";
+    let broker = started(seedlog().args(words(flags)).current_dir(&data));
+    as_admin(&broker, &data, "topic create a", "");
+    assert!(error_without_login(&broker).contains("expects TLS"));
+    drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -4,7 +4,10 @@
 //! the start.
 
 use super::error::ArgumentError;
+use super::kafka_keys::File;
 use super::kafka_listeners::{endpoints, is_loopback, items, Listeners};
+use super::kafka_security::{self, secure_peers, Protocol};
+use super::kafka_unsafe::danger;
 use super::properties::{self, Property};
 use super::source::{settings, Key, Source};
 use crate::config::suggest::closest;
@@ -19,69 +22,12 @@ const KAFKA_ONLY_KEYS: [&str; 6] = [
     "bootstrap.servers",
 ];
 
-/// A key with one of these words is about encryption, authentication or authorization.
-const SECURITY_WORDS: [&str; 13] = [
-    "ssl",
-    "sasl",
-    "security",
-    "authorizer",
-    "acl",
-    "super",
-    "principal",
-    "delegation",
-    "password",
-    "reauth",
-    "authentication",
-    "jaas",
-    "secret",
-];
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Whether the text has keys that only Kafka's config files have.
 pub fn is_kafka_config(text: &str) -> bool {
     properties::parse(text)
         .is_ok_and(|all| all.iter().any(|it| KAFKA_ONLY_KEYS.contains(&&it.key[..])))
-}
-
-/// Returns the reason why ignoring this property would expose or delete data, if it would.
-fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
-    const SECURITY: &str =
-        "Seedlog does not read Kafka's security settings; use the options of --listener, --tls-cert and \
-         --bootstrap-user";
-    let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
-    let compaction = "compaction would remove records earlier; set the config on the topics";
-    match &key[..] {
-        // An empty value turns the feature off.
-        _ if value.is_empty() => None,
-        "security.protocol" | "security.inter.broker.protocol" => {
-            (!value.eq_ignore_ascii_case("PLAINTEXT")).then_some(SECURITY)
-        }
-        _ if key
-            .to_lowercase()
-            .split(['.', '_', '-'])
-            .any(|it| SECURITY_WORDS.contains(&it)) =>
-        {
-            Some(SECURITY)
-        }
-        _ if key.ends_with(".policy.class.name") => {
-            Some("Seedlog runs no policy classes, and would allow every change")
-        }
-        "delete.topic.enable" => value
-            .eq_ignore_ascii_case("false")
-            .then_some("Seedlog always lets clients delete topics"),
-        "log.cleaner.enable" => value
-            .eq_ignore_ascii_case("false")
-            .then_some("Seedlog always compacts topics whose cleanup.policy says so"),
-        "log.cleaner.min.compaction.lag.ms" => is_above(0).then_some(compaction),
-        "log.cleaner.delete.retention.ms" => is_above(86_400_000).then_some(compaction),
-        _ => None,
-    }
-}
-
-/// A file from which the known keys are taken one by one.
-struct File<'a> {
-    path: &'a str,
-    rest: Vec<Property>,
-    source: Source,
 }
 
 /// Reads the file at `path`, which has this text.
@@ -109,33 +55,6 @@ pub fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
 }
 
 impl File<'_> {
-    fn has(&self, key: &str) -> bool {
-        self.rest.iter().any(|it| it.key == key)
-    }
-
-    fn take(&mut self, key: &str) -> Option<Property> {
-        let at = self.rest.iter().position(|it| it.key == key)?;
-        Some(self.rest.remove(at))
-    }
-
-    /// Takes a key for which an empty value means none.
-    fn take_set(&mut self, key: &str) -> Option<Property> {
-        self.take(key).filter(|it| !it.value.is_empty())
-    }
-
-    fn origin(&self, property: &Property) -> String {
-        format!("{}, line {}", self.path, property.line)
-    }
-
-    fn fault(&self, property: &Property, why: &str) -> ArgumentError {
-        ArgumentError::invalid(self.origin(property), format!("{}: {why}", property.key))
-    }
-
-    fn flag(&mut self, long: &str, value: &str, property: &Property) {
-        let origin = format!("{} ({})", self.origin(property), property.key);
-        self.source.push(Key::Flag(long.into()), value, origin);
-    }
-
     /// Takes the node id, data directory, rack and roles. Returns the node id.
     fn take_identity(&mut self) -> Result<Option<String>, ArgumentError> {
         let [node, broker] =
@@ -173,6 +92,13 @@ impl File<'_> {
     /// Takes the listeners and the quorum.
     fn take_network(&mut self, node: Option<&str>) -> Result<(), ArgumentError> {
         let (listeners, stated) = self.take_listeners()?;
+        if let Some(it) = self.take_set("security.inter.broker.protocol") {
+            let protocol = Protocol::named(&it.value.to_uppercase());
+            let protocol = protocol.ok_or_else(|| {
+                self.fault(&it, "expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
+            })?;
+            secure_peers(self, protocol, &it);
+        }
         let voters = self.take_set("controller.quorum.voters");
         let mut quorum = Vec::new();
         if let Some(it) = &voters {
@@ -212,11 +138,11 @@ impl File<'_> {
 
     /// Takes the listeners. Also returns the property that defines them, for error messages.
     fn take_listeners(&mut self) -> Result<(Listeners, Option<Property>), ArgumentError> {
-        let [bound, advertised, names, protocols] = [
+        let [bound, advertised, names, map] = [
             "listeners",
             "advertised.listeners",
             "controller.listener.names",
-            "listener.security.protocol.map",
+            PROTOCOL_MAP,
         ]
         .map(|it| self.take_set(it));
         let parsed = |property: &Option<Property>, default| match property {
@@ -224,35 +150,59 @@ impl File<'_> {
             None => Ok(endpoints(default).expect("the default is well formed")),
         };
         let names = names.map_or("CONTROLLER".into(), |it| it.value.to_uppercase());
-        let listeners = Listeners {
+        let mut listeners = Listeners {
             bound: parsed(&bound, "PLAINTEXT://:9092")?,
             advertised: parsed(&advertised, "")?,
             controller_names: items(&names).map(String::from).collect(),
         };
-        let protocols = protocols.map_or(String::new(), |it| it.value.to_uppercase());
-        for (property, all) in [
-            (&bound, &listeners.bound),
-            (&advertised, &listeners.advertised),
-        ] {
-            let Some(property) = property else { continue };
-            for name in all.iter().map(|it| &it.name[..]) {
-                let mapped = items(&protocols)
-                    .find_map(|it| it.split_once(':').filter(|it| it.0.trim() == name));
-                let is_controller = listeners.controller_names.iter().any(|it| it == name);
-                let is_bound = listeners.bound.iter().any(|it| it.name == name);
-                let why = match mapped.map_or(name, |it| it.1.trim()) {
-                    protocol @ ("SSL" | "SASL_SSL" | "SASL_PLAINTEXT") => {
-                        format!("the listener {name} uses {protocol}, which this file cannot set up; use --listener with the options tls and sasl")
-                    }
-                    _ if !is_bound => format!("the listener {name} is not in listeners"),
-                    "PLAINTEXT" => continue,
-                    _ if is_controller && mapped.is_none() => continue,
-                    _ => format!("listener.security.protocol.map does not map {name} to PLAINTEXT"),
-                };
-                return Err(self.fault(property, &why));
+        let protocols = map
+            .as_ref()
+            .map_or(String::new(), |it| it.value.to_uppercase());
+        if let Some(property) = &advertised {
+            let is_bound = |name| listeners.bound.iter().any(|it| it.name == name);
+            if let Some(it) = listeners
+                .advertised
+                .iter()
+                .find(|it| !is_bound(&it.name[..]))
+            {
+                return Err(self.fault(
+                    property,
+                    &format!("the listener {} is not in listeners", it.name),
+                ));
             }
         }
-        Ok((listeners, bound.or(advertised)))
+        let Some(stated) = bound.or(advertised).or(map) else {
+            return Ok((listeners, None));
+        };
+        let protocol_of = |name: &String| {
+            let mapped = items(&protocols)
+                .find_map(|it| it.split_once(':').filter(|it| it.0.trim() == name));
+            let is_default = mapped.is_none() && listeners.controller_names.contains(name);
+            let protocol = Protocol::named(mapped.map_or(name, |it| it.1.trim()));
+            protocol
+                .or(is_default.then(Protocol::default))
+                .ok_or_else(|| {
+                    self.fault(
+                        &stated,
+                        &format!("listener.security.protocol.map gives {name} no valid protocol"),
+                    )
+                })
+        };
+        let bound: Vec<_> = listeners
+            .bound
+            .iter()
+            .map(|it| protocol_of(&it.name))
+            .collect::<Result<_, _>>()?;
+        // A node that is only a broker names the controller listener without binding it.
+        let of_controllers =
+            Vec::from_iter(listeners.controller_names.iter().flat_map(protocol_of));
+        of_controllers
+            .into_iter()
+            .for_each(|it| secure_peers(self, it, &stated));
+        kafka_security::take(self, &mut listeners, &bound, &stated)?;
+        // The map alone does not move the default listener off loopback, unless it secures that listener.
+        let is_stated = stated.key != PROTOCOL_MAP || bound != [Protocol::default()];
+        Ok((listeners, is_stated.then_some(stated)))
     }
 
     /// Refuses the keys that are unsafe to ignore, and lists the others. Values may be secrets, and are never shown.
@@ -336,6 +286,95 @@ mod tests {
     }
 
     #[test]
+    fn listeners_get_their_protocols_stores_and_mechanisms() {
+        let text = "listeners=SSL://a:1,OUT://a:2,SASL_PLAINTEXT://a:3\nlistener.security.protocol.map=OUT:SASL_SSL\n\
+                    ssl.keystore.type=PEM\nssl.keystore.location=k\nssl.truststore.location=t\nssl.client.auth=required\n\
+                    sasl.enabled.mechanisms=PLAIN, SCRAM-SHA-256\nlistener.name.out.sasl.enabled.mechanisms=SCRAM-SHA-512\n\
+                    connections.max.reauth.ms=9\n\
+                    listener.name.out.scram-sha-512.sasl.jaas.config=\
+                    org.apache.kafka.common.security.scram.ScramLoginModule required;";
+        let wanted = "tls-cert=k tls-key=k tls-client-ca=t tls-cert=k tls-key=k listener=ssl://a:1?mtls,\
+                      out://a:2?tls&sasl=SCRAM-SHA-512,\
+                      sasl_plaintext://a:3?sasl=PLAIN+SCRAM-SHA-256&insecure connections.max.reauth.ms=9";
+        assert_eq!(flags(text), wanted);
+        let own = flags(&format!(
+            "{text}\nlistener.name.out.ssl.client.auth=required"
+        ));
+        assert!(own.contains("out://a:2?mtls&"), "{own}");
+        let default = flags("listener.security.protocol.map=PLAINTEXT:SSL");
+        assert!(
+            default.starts_with("listener=plaintext://0.0.0.0:9092?") && default.ends_with("&tls"),
+            "{default}"
+        );
+        assert_eq!(
+            flags("listener.security.protocol.map=PLAINTEXT:PLAINTEXT"),
+            ""
+        );
+    }
+
+    #[test]
+    fn the_keys_for_tokens_become_flags() {
+        let text = "listeners=SASL_SSL://a:1\nsasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.expected.issuer=i\n\
+                    listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.expected.audience=a\n\
+                    sasl.oauthbearer.sub.claim.name=uid\nsasl.oauthbearer.jwks.endpoint.url=";
+        let rest = "oauth-issuer=i oauth-audience=a oauth-user-claim=uid listener=sasl_ssl://a:1?tls&sasl=OAUTHBEARER";
+        for (url, flag) in [("file:///k", "file=/k"), ("file:/k", "file=/k")] {
+            assert_eq!(
+                flags(&format!("{text}{url}")),
+                format!("oauth-jwks-{flag} {rest}")
+            );
+        }
+    }
+
+    #[test]
+    fn secured_traffic_between_nodes_needs_the_cluster_key() {
+        for text in [
+            "security.inter.broker.protocol=SSL",
+            "listeners=SSL://a:1\ninter.broker.listener.name=ssl",
+            "listeners=PLAINTEXT://a:1\nlistener.security.protocol.map=CONTROLLER:SSL",
+            "listeners=CONTROLLER://a:1\nlistener.security.protocol.map=controller:sasl_ssl\nssl.keystore.location=k",
+        ] {
+            let flags = flags(text);
+            assert!(flags.starts_with("peer-tls=required ") && flags.ends_with("needs cluster-key-file"), "{flags}");
+        }
+        assert_eq!(
+            flags("security.inter.broker.protocol=SASL_PLAINTEXT"),
+            "needs cluster-key-file"
+        );
+    }
+
+    #[test]
+    fn a_security_key_that_cannot_be_followed_gets_its_way_forward() {
+        let text = "listeners=SASL_SSL://a:1,B://a:2\nlistener.security.protocol.map=B:SASL_SSL\nsasl.enabled.mechanisms=OAUTHBEARER";
+        for (line, advice) in [
+            ("ssl.keystore.type=JKS", "keytool"),
+            ("ssl.truststore.password=hunter2", "openssl pkcs12"),
+            ("ssl.key.password=hunter2", "openssl pkey"),
+            ("ssl.keystore.key=hunter2", "as a file"),
+            ("ssl.enabled.protocols=TLSv1.3", "TLS 1.2"),
+            ("listener.name.b.ssl.client.auth=requested", "two listeners"),
+            ("listener.name.b.ssl.keystore.location=a&insecure", "remove the prefix"),
+            ("listener.name.typo.ssl.client.auth=required", "no listener"),
+            ("listener.name.b.connections.max.reauth.ms=1", "remove its prefix"),
+            ("listener.name.b.sasl.oauthbearer.expected.issuer=b", "the same"),
+            ("sasl.oauthbearer.expected.audience=a,b", "one audience"),
+            ("sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@i/", "file:PATH"),
+            ("sasl.enabled.mechanisms=,", "needs sasl.enabled"),
+            ("sasl.enabled.mechanisms=PLAIN,GSSAPI", "no Kerberos"),
+            ("sasl.kerberos.service.name=kafka", "no Kerberos"),
+            ("sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_a=hunter2;", "user set"),
+            ("sasl.jaas.config=Ldap required password=hunter2;", "no login modules"),
+            ("sasl.server.callback.handler.class=Own", "no Java classes"),
+            ("authorizer.class.name=StandardAuthorizer", "--bootstrap-user"),
+            ("super.users=User:a", "--super-user"),
+            ("allow.everyone.if.no.acl.found=true", "acl mode log"),
+        ] {
+            let message = read("f", &format!("{text}\n{line}")).expect_err(line).to_string();
+            assert!(message.contains(advice) && !message.contains("hunter2"), "{message}");
+        }
+    }
+
+    #[test]
     fn unsafe_keys_are_refused_by_line_and_without_their_values() {
         for text in [
             "ssl.keystore.password=hunter2",
@@ -343,15 +382,14 @@ mod tests {
             "authorizer.class.name=hunter2",
             "super.users=hunter2",
             "allow.everyone.if.no.acl.found=false",
-            "security.inter.broker.protocol=SSL",
+            "security.inter.broker.protocol=hunter2",
             "create.topic.policy.class.name=hunter2",
             "delete.topic.enable=FALSE",
             "log.cleaner.enable=false",
             "listeners=SASL_PLAINTEXT://:1",
             "listeners=SECURE://:1",
             "advertised.listeners=SSL://a:1",
-            "listeners=PLAINTEXT://:1\nlistener.security.protocol.map=PLAINTEXT:SSL",
-            "listeners=CONTROLLER://:1\nlistener.security.protocol.map=controller:sasl_ssl",
+            "listeners=CONTROLLER://:1\nlistener.security.protocol.map=controller:tls",
             "log.dirs=/a,/b",
             "log.dirs=",
             "broker.id=2",

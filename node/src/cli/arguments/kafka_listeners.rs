@@ -16,6 +16,8 @@ pub struct Endpoint {
     /// Empty for all interfaces.
     host: String,
     port: u16,
+    /// The options of `--listener` for TLS and SASL.
+    pub options: Vec<String>,
 }
 
 /// A list of listeners is invalid.
@@ -38,7 +40,12 @@ pub fn endpoints(list: &str) -> Result<Vec<Endpoint>, EndpointError> {
         let (name, address) = text.split_once("://")?;
         let (host, port) = address.rsplit_once(':')?;
         let (name, host, port) = (name.to_uppercase(), host.into(), port.parse().ok()?);
-        Some(Endpoint { name, host, port })
+        Some(Endpoint {
+            name,
+            host,
+            port,
+            options: Vec::new(),
+        })
     };
     let mut found = Vec::<Endpoint>::new();
     for text in items(list) {
@@ -123,15 +130,19 @@ impl Listeners {
                     .unwrap_or(it)
                     .advertised_address(),
             );
-            match &it.name[..] {
-                DEFAULT if public == bound => flags.push(("listen", bound)),
-                DEFAULT => flags.extend([("listen", bound), ("advertise", public)]),
-                name if public == bound => named.push(format!("{}://{bound}", name.to_lowercase())),
-                name => named.push(format!(
-                    "{}://{bound}?advertise={public}",
-                    name.to_lowercase()
-                )),
+            let advertise = (public != bound).then_some(public);
+            if it.name == DEFAULT && it.options.is_empty() {
+                flags.push(("listen", bound));
+                flags.extend(advertise.map(|it| ("advertise", it)));
+                continue;
             }
+            let advertise = advertise.map(|it| format!("advertise={it}"));
+            let options = Vec::from_iter(advertise.into_iter().chain(it.options.clone())).join("&");
+            let separator = if options.is_empty() { "" } else { "?" };
+            named.push(format!(
+                "{}://{bound}{separator}{options}",
+                it.name.to_lowercase()
+            ));
         }
         flags.extend((!named.is_empty()).then(|| ("listener", named.join(","))));
         let Some(own) = self.controller() else {

@@ -5,8 +5,12 @@
 
 pub mod error;
 pub mod file;
+pub mod jaas;
 mod kafka_file;
+mod kafka_keys;
 mod kafka_listeners;
+mod kafka_security;
+mod kafka_unsafe;
 mod paths;
 pub mod properties;
 mod source;

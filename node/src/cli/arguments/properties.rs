@@ -5,7 +5,7 @@ use super::error::BadEscape;
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
 /// A key and its value.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
     /// The line in which it starts.
     pub line: usize,

@@ -2,7 +2,6 @@
 //!
 //! Errors name keys and paths, and never quote another value, because it may be a secret.
 
-mod jaas;
 mod tls;
 
 use std::collections::BTreeMap;
@@ -10,7 +9,7 @@ use std::collections::BTreeMap;
 use seedlog_core::sasl::{ClientLogin, Mechanism};
 use seedlog_core::secret::Secret;
 
-use crate::cli::arguments::{file, properties};
+use crate::cli::arguments::{file, jaas, properties};
 use crate::client::security::Security;
 
 type Properties = BTreeMap<String, String>;
