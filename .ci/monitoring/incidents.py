@@ -39,6 +39,7 @@ class Node:
         voters = ",".join(f"{it.id}@{it.peer}" for it in NODES)
         own = f"--node-id {self.id} --listen {self.address} --peer-listen {self.peer} --voters {voters}".split()
         own += ["--metrics-port", self.metrics.split(":")[1], "--data", str(self.disk / "data")]
+        own += ["--listener", f"secure://127.0.0.1:0?tls&cert={ROOT}/broker.pem&key={ROOT}/broker.pem"]
         with open(self.log, "ab") as log:
             command = bound([SEEDLOG, "start", *own, *FLAGS])
             self.process = subprocess.Popen(command, stdout=DEVNULL, stderr=log)
@@ -250,12 +251,31 @@ def dashboard_rules_and_manual(prometheus: Prometheus) -> None:
     held(f"{len(rules) // 2} rules use scraped metrics, and the manual has them and {len(families)} metrics")
 
 
+def make_certificate(days: int) -> None:
+    """Replaces the certificate and its key in one step."""
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=broker".split()
+    files = ["-keyout", str(ROOT / "new.pem"), "-out", str(ROOT / "new.pem")]
+    subprocess.run([*request, "-days", str(days), *files], check=True, capture_output=True)
+    (ROOT / "new.pem").replace(ROOT / "broker.pem")
+
+
+def a_certificate_that_expires(prometheus: Prometheus) -> None:
+    assert not prometheus.alerts(alertname="SeedlogCertificateExpiring")
+    make_certificate(days=13)
+    prometheus.wait_for_alert("SeedlogCertificateExpiring", listener="secure")
+    make_certificate(days=90)
+    becomes_healthy(prometheus)
+    held("a certificate that expires raises an alert until it is replaced")
+
+
 def main() -> None:
+    make_certificate(days=90)
     prometheus = Prometheus(PROMETHEUS, ROOT, [it.metrics for it in NODES])
     try:
         a_node_that_waits()
         for step in (traffic, a_lagging_group, a_damaged_segment, a_full_disk, a_broker_down, no_quorum, the_return):
             step(prometheus)
+        a_certificate_that_expires(prometheus)
         dashboard_rules_and_manual(prometheus)
     except BaseException:
         print(attempt("cluster health"), *prometheus.alerts(), sep="\n", flush=True)

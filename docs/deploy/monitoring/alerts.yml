@@ -153,6 +153,20 @@ groups:
           summary: "{{ $labels.instance }} is close to its connection limit"
           runbook: docs/monitoring.md#seedlogtoomanyconnections
 
+      - alert: SeedlogCertificateExpiring
+        expr: seedlog_tls_certificate_expiry_time_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of listener {{ $labels.listener }} of {{ $labels.instance }} expires within 14 days"
+          runbook: docs/monitoring.md#seedlogcertificateexpiring
+
+      - alert: SeedlogAuditLinesLost
+        expr: increase(seedlog_audit_lost_lines_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has lost audit lines"
+          runbook: docs/monitoring.md#seedlogauditlineslost
+
       - alert: SeedlogLogLinesDropped
         expr: increase(seedlog_log_dropped_lines_total[15m]) > 0
         labels: {severity: warning}

@@ -1,7 +1,7 @@
 //! Fuzzes the subjects of certificates, and the rules that map them to users.
 
 use crate::config::principal_rules::PrincipalRules;
-use crate::server::subject::subject;
+use crate::server::subject::{not_after, subject};
 
 /// The operator writes the rules. Longer ones only make runs slow.
 const RULES_BYTES_MAX: usize = 256;
@@ -15,7 +15,7 @@ pub fn run(input: &[u8]) {
         return;
     };
     match entry % 4 {
-        0 => drop(subject(rest)),
+        0 => drop((subject(rest), not_after(rest))),
         1 => drop(subject(&certificate(rest))),
         2 => common_name(rest),
         _ => rules(rest),

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use crate::config::file;
 use crate::config::jwk::{usable_keys, Jwk};
 
-const FILE_BYTES_MAX: usize = 1 << 20;
+/// The maximum size of a key set.
+pub const BYTES_MAX: usize = 1 << 20;
 
 /// The file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -21,7 +22,7 @@ pub enum JwksError {
 
 /// Reads the usable keys of a file: at least one.
 pub fn read_jwks(path: &Path) -> Result<Vec<Jwk>, JwksError> {
-    let bytes = file::read(path, FILE_BYTES_MAX).map_err(|source| JwksError::Read {
+    let bytes = file::read(path, BYTES_MAX).map_err(|source| JwksError::Read {
         path: path.into(),
         source,
     })?;

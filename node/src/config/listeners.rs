@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
 
 use seedlog_core::config::DEFAULT_LISTENER;
 use seedlog_core::sasl::Mechanism;
@@ -12,7 +13,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls and insecure";
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE and insecure";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -126,6 +127,12 @@ pub struct Listener {
     pub has_tls: bool,
     /// Whether clients must also show a certificate.
     pub has_mtls: bool,
+    /// The file to use in place of `--tls-cert`.
+    pub cert: Option<PathBuf>,
+    /// The file to use in place of `--tls-key`.
+    pub key: Option<PathBuf>,
+    /// The file to use in place of `--tls-client-ca`.
+    pub client_ca: Option<PathBuf>,
 }
 
 /// Parses the value of the option `sasl`.
@@ -145,6 +152,15 @@ fn mechanisms(names: &str) -> Result<Vec<Mechanism>, &'static str> {
     Ok(all)
 }
 
+/// Sets an option that names a file.
+fn set_file(file: &mut Option<PathBuf>, option: &str, path: &str) -> Result<(), String> {
+    match file.replace(path.into()) {
+        Some(_) => Err(format!("{option} is given twice")),
+        None if path.is_empty() => Err(format!("expected {option}=FILE")),
+        None => Ok(()),
+    }
+}
+
 impl Listener {
     /// The listener of `--listen` and `--advertise`.
     pub fn unnamed(listen: HostPort, advertise: Option<HostPort>) -> Listener {
@@ -156,6 +172,9 @@ impl Listener {
             mechanisms: Vec::new(),
             has_tls: false,
             has_mtls: false,
+            cert: None,
+            key: None,
+            client_ca: None,
         }
     }
 
@@ -201,6 +220,9 @@ impl Listener {
                     return Err("sasl is given twice; join mechanisms with +".into())
                 }
                 ("sasl", names) => listener.mechanisms = mechanisms(names)?,
+                ("cert", path) => set_file(&mut listener.cert, "cert", path)?,
+                ("key", path) => set_file(&mut listener.key, "key", path)?,
+                ("client-ca", path) => set_file(&mut listener.client_ca, "client-ca", path)?,
                 ("insecure", "") => is_insecure = true,
                 ("tls", "") => listener.has_tls = true,
                 ("mtls", "") => (listener.has_tls, listener.has_mtls) = (true, true),
@@ -215,7 +237,7 @@ impl Listener {
         Ok(listener)
     }
 
-    /// Refuses a name that promises more than the options give, and passwords in clear text on a network.
+    /// Refuses a name or a file that promises more than the options give, and passwords in clear text on a network.
     fn check_security(&self, is_insecure: bool) -> Result<(), &'static str> {
         let is_private = self.has_tls || self.listen.is_loopback();
         let sends_secret = [Mechanism::Plain, Mechanism::OAuthBearer]
@@ -226,6 +248,9 @@ impl Listener {
             "sasl_ssl" | "sasl_plaintext" if self.mechanisms.is_empty() => {
                 Err("this name implies SASL; add an option such as sasl=SCRAM-SHA-512")
             }
+            _ if self.cert.is_some() != self.key.is_some() => Err("cert and key need each other"),
+            _ if self.cert.is_some() && !self.has_tls => Err("cert needs the option tls or mtls"),
+            _ if self.client_ca.is_some() && !self.has_mtls => Err("client-ca needs the option mtls"),
             _ if sends_secret && !is_private && !is_insecure => Err(
                 "PLAIN and OAUTHBEARER send secrets in clear text; add the option tls, or insecure on a private network",
             ),
@@ -305,6 +330,11 @@ mod tests {
             ("SASL_PLAINTEXT://h:1", "implies SASL"),
             ("SASL_SSL://h:1", "implies TLS"),
             ("a://h:1?advertize=x:1", "options are"),
+            ("a://h:1?tls&cert=c", "need each other"),
+            ("a://h:1?cert=c&key=k", "needs the option tls"),
+            ("a://h:1?tls&client-ca=c", "needs the option mtls"),
+            ("a://h:1?tls&cert=c&cert=d", "cert is given twice"),
+            ("a://h:1?mtls&client-ca", "client-ca=FILE"),
             ("a://h:1?max=0", "1 or greater"),
         ] {
             let refusal = Listener::parse(text).expect_err(text);

@@ -1,8 +1,9 @@
-//! Reads the broker's certificate, its key and the authorities of its clients, and reads them again when they change.
+//! Reads a listener's certificate, its key and the authorities of its clients, and reads them again when they change.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::ServerConfig;
@@ -32,7 +33,7 @@ pub struct TlsFiles {
     /// The broker's certificate, followed by those of intermediate authorities.
     pub cert: PathBuf,
     pub key: PathBuf,
-    /// The authorities that sign the certificates of clients.
+    /// The authorities that sign the certificates of clients, if clients must show one.
     pub client_ca: Option<PathBuf>,
 }
 
@@ -42,13 +43,6 @@ struct Contents {
     cert: PemFile,
     key: PemFile,
     client_ca: Option<PemFile>,
-}
-
-/// The configurations of the listeners without and with client certificates.
-#[derive(Clone, Debug)]
-struct Configs {
-    tls: Arc<ServerConfig>,
-    mtls: Option<Arc<ServerConfig>>,
 }
 
 fn client_verifier(file: &PemFile) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
@@ -73,50 +67,39 @@ impl TlsFiles {
         })
     }
 
-    fn configs(&self, contents: &Contents) -> Result<Configs, TlsError> {
-        let tls = self
-            .config(contents, WebPkiClientVerifier::no_client_auth())?
-            .into();
-        let Some(client_ca) = &contents.client_ca else {
-            return Ok(Configs { tls, mtls: None });
+    fn config(&self, contents: &Contents) -> Result<Arc<ServerConfig>, TlsError> {
+        let clients = match &contents.client_ca {
+            Some(file) => client_verifier(file)?,
+            None => WebPkiClientVerifier::no_client_auth(),
         };
-        let mut mtls = self.config(contents, client_verifier(client_ca)?)?;
-        // A resumed session would skip the check of a certificate that has expired since.
-        mtls.session_storage = Arc::new(NoServerSessionStorage {});
-        mtls.send_tls13_tickets = 0;
-        Ok(Configs {
-            tls,
-            mtls: Some(mtls.into()),
-        })
-    }
-
-    fn config(
-        &self,
-        contents: &Contents,
-        clients: Arc<dyn ClientCertVerifier>,
-    ) -> Result<ServerConfig, TlsError> {
         let (chain, key) = (contents.cert.certificates()?, contents.key.key()?);
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports TLS 1.2 and 1.3")
             .with_client_cert_verifier(clients)
             .with_single_cert(chain, key);
-        config.map_err(|source| {
+        let mut config = config.map_err(|source| {
             let (cert, key) = (self.cert.clone(), self.key.clone());
             match source {
                 rustls::Error::InconsistentKeys(_) => TlsError::Mismatch { cert, key },
                 source => TlsError::Unusable { cert, key, source },
             }
-        })
+        })?;
+        if contents.client_ca.is_some() {
+            // A resumed session would skip the check of a certificate that has expired since.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        }
+        Ok(config.into())
     }
 }
 
-/// The TLS configuration in force.
+/// One listener's TLS configuration in force.
 #[derive(Clone, Debug)]
 pub struct Tls {
     files: TlsFiles,
     contents: Contents,
-    configs: Configs,
+    config: Arc<ServerConfig>,
     /// Why the last reload failed. The same failure is logged once.
     failure: Option<String>,
 }
@@ -126,41 +109,46 @@ impl Tls {
     pub fn load(files: TlsFiles) -> Result<Tls, TlsError> {
         let contents = files.read()?;
         Ok(Tls {
-            configs: files.configs(&contents)?,
+            config: files.config(&contents)?,
             files,
             contents,
             failure: None,
         })
     }
 
-    /// The configuration for a new connection. There is none with client certificates unless the files name authorities.
-    pub fn config(&self, has_mtls: bool) -> Option<Arc<ServerConfig>> {
-        match has_mtls {
-            true => self.configs.mtls.clone(),
-            false => Some(self.configs.tls.clone()),
-        }
+    /// The configuration for a new connection.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        self.config.clone()
+    }
+
+    /// The certificate and those of its intermediate authorities.
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.contents.cert.certificates().unwrap_or_default()
     }
 
     /// Adopts files that have changed. If they cannot be used, the old ones stay in force.
-    pub fn reload(&mut self) {
-        let failure = self.adopt_changes().err().map(|it| it.to_string());
+    pub fn reload(&mut self, listener: &str) {
+        let failure = self.adopt_changes(listener).err().map(|it| it.to_string());
         if let Some(why) = failure.as_ref().filter(|_| failure != self.failure) {
             let text = format!("{why}; the broker keeps its previous TLS files");
-            Line::event(Level::WARN, "tls_reload_failed", text).log();
+            Line::event(Level::WARN, "tls_reload_failed", text)
+                .with("listener", listener)
+                .log();
         }
         self.failure = failure;
     }
 
-    fn adopt_changes(&mut self) -> Result<(), TlsError> {
+    fn adopt_changes(&mut self, listener: &str) -> Result<(), TlsError> {
         let contents = self.files.read()?;
         if contents != self.contents {
-            self.configs = self.files.configs(&contents)?;
+            self.config = self.files.config(&contents)?;
             self.contents = contents;
             Line::event(
                 Level::INFO,
                 "tls_reloaded",
                 "new connections use the changed TLS files",
             )
+            .with("listener", listener)
             .log();
         }
         Ok(())

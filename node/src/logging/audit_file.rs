@@ -29,6 +29,11 @@ enum Entry {
 static QUEUE: OnceLock<SyncSender<Entry>> = OnceLock::new();
 static LOST: AtomicU64 = AtomicU64::new(0);
 
+/// The number of lines that this process has lost.
+pub fn lost_lines() -> u64 {
+    LOST.load(Relaxed)
+}
+
 fn opened(path: &Path) -> io::Result<File> {
     OpenOptions::new()
         .append(true)
@@ -48,6 +53,7 @@ fn append(file: &mut File, path: &Path, text: &str) -> io::Result<()> {
 
 fn run(mut file: File, path: PathBuf, entries: Receiver<Entry>) {
     let (mut failures, mut gap) = (RateLimited::every(Duration::from_secs(60)), "");
+    let mut reported = 0;
     for entry in entries {
         let (time, line) = match entry {
             Entry::Line(time, line) => (humantime::format_rfc3339_micros(time), line),
@@ -56,15 +62,17 @@ fn run(mut file: File, path: PathBuf, entries: Receiver<Entry>) {
                 continue;
             }
         };
-        let lost = LOST.swap(0, Relaxed);
+        let lost = lost_lines() - reported;
         let json = line.with("lost", (lost > 0).then_some(lost)).json(time);
         let written = append(&mut file, &path, &format!("{gap}{json}"));
         // A failed write may have left half a line.
         gap = if written.is_ok() { "" } else { "\n" };
         if let Err(error) = written {
-            LOST.fetch_add(lost + 1, Relaxed);
+            LOST.fetch_add(1, Relaxed);
             let text = format!("{}: {error}; audit lines are lost", path.display());
             failures.log_line(Line::event(Level::ERROR, "audit_log_failed", text));
+        } else {
+            reported += lost;
         }
     }
 }

@@ -14,5 +14,6 @@ pub mod process;
 pub mod report;
 pub mod requests;
 pub mod scrape;
+pub mod security;
 pub mod shard_queries;
 pub mod syncs;

@@ -159,6 +159,7 @@ impl Collector for Scrape {
         self.write_node(page)?;
         write_process(page)?;
         write_log(page)?;
+        self.health.security.write(page)?;
         self.write_journals(page)?;
         self.write_pools(page)?;
         self.write_quorum(page)?;

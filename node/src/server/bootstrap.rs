@@ -7,6 +7,7 @@ use std::time::Duration;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::AuthorizerMode;
 use seedlog_core::sasl::{ScramHash, ITERATIONS};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -67,46 +68,63 @@ fn submit(request: &Request, shard: &Shard) -> Result<bool, ServerError> {
     }
 }
 
-/// Waits until a shard has applied the cluster's superusers. Before that, it would serve anybody.
-fn wait_until_applied(shard: &Shard) -> Result<(), ServerError> {
+fn ask_authorizer(shard: &Shard) -> Result<oneshot::Receiver<Option<AuthorizerMode>>, ServerError> {
+    let (caller, response) = oneshot::channel();
+    shard
+        .send(Event::Authorizer(caller))
+        .or(Err(ServerError::ShardsGone))?;
+    Ok(response)
+}
+
+/// Waits until a shard has applied the cluster's superusers, and returns its mode. Before that, it would serve anybody.
+fn wait_until_applied(shard: &Shard) -> Result<AuthorizerMode, ServerError> {
     loop {
-        let (caller, responses) = channel();
-        shard
-            .send(Event::HasAuthorizer(caller))
-            .or(Err(ServerError::ShardsGone))?;
-        if responses.recv() == Ok(true) {
-            return Ok(());
+        match ask_authorizer(shard)?.blocking_recv() {
+            Ok(Some(mode)) => return Ok(mode),
+            _ => thread::sleep(RETRY_PAUSE / 10),
         }
-        thread::sleep(RETRY_PAUSE / 10);
     }
 }
 
 fn create(user: &BootstrapUser, shards: &[Shard]) -> Result<Line, ServerError> {
     let has_changed = submit(&request(user)?, &shards[0])?;
-    shards.iter().try_for_each(wait_until_applied)?;
+    let mut is_enforced = true;
+    for shard in shards {
+        is_enforced &= wait_until_applied(shard)? == AuthorizerMode::Enforce;
+    }
     let (level, result, text) = match (has_changed, user.resets) {
         (true, true) if user.is_generated => (Level::INFO, "reset", "set the superuser's password from its file"),
         (true, true) => (Level::WARN, "reset", "set the superuser's password; remove --bootstrap-reset, or every start sets it again"),
         (true, false) => (Level::INFO, "created", "created the first superuser; the cluster enforces ACLs"),
+        (false, _) if !is_enforced => (Level::WARN, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing, and ACLs are not enforced; see `seedlog acl enforce`"),
         (false, _) => (Level::INFO, "ignored", "the cluster already has superusers or an authorizer mode, so --bootstrap-user changes nothing"),
     };
     let line = Line::event(level, "bootstrap_user", text).with("result", result);
     Ok(line.with("principal", format!("User:{}", user.name)))
 }
 
-/// Creates the user, if there is one, and completes once all these data shards know the outcome.
+/// Creates the user, if there is one, and completes once all these data shards know the outcome. Returns the mode that
+/// is then in force, unless the shards are stopping.
 pub async fn run(
     user: Option<BootstrapUser>,
     shards: Vec<Shard>,
     label: Option<NodeId>,
-) -> Result<(), ServerError> {
-    let Some(user) = user else { return Ok(()) };
-    let (done, outcome) = oneshot::channel();
-    let thread = thread::Builder::new().name("bootstrap".into());
-    thread
-        .spawn(move || done.send(create(&user, &shards)).is_ok())
-        .map_err(ServerError::cannot("start a thread"))?;
-    let line = outcome.await.or(Err(ServerError::ShardsGone))??;
-    audit_file::write_to_both(line.of(label));
-    Ok(())
+) -> Result<Option<AuthorizerMode>, ServerError> {
+    let first = shards[0].clone();
+    if let Some(user) = user {
+        let (done, outcome) = oneshot::channel();
+        let thread = thread::Builder::new().name("bootstrap".into());
+        thread
+            .spawn(move || done.send(create(&user, &shards)).is_ok())
+            .map_err(ServerError::cannot("start a thread"))?;
+        let line = outcome.await.or(Err(ServerError::ShardsGone))??;
+        audit_file::write_to_both(line.of(label));
+    }
+    let Ok(response) = ask_authorizer(&first) else {
+        return Ok(None);
+    };
+    Ok(response
+        .await
+        .ok()
+        .map(|it| it.unwrap_or(AuthorizerMode::Off)))
 }

@@ -34,6 +34,7 @@ use crate::server::acceptor::Acceptor;
 use crate::server::bootstrap;
 use crate::server::error::ServerError;
 use crate::server::event::Event;
+use crate::server::exposure;
 use crate::server::handshakes::Handshakes;
 use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
@@ -267,6 +268,7 @@ impl Shards {
             };
             start_shard(config, listeners.to_vec(), context)?;
         }
+        let handshakes = Handshakes::start(options, health.security.clone());
         Ok(Shards {
             wanted,
             senders: sends,
@@ -274,8 +276,7 @@ impl Shards {
             stages,
             health,
             peers,
-            handshakes: Handshakes::start(options)
-                .map_err(ServerError::cannot("start a thread"))?,
+            handshakes: handshakes.map_err(ServerError::cannot("start a thread"))?,
         })
     }
 
@@ -363,7 +364,7 @@ impl Shards {
                     }
                 },
                 Some(Ok(outcome)) = bootstrap.join_next(), if stopping.is_none() => {
-                    outcome?;
+                    outcome?.inspect(|mode| exposure::warn_of_mode(options, *mode));
                     self.open(options, acceptor, run, on_ready)?;
                 }
                 () = sleep_until_some(shutdown_at) => {

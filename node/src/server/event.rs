@@ -7,6 +7,7 @@ use rustls::Connection;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
+use seedlog_core::image::AuthorizerMode;
 use seedlog_core::principal::Principal;
 use tokio::sync::{oneshot, OwnedSemaphorePermit};
 
@@ -29,8 +30,9 @@ pub enum Event {
     Accepted(Box<Accepted>),
     /// A query from the metrics port or the bootstrap.
     Query(Query),
-    /// Asks whether the shard's metadata has superusers or an authorizer mode.
-    HasAuthorizer(Sender<bool>),
+    /// Asks for the authorizer mode, which is `None` while the cluster has neither a mode nor superusers. A shard that
+    /// has no metadata yet drops the sender.
+    Authorizer(oneshot::Sender<Option<AuthorizerMode>>),
 }
 
 /// A client connection on its way to a shard, whose own runtime will drive it.

@@ -3,8 +3,10 @@
 //! One thread does all handshakes, so that their signatures delay no shard. It also reloads the certificates.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::{Connection, ServerConnection};
@@ -18,6 +20,7 @@ use crate::config::principal_rules::PrincipalRules;
 use crate::config::tls::Tls;
 use crate::logging::closes::CloseLog;
 use crate::logging::line::shortened;
+use crate::metrics::security::SecurityMetrics;
 use crate::server::acceptor::ConnectionPermit;
 use crate::server::admission::EVICTED;
 use crate::server::event::{Accepted, Event};
@@ -43,14 +46,15 @@ pub struct Handshakes {
 
 impl Handshakes {
     /// Starts the thread, if a listener has TLS.
-    pub fn start(options: &Options) -> io::Result<Handshakes> {
+    pub fn start(options: &Options, metrics: Arc<SecurityMetrics>) -> io::Result<Handshakes> {
         let (jobs, incoming) = unbounded_channel();
-        if let Some(tls) = options.tls.clone() {
+        if !options.tls.is_empty() {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()?;
             let worker = Worker {
-                tls: RefCell::new(tls),
+                tls: RefCell::new(options.tls.clone()),
+                metrics,
                 listeners: options.listeners.clone(),
                 timeout: Duration::from_millis(options.settings.core().login_timeout_ms),
                 rules: options.settings.principal_rules.clone(),
@@ -96,7 +100,8 @@ impl Handshakes {
 
 /// The state of the thread.
 struct Worker {
-    tls: RefCell<Tls>,
+    tls: RefCell<BTreeMap<String, Tls>>,
+    metrics: Arc<SecurityMetrics>,
     listeners: Vec<Listener>,
     /// `connection.authentication.timeout.ms`.
     timeout: Duration,
@@ -109,12 +114,19 @@ impl Worker {
         let mut reloads = tokio::time::interval(RELOAD_INTERVAL);
         loop {
             tokio::select! {
-                _ = reloads.tick() => self.tls.borrow_mut().reload(),
+                _ = reloads.tick() => self.reload(),
                 job = jobs.recv() => match job {
                     Some(job) => drop(tokio::task::spawn_local(self.clone().serve(job))),
                     None => return,
                 },
             }
+        }
+    }
+
+    fn reload(&self) {
+        for (listener, tls) in self.tls.borrow_mut().iter_mut() {
+            tls.reload(listener);
+            self.metrics.set_certificates(listener, &tls.chain());
         }
     }
 
@@ -156,7 +168,8 @@ impl Worker {
         let config = self
             .tls
             .borrow()
-            .config(listener.has_mtls)
+            .get(&listener.name)
+            .map(Tls::config)
             .ok_or(ErrorKind::Unsupported)?;
         let mut tls = Connection::from(ServerConnection::new(config).map_err(io::Error::other)?);
         tokio::select! {

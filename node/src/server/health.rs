@@ -13,6 +13,7 @@ use tokio::sync::{watch, Mutex};
 use crate::client::cluster::DISK_FULL;
 use crate::disk::space::DiskSpace;
 use crate::metrics::cluster::ClusterMetrics;
+use crate::metrics::security::SecurityMetrics;
 use crate::server::event::Event;
 use crate::server::peers::Peers;
 
@@ -31,6 +32,8 @@ pub struct Health {
     pub is_scraped: bool,
     /// The metrics of the cluster, as this node sees it.
     pub cluster: ClusterMetrics,
+    /// The metrics of certificates, logins and ACLs.
+    pub security: Arc<SecurityMetrics>,
     /// The size and free space of the data directory's file system.
     pub space: DiskSpace,
     /// The number of shards that are out of space.

@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use crate::config::jwk::Jwk;
 
+/// The reason that suggests that the issuer has a new key.
+pub const UNKNOWN_KEY: &str = "the broker has no key for the token's kid and alg";
 const MALFORMED: &str = "the token is not a signed JSON Web Token";
 
 /// Which tokens the broker accepts, and how it names their users.
@@ -52,7 +54,7 @@ pub fn verified(keys: &[Jwk], token: &[u8]) -> Result<Value, &'static str> {
         .iter()
         .filter(is_named)
         .find(|it| header["alg"] == it.algorithm());
-    let key = key.ok_or("the broker has no key for the token's kid and alg")?;
+    let key = key.ok_or(UNKNOWN_KEY)?;
     match key.verifies(message.as_bytes(), &decoded(signature)?) {
         true => json(claims),
         false => Err("the token's signature is wrong"),

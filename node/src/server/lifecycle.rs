@@ -13,6 +13,7 @@ use crate::logging::line::Line;
 use crate::logging::quorum::WARN_INTERVAL;
 use crate::logging::rate_limit::LogOnce;
 use crate::server::error::ServerError;
+use crate::server::exposure;
 use crate::server::options::Options;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -24,29 +25,6 @@ pub struct Run<'a> {
     began: Instant,
     waits: LogOnce,
     warned_at: Instant,
-}
-
-/// Names the listeners that other hosts can reach without a login or without TLS.
-fn warn_of_open_listeners(options: &Options) {
-    let reachable = options
-        .listeners
-        .iter()
-        .filter(|it| !it.listen.is_loopback());
-    let open = Vec::from_iter(reachable.filter_map(|it| {
-        let lacks = match (it.has_login(), it.has_tls) {
-            (true, true) => return None,
-            (true, false) => "no TLS",
-            (false, true) => "no login",
-            (false, false) => "no login and no TLS",
-        };
-        Some(format!("listener {} at {} has {lacks}", it.name, it.listen))
-    }));
-    if !open.is_empty() {
-        let text = format!("{}; let only trusted hosts connect", open.join(", "));
-        Line::event(Level::WARN, "open_listeners", text)
-            .of(options.label())
-            .log();
-    }
 }
 
 impl<'a> Run<'a> {
@@ -101,7 +79,7 @@ impl<'a> Run<'a> {
         .with("last_run", last_run)
         .of(options.label())
         .log();
-        warn_of_open_listeners(options);
+        exposure::warn_of_flags(options);
         let began = Instant::now();
         Run {
             options,

@@ -1,5 +1,6 @@
 //! The options that a broker is started with, and their translation into each shard's `Config`.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ use crate::server::tokens::Tokens;
 pub struct Options {
     /// Where to listen for clients: at least one.
     pub listeners: Vec<Listener>,
-    /// The certificates, if a listener has TLS.
-    pub tls: Option<Tls>,
+    /// The certificates of each listener that has TLS, by its name.
+    pub tls: BTreeMap<String, Tls>,
     /// The keys and rules for tokens, if a listener has OAUTHBEARER.
     pub tokens: Option<Tokens>,
     /// The superuser to create before the listeners open.

@@ -125,6 +125,7 @@ impl Reporter {
                 self.health.cluster.count_event(config.shard, note);
             }
             if let ShardEvent::Audit(audit) = note {
+                self.health.security.count(&audit.event);
                 self.audit.log(audit);
             }
             let Some(line) = events::line(config, note).map(|it| it.of(self.label)) else {

@@ -255,9 +255,11 @@ impl ShardLoop {
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
                 Event::Query(query) => self.handle_query(now, query, out),
                 Event::Accepted(accepted) => self.accept(now, *accepted, out),
-                Event::HasAuthorizer(caller) => {
-                    let authorizer = self.shard.image().map(|it| it.security().authorizer());
-                    let _ = caller.send(authorizer.is_some_and(|it| *it != Default::default()));
+                Event::Authorizer(caller) => {
+                    if let Some(security) = self.shard.image().map(|it| it.security()) {
+                        let is_set = *security.authorizer() != Default::default();
+                        let _ = caller.send(is_set.then(|| security.mode()));
+                    }
                 }
             }
         }

@@ -1,6 +1,6 @@
-//! Reads the subject of a client's certificate in the form of RFC 2253.
+//! Reads the subject of a client's certificate in the form of RFC 2253, and a certificate's expiry.
 //!
-//! The text follows Java's `X500Principal.getName`, so that ACLs and mapping rules written for Kafka still match.
+//! The subject follows Java's `X500Principal.getName`, so that ACLs and mapping rules written for Kafka still match.
 //! The crate `der` cannot do this job: it refuses string types and OIDs that Java accepts.
 //!
 //! `node/fuzz` compiles this file by itself, so it imports nothing else of the node.
@@ -135,19 +135,43 @@ fn distinguished_name(name: Element<'_>) -> Option<String> {
     Some(parts.collect::<Option<Vec<_>>>()?.join(","))
 }
 
-/// The subject of a certificate in DER, or `None` if it is malformed.
-pub fn subject(certificate: &[u8]) -> Option<String> {
+/// A field of a certificate. The optional version is followed by the serial number (0), algorithm, issuer, validity (3)
+/// and subject (4).
+fn field(certificate: &[u8], index: usize) -> Option<Element<'_>> {
     let [certificate] = elements(certificate)?[..] else {
         return None;
     };
     let fields = elements(first_element(certificate.value)?.value)?;
-    // The optional version is followed by the serial number, algorithm, issuer, validity and subject.
-    distinguished_name(
-        fields
-            .into_iter()
-            .skip_while(|it| it.tag == VERSION)
-            .nth(4)?,
-    )
+    fields
+        .into_iter()
+        .skip_while(|it| it.tag == VERSION)
+        .nth(index)
+}
+
+/// The subject of a certificate in DER, or `None` if it is malformed.
+pub fn subject(certificate: &[u8]) -> Option<String> {
+    distinguished_name(field(certificate, 4)?)
+}
+
+/// The end of a certificate's validity in the form of RFC 3339, or `None` if it is malformed.
+pub fn not_after(certificate: &[u8]) -> Option<String> {
+    let time = elements(field(certificate, 3)?.value)?.get(1)?.value;
+    let digits = std::str::from_utf8(time)
+        .ok()
+        .filter(|it| it.is_ascii())?
+        .strip_suffix('Z')?;
+    // RFC 5280 gives the years from 1950 to 2049 two digits.
+    let digits = match digits.len() {
+        12 if digits < "50" => format!("20{digits}"),
+        12 => format!("19{digits}"),
+        14 => digits.into(),
+        _ => return None,
+    };
+    let [month, day, hour, minute, second] = [4, 6, 8, 10, 12].map(|at| &digits[at..at + 2]);
+    Some(format!(
+        "{}-{month}-{day}T{hour}:{minute}:{second}Z",
+        &digits[..4]
+    ))
 }
 
 #[cfg(test)]

@@ -9,27 +9,26 @@ use tracing::Level;
 use crate::config::jwk::Jwk;
 use crate::config::jwks::{read_jwks, JwksError};
 use crate::logging::line::Line;
+use crate::server::jwks_download::DownloadedKeys;
 use crate::server::jwt::{self, TokenRules};
 
 /// A check reads the keys again if they are older than this.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The rules, and the issuer's keys.
+/// The keys in a file.
 #[derive(Clone, Debug)]
-pub struct Tokens {
-    rules: TokenRules,
-    jwks_file: PathBuf,
+pub struct KeyFile {
+    path: PathBuf,
     keys: Vec<Jwk>,
     read_at: Instant,
 }
 
-impl Tokens {
+impl KeyFile {
     /// Reads the keys.
-    pub fn load(jwks_file: PathBuf, rules: TokenRules) -> Result<Tokens, JwksError> {
-        Ok(Tokens {
-            keys: read_jwks(&jwks_file)?,
-            jwks_file,
-            rules,
+    pub fn load(path: PathBuf) -> Result<KeyFile, JwksError> {
+        Ok(KeyFile {
+            keys: read_jwks(&path)?,
+            path,
             read_at: Instant::now(),
         })
     }
@@ -39,7 +38,7 @@ impl Tokens {
             return;
         }
         self.read_at = Instant::now();
-        match read_jwks(&self.jwks_file) {
+        match read_jwks(&self.path) {
             Ok(keys) => self.keys = keys,
             Err(error) => {
                 let text = format!("{error}; the broker keeps the previous keys");
@@ -47,10 +46,41 @@ impl Tokens {
             }
         }
     }
+}
 
+/// The issuer's keys.
+#[derive(Clone, Debug)]
+pub enum Keys {
+    File(KeyFile),
+    Downloaded(DownloadedKeys),
+}
+
+/// The rules, and the issuer's keys.
+#[derive(Clone, Debug)]
+pub struct Tokens {
+    pub rules: TokenRules,
+    pub keys: Keys,
+}
+
+impl Tokens {
     /// Returns what a genuine token says, or the reason that its client is told.
     pub fn check(&mut self, token: &[u8]) -> Result<TokenClaims, &'static str> {
-        self.reload_if_due();
-        jwt::accepted(&jwt::verified(&self.keys, token)?, &self.rules)
+        let claims = match &mut self.keys {
+            Keys::File(file) => {
+                file.reload_if_due();
+                jwt::verified(&file.keys, token)
+            }
+            Keys::Downloaded(keys) if keys.current().is_empty() => {
+                Err("the broker has not yet downloaded the issuer's keys")
+            }
+            Keys::Downloaded(keys) => {
+                let claims = jwt::verified(&keys.current(), token);
+                if claims == Err(jwt::UNKNOWN_KEY) {
+                    keys.request_refresh();
+                }
+                claims
+            }
+        };
+        jwt::accepted(&claims?, &self.rules)
     }
 }

@@ -65,6 +65,17 @@ impl Site {
             has_line,
         )
     }
+
+    /// Waits until the broker's metrics have this line.
+    pub fn scraped(&self, line: &str) {
+        let log = self.logged(&["metrics are at"]);
+        let (_, url) = log.split_once("metrics are at http://").expect("logged");
+        let (address, _) = url.split_once('/').expect("a path");
+        until(
+            || crate::metrics::get(address, "/metrics"),
+            |page| page.lines().any(|it| it == line),
+        );
+    }
 }
 
 pub const BOOTSTRAP: &str = "--bootstrap-user admin --bootstrap-password-file password";
@@ -375,5 +386,77 @@ fn the_audit_file_takes_every_level_and_follows_a_rotation() {
     assert_eq!(
         [&line["api"], &line["principal"]],
         ["CreateTopics", "User:admin"]
+    );
+}
+
+#[test]
+fn failed_logins_denials_and_lost_audit_lines_are_counted() {
+    let site = Site::new("security-metrics");
+    let open = crate::cluster::address(23_597);
+    fs::create_dir(site.0.join("logs")).expect("made");
+    let broker = site.start(
+        SASL,
+        &format!("{BOOTSTRAP} --listener open://{open} --metrics-port 0 --audit-log logs/audit"),
+    );
+    let read = || fs::read_to_string(site.0.join("logs/audit")).unwrap_or_default();
+    until(read, |it| it.contains("bootstrap_user"));
+    fs::remove_dir_all(site.0.join("logs")).expect("removed");
+    assert_ne!(plaintext(&broker).login(SCRAM, "wrong"), OK);
+    site.scraped("seedlog_failed_logins_total 1");
+    site.scraped("seedlog_audit_lost_lines_total 1");
+    fs::create_dir(site.0.join("logs")).expect("made");
+    let mut anonymous = Client::new(TcpStream::connect(open).expect("connected"));
+    assert_eq!(
+        anonymous.create("t"),
+        Some(ErrorCode::TopicAuthorizationFailed)
+    );
+    site.scraped(r#"seedlog_denied_requests_total{verdict="denied"} 1"#);
+    let lines = until(read, |it| {
+        it.contains("access_denied") && it.contains("admin_request")
+    });
+    assert_eq!(lines.matches(r#""lost":"#).count(), 1, "{lines}");
+    site.scraped("seedlog_audit_lost_lines_total 1");
+}
+
+#[test]
+fn the_start_warns_once_of_each_thing_that_is_unprotected() {
+    let site = Site::new("warnings");
+    site.write("key", "0123456789abcdef");
+    let warnings = |options: &str, more: &str, then: &str| {
+        let mut broker = site.start(options, more);
+        if !then.is_empty() {
+            client(&broker, &words(then));
+        }
+        assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+        let log = site.logged(&["event=stopped"]);
+        let start = log.lines().take_while(|it| !it.contains("event=ready"));
+        let lines = start.filter(|it| it.contains(" WARN "));
+        let events = lines.map(|it| {
+            it.split("event=")
+                .last()
+                .and_then(|it| it.split(' ').next())
+        });
+        Vec::from_iter(events.flatten()).join(" ")
+    };
+    let everywhere = "--listener b://0.0.0.0:0?advertise=127.0.0.1:0";
+    assert_eq!(warnings("", everywhere, ""), "open_listeners");
+    assert_eq!(
+        warnings(
+            "",
+            "--metrics-port 0 --metrics-host 0.0.0.0",
+            "acl mode log"
+        ),
+        "open_metrics"
+    );
+    assert_eq!(warnings(SASL, "", ""), "acls_not_enforced");
+    assert_eq!(warnings("", BOOTSTRAP, ""), "bootstrap_user");
+    let peers = format!(
+        "{BOOTSTRAP} --data other --format-if-empty --cluster-key-file key --peer-listen {}",
+        crate::cluster::address(23_596)
+    );
+    assert_eq!(warnings(SASL, &peers, ""), "");
+    assert_eq!(
+        warnings(SASL, &format!("{peers} --peer-tls off"), ""),
+        "peer_tls_off"
     );
 }

@@ -28,7 +28,8 @@ impl Authority {
     }
 
     pub fn issue(&self, name: &str) -> (rcgen::Certificate, KeyPair) {
-        let mut params = CertificateParams::new(["localhost".into()]).expect("a host name");
+        let mut params =
+            CertificateParams::new(["localhost".into(), "127.0.0.1".into()]).expect("a host name");
         params.distinguished_name = rcgen::DistinguishedName::new();
         params
             .distinguished_name
@@ -111,6 +112,45 @@ fn changed_files_take_effect_and_a_bad_pair_does_not() {
     assert_eq!(new.client(&broker, None).create("b"), OK);
     assert_eq!(old.client(&broker, None).create("c"), None);
     assert_eq!(open.create("d"), OK);
+}
+
+#[test]
+fn a_listener_may_have_its_own_certificate_and_client_ca() {
+    let (site, shared, own) = (
+        Site::new("tls-own"),
+        Authority::new("a"),
+        Authority::new("b"),
+    );
+    shared.install(&site);
+    let (cert, key) = own.issue("broker");
+    site.write("own", &(cert.pem() + &key.serialize_pem()));
+    site.write("ca", &shared.0.pem());
+    site.write("own-ca", &own.0.pem());
+    let second = crate::cluster::address(23_598);
+    let mut broker = site.start(
+        "mtls&cert=own&key=own&client-ca=own-ca",
+        &format!("{FILES} --tls-client-ca ca --listener b://{second}?mtls --metrics-port 0"),
+    );
+    for (topic, right, wrong) in [("a", &own, &shared), ("b", &shared, &own)] {
+        let create = |trusted: &Authority, signer: &Authority| {
+            trusted
+                .client(&broker, Some(signer.issue("ann")))
+                .create(topic)
+        };
+        assert_eq!(
+            [
+                create(wrong, right),
+                create(right, wrong),
+                create(right, right)
+            ],
+            [None, None, OK]
+        );
+        // rcgen's certificates last until the year 4096.
+        site.scraped(&format!(
+            "seedlog_tls_certificate_expiry_time_seconds{{listener=\"{topic}\"}} 67090118400"
+        ));
+        broker.address.clone_from(&second);
+    }
 }
 
 #[test]

@@ -1,15 +1,20 @@
 //! Tests of OAUTHBEARER, with an issuer that the test makes.
 
-use std::time::UNIX_EPOCH;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::{Instant, UNIX_EPOCH};
 
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use ring::rand::SystemRandom;
 use ring::signature::{EcdsaKeyPair, KeyPair, ECDSA_P256_SHA256_FIXED_SIGNING as ES256};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use seedlog_core::sasl::Mechanism;
 use serde_json::{json, Value};
 
 use crate::process::*;
 use crate::security::{connect, Client, Site, OK};
+use crate::tls::Authority;
 
 fn encoded(bytes: impl AsRef<[u8]>) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
@@ -24,11 +29,14 @@ impl Issuer {
         Issuer(EcdsaKeyPair::from_pkcs8(&ES256, pkcs8.as_ref(), &random).expect("a key"))
     }
 
-    fn publish(&self, site: &Site) {
+    fn key_set(&self, id: &str) -> String {
         let (x, y) = self.0.public_key().as_ref()[1..].split_at(32);
-        let key =
-            json!({"kty": "EC", "crv": "P-256", "kid": "k", "x": encoded(x), "y": encoded(y)});
-        site.write("jwks", &json!({"keys": [{"kty": "oct"}, key]}).to_string());
+        let key = json!({"kty": "EC", "crv": "P-256", "kid": id, "x": encoded(x), "y": encoded(y)});
+        json!({"keys": [{"kty": "oct"}, key]}).to_string()
+    }
+
+    fn publish(&self, site: &Site) {
+        site.write("jwks", &self.key_set("k"));
     }
 
     /// A valid token, but for this field of its header and its claims.
@@ -75,4 +83,146 @@ fn only_a_current_token_of_the_issuer_logs_in_and_keys_rotate() {
     next.publish(&site);
     until(|| accepts(&of_next).to_string(), |it| it == "true");
     assert!(!accepts(&valid));
+}
+
+/// The issuer's web server. It responds only when the test says so.
+struct WebServer {
+    port: TcpListener,
+    config: Arc<ServerConfig>,
+}
+
+impl WebServer {
+    fn new(authority: &Authority) -> WebServer {
+        let (cert, key) = authority.issue("issuer");
+        #[allow(deprecated, reason = "the broker has the same provider")]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config =
+            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = config.expect("versions").with_no_client_auth();
+        let key = key.serialize_der().try_into().expect("a key");
+        let config = config.with_single_cert(vec![cert.der().clone()], key);
+        let port = TcpListener::bind("127.0.0.1:0").expect("a port");
+        port.set_nonblocking(true).expect("set");
+        WebServer {
+            port,
+            config: config.expect("a pair").into(),
+        }
+    }
+
+    fn flags(&self) -> String {
+        let address = self.port.local_addr().expect("bound");
+        format!("--oauth-jwks-url https://{address}/keys --oauth-issuer us --oauth-audience log")
+    }
+
+    fn accept(&self) -> TcpStream {
+        let accepted = std::cell::Cell::new(None);
+        let accept = || {
+            self.port
+                .accept()
+                .map(|it| accepted.set(Some(it.0)))
+                .is_ok()
+        };
+        until(|| accept().to_string(), |it| it == "true");
+        accepted.take().expect("a connection")
+    }
+
+    /// Responds to the next request. Returns its first line, which is empty if the broker refuses the certificate.
+    fn respond(&self, status: &str, body: &str) -> String {
+        let tls = ServerConnection::new(self.config.clone()).expect("a session");
+        let mut stream = StreamOwned::new(tls, self.accept());
+        let head = BufReader::new(&mut stream).lines().map_while(Result::ok);
+        let head = Vec::from_iter(head.take_while(|it| !it.is_empty()));
+        let response = format!(
+            "HTTP/1.1 {status}\r\nLocation: /other\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        // The broker hangs up on a response that it refuses.
+        let _ = stream
+            .write_all(response.as_bytes())
+            .and_then(|()| stream.flush());
+        head.into_iter().next().unwrap_or_default()
+    }
+}
+
+#[test]
+fn downloaded_keys_rotate_and_outlive_a_failing_issuer() {
+    let (site, authority) = (Site::new("jwks-url"), Authority::new("a"));
+    let (server, issuer, next) = (WebServer::new(&authority), Issuer::new(), Issuer::new());
+    site.write("ca", &authority.0.pem());
+    let broker = site.start(
+        "sasl=OAUTHBEARER",
+        &format!("{} --oauth-jwks-ca ca", server.flags()),
+    );
+    let accepts =
+        |token: &str| Client::new(connect(&broker)).login(Mechanism::OAuthBearer, token) == OK;
+    let (old, new) = (
+        issuer.token("kid", json!("old")),
+        next.token("kid", json!("new")),
+    );
+    let _silent = server.accept();
+    assert!(!accepts(&old));
+    site.logged(&["event=login_failed", "not yet downloaded"]);
+    site.logged(&[
+        "event=jwks_reload_failed",
+        "longer than 10 s",
+        "refuses all tokens",
+    ]);
+    assert_eq!(
+        server.respond("200 OK", &issuer.key_set("old")),
+        "GET /keys HTTP/1.1"
+    );
+    site.logged(&["event=jwks_loaded"]);
+    let demanded_at = Instant::now();
+    assert!(accepts(&old) && !accepts(&new));
+    let too_large = next.key_set("new") + &" ".repeat(1 << 20);
+    for (status, body, cause) in [
+        ("302 Found", next.key_set("new"), "follows no redirect"),
+        ("200 OK", too_large, "larger than 1 MiB"),
+        (
+            "200 OK",
+            r#"{"keys":[]}"#.into(),
+            "expected a JSON Web Key Set",
+        ),
+    ] {
+        assert_eq!(server.respond(status, &body), "GET /keys HTTP/1.1");
+        site.logged(&["event=jwks_reload_failed", cause, "keeps the previous keys"]);
+        assert!(accepts(&old), "{cause}");
+    }
+    server.respond("200 OK", &next.key_set("new"));
+    until(|| accepts(&new).to_string(), |it| it == "true");
+    assert!((0..5).all(|_| !accepts(&old)));
+    // On a machine so slow that a minute has passed, another download is due.
+    assert!(server.port.accept().is_err() || demanded_at.elapsed().as_secs() >= 60);
+}
+
+#[test]
+fn the_issuer_needs_a_certificate_of_the_ca_file_or_else_of_the_systems_roots() {
+    let (site, authority) = (Site::new("jwks-roots"), Authority::new("a"));
+    let (server, keys) = (WebServer::new(&authority), Issuer::new().key_set("k"));
+    site.write("roots", &authority.0.pem());
+    site.write("foreign", &Authority::new("b").0.pem());
+    for (more, outcome) in [
+        ("", "event=jwks_loaded"),
+        ("--oauth-jwks-ca foreign", "UnknownIssuer"),
+    ] {
+        let mut command = site.command("sasl=OAUTHBEARER", &format!("{} {more}", server.flags()));
+        let log = std::fs::File::create(site.0.join("log")).expect("created");
+        let _broker = spawned(command.env("SSL_CERT_FILE", "roots").stderr(log));
+        server.respond("200 OK", &keys);
+        site.logged(&[outcome]);
+    }
+    for (flags, cause) in [
+        (server.flags().replace("https", "http"), "expected https://"),
+        (
+            server.flags() + " --oauth-jwks-ca password",
+            "password: the file has no PEM certificate",
+        ),
+        (
+            String::new(),
+            "--oauth-jwks-url or --oauth-jwks-file is required",
+        ),
+    ] {
+        let output = refused(&output_of(&mut site.command("sasl=OAUTHBEARER", &flags)));
+        assert!(output.contains(cause), "{output}");
+    }
 }

@@ -69,8 +69,8 @@ pub fn secure(brokers: &mut [Options], data: &Path) -> Result<DevFiles, CommandE
         for listener in &mut options.listeners {
             listener.has_tls = true;
             listener.mechanisms = ScramHash::ALL.map(Mechanism::Scram).into();
+            options.tls.insert(listener.name.clone(), tls.clone());
         }
-        options.tls = Some(tls.clone());
         options.bootstrap_user = Some(BootstrapUser {
             name: USER.into(),
             password: password.clone(),

@@ -41,7 +41,8 @@ pub struct BrokerFlags {
     #[arg(long, default_value_t = 10_000)]
     metrics_max_items: usize,
     /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
-    /// Further options, after &: max=N, tls, mtls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN+OAUTHBEARER, insecure.
+    /// Further options, after &: max=N, tls, mtls, sasl=SCRAM-SHA-256+SCRAM-SHA-512+PLAIN+OAUTHBEARER, insecure,
+    /// cert=FILE, key=FILE, client-ca=FILE.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
     #[command(flatten)]
