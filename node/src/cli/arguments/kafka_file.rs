@@ -290,11 +290,11 @@ mod tests {
         let text = "listeners=SSL://a:1,OUT://a:2,SASL_PLAINTEXT://a:3\nlistener.security.protocol.map=OUT:SASL_SSL\n\
                     ssl.keystore.type=PEM\nssl.keystore.location=k\nssl.truststore.location=t\nssl.client.auth=required\n\
                     sasl.enabled.mechanisms=PLAIN, SCRAM-SHA-256\nlistener.name.out.sasl.enabled.mechanisms=SCRAM-SHA-512\n\
-                    connections.max.reauth.ms=9\n\
+                    listener.name.out.ssl.keystore.location=o\nconnections.max.reauth.ms=9\n\
                     listener.name.out.scram-sha-512.sasl.jaas.config=\
                     org.apache.kafka.common.security.scram.ScramLoginModule required;";
-        let wanted = "tls-cert=k tls-key=k tls-client-ca=t tls-cert=k tls-key=k listener=ssl://a:1?mtls,\
-                      out://a:2?tls&sasl=SCRAM-SHA-512,\
+        let wanted = "tls-cert=k tls-key=k tls-client-ca=t listener=ssl://a:1?mtls,\
+                      out://a:2?tls&cert=o&key=o&sasl=SCRAM-SHA-512,\
                       sasl_plaintext://a:3?sasl=PLAIN+SCRAM-SHA-256&insecure connections.max.reauth.ms=9";
         assert_eq!(flags(text), wanted);
         let own = flags(&format!(
@@ -318,7 +318,11 @@ mod tests {
                     listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.expected.audience=a\n\
                     sasl.oauthbearer.sub.claim.name=uid\nsasl.oauthbearer.jwks.endpoint.url=";
         let rest = "oauth-issuer=i oauth-audience=a oauth-user-claim=uid listener=sasl_ssl://a:1?tls&sasl=OAUTHBEARER";
-        for (url, flag) in [("file:///k", "file=/k"), ("file:/k", "file=/k")] {
+        for (url, flag) in [
+            ("file:///k", "file=/k"),
+            ("file:/k", "file=/k"),
+            ("https://i/k", "url=https://i/k"),
+        ] {
             assert_eq!(
                 flags(&format!("{text}{url}")),
                 format!("oauth-jwks-{flag} {rest}")
@@ -353,12 +357,12 @@ mod tests {
             ("ssl.keystore.key=hunter2", "as a file"),
             ("ssl.enabled.protocols=TLSv1.3", "TLS 1.2"),
             ("listener.name.b.ssl.client.auth=requested", "two listeners"),
-            ("listener.name.b.ssl.keystore.location=a&insecure", "remove the prefix"),
+            ("listener.name.b.ssl.keystore.location=a&insecure", "'&'"),
             ("listener.name.typo.ssl.client.auth=required", "no listener"),
             ("listener.name.b.connections.max.reauth.ms=1", "remove its prefix"),
             ("listener.name.b.sasl.oauthbearer.expected.issuer=b", "the same"),
             ("sasl.oauthbearer.expected.audience=a,b", "one audience"),
-            ("sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@i/", "file:PATH"),
+            ("sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@i/", "https://HOST"),
             ("sasl.enabled.mechanisms=,", "needs sasl.enabled"),
             ("sasl.enabled.mechanisms=PLAIN,GSSAPI", "no Kerberos"),
             ("sasl.kerberos.service.name=kafka", "no Kerberos"),

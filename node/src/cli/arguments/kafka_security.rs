@@ -32,7 +32,7 @@ impl Protocol {
 
 /// The keys for tokens, and their flags.
 const TOKEN_KEYS: [(&str, &str); 4] = [
-    ("sasl.oauthbearer.jwks.endpoint.url", "oauth-jwks-file"),
+    ("sasl.oauthbearer.jwks.endpoint.url", "oauth-jwks-url"),
     ("sasl.oauthbearer.expected.issuer", "oauth-issuer"),
     ("sasl.oauthbearer.expected.audience", "oauth-audience"),
     ("sasl.oauthbearer.sub.claim.name", "oauth-user-claim"),
@@ -129,10 +129,10 @@ impl Translation<'_, '_> {
         }
     }
 
-    /// Translates `keystore` or `truststore` into the flags `--tls-OPTION`.
+    /// Translates `keystore` or `truststore` into these options of the listener, or into their flags if all share it.
     fn store(
         &mut self,
-        listener: &Endpoint,
+        listener: &mut Endpoint,
         store: &str,
         options: &[&'static str],
     ) -> Result<(), ArgumentError> {
@@ -145,13 +145,20 @@ impl Translation<'_, '_> {
         let Some(location) = self.get(listener, &key) else {
             return Ok(());
         };
-        if location.key != key {
-            let why = "all listeners share one key store and one trust store; remove the prefix";
-            return Err(self.file.fault(&location, why));
-        }
         for option in options {
-            self.file
-                .flag(&format!("tls-{option}"), &location.value, &location);
+            if location.key == key {
+                self.file
+                    .flag(&format!("tls-{option}"), &location.value, &location);
+            } else if location.value.contains([',', '&']) {
+                return Err(self.file.fault(
+                    &location,
+                    "the path of one listener's file cannot have ',' or '&'",
+                ));
+            } else {
+                listener
+                    .options
+                    .push(format!("{option}={}", location.value));
+            }
         }
         Ok(())
     }
@@ -231,15 +238,17 @@ impl Translation<'_, '_> {
         for (property, (_, flag)) in found.iter().zip(TOKEN_KEYS) {
             let Some(it) = property else { continue };
             match (flag, it.value.strip_prefix("file:")) {
-                ("oauth-jwks-file", Some(path)) => self.file.flag(
+                ("oauth-jwks-url", Some(path)) => self.file.flag(
                     "oauth-jwks-file",
                     path.strip_prefix("//").unwrap_or(path),
                     it,
                 ),
-                ("oauth-jwks-file", None) => {
+                ("oauth-jwks-url", None)
+                    if !it.value.starts_with("https://") || it.value.contains('@') =>
+                {
                     return Err(self
                         .file
-                        .fault(it, "expected file:PATH; download the key set to a file"))
+                        .fault(it, "expected https://HOST/PATH or file:PATH"))
                 }
                 ("oauth-audience", _) if it.value.contains(',') => {
                     return Err(self.file.fault(it, "Seedlog takes one audience"))
