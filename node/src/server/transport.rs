@@ -8,7 +8,7 @@ use rustls::Connection;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
 
-/// The most bytes that one read decrypts, so that other connections get their turn.
+/// The ciphertext after which one read ends, so that other connections get their turn.
 const DECRYPT_BYTES_MAX: usize = 256 << 10;
 /// The most ciphertext that rustls buffers for sending.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
@@ -85,31 +85,50 @@ pub async fn handshake(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> 
     Ok(())
 }
 
-/// Decrypts some bytes into `buffer`. Returns 0 at the end of the stream.
+/// What one call of [`decrypt`] has done.
+pub struct Decrypted {
+    /// The bytes taken from the socket.
+    pub ciphertext: usize,
+    /// The bytes put into the buffer: 0 at the end of the stream, and `None` if there is no plaintext yet.
+    pub plaintext: Option<usize>,
+}
+
+/// Moves plaintext that rustls holds into `buffer`.
+fn take_plaintext(tls: &mut Connection, buffer: &mut impl BufMut) -> io::Result<Option<usize>> {
+    let mut reader = tls.reader();
+    match reader.fill_buf() {
+        Ok(plaintext) => {
+            let size = plaintext.len().min(buffer.remaining_mut());
+            buffer.put_slice(&plaintext[..size]);
+            reader.consume(size);
+            Ok(Some(size))
+        }
+        // Many clients close without an alert. Requests carry their length, so a truncated one is never decoded.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(Some(0)),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Decrypts some bytes into `buffer`. Reads the socket at most once, because a sender can supply records without
+/// plaintext forever.
 pub fn decrypt(
     tls: &mut Connection,
     tcp: &TcpStream,
     buffer: &mut impl BufMut,
-) -> io::Result<usize> {
-    loop {
-        let mut reader = tls.reader();
-        match reader.fill_buf() {
-            Ok(plaintext) => {
-                let size = plaintext.len().min(buffer.remaining_mut());
-                buffer.put_slice(&plaintext[..size]);
-                reader.consume(size);
-                return Ok(size);
-            }
-            // Many clients close without an alert. Requests carry their length, so a truncated one is never decoded.
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
+) -> io::Result<Decrypted> {
+    let (mut ciphertext, mut plaintext) = (0, take_plaintext(tls, buffer)?);
+    if plaintext.is_none() {
         // This repeats the error of a bad record, even if nothing more arrives.
         tls.process_new_packets().map_err(io::Error::other)?;
-        tls.read_tls(&mut Nonblocking(tcp))?;
+        ciphertext = tls.read_tls(&mut Nonblocking(tcp))?;
         tls.process_new_packets().map_err(io::Error::other)?;
+        plaintext = take_plaintext(tls, buffer)?;
     }
+    Ok(Decrypted {
+        ciphertext,
+        plaintext,
+    })
 }
 
 /// One client connection.
@@ -118,6 +137,8 @@ pub struct Transport {
     tls: Option<Box<RefCell<Connection>>>,
     /// Whether rustls may hold plaintext, for which the socket would not become readable.
     may_hold_plaintext: Cell<bool>,
+    /// Whether the last read found no plaintext in `DECRYPT_BYTES_MAX` of ciphertext.
+    must_yield: Cell<bool>,
 }
 
 impl Transport {
@@ -129,12 +150,16 @@ impl Transport {
         Transport {
             tcp,
             may_hold_plaintext: Cell::new(tls.is_some()),
+            must_yield: Cell::new(false),
             tls: tls.map(|it| Box::new(RefCell::new(it))),
         }
     }
 
     /// Waits until a read may succeed.
     pub async fn readable(&self) -> io::Result<()> {
+        if self.must_yield.take() {
+            tokio::task::yield_now().await;
+        }
         match self.may_hold_plaintext.get() {
             true => Ok(()),
             false => self.tcp.readable().await,
@@ -156,17 +181,20 @@ impl Transport {
         self.try_read_buf(&mut buffer)
     }
 
-    /// Reads into the free space of a buffer.
+    /// Reads into the free space of a buffer. After `WouldBlock`, wait with [`readable`](Self::readable).
     pub fn try_read_buf(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
         let Some(tls) = &self.tls else {
             return self.tcp.try_read_buf(buffer);
         };
-        let mut size = 0;
+        let (mut size, mut ciphertext) = (0, 0);
         self.may_hold_plaintext.set(true);
-        while buffer.has_remaining_mut() && size < DECRYPT_BYTES_MAX {
+        while buffer.has_remaining_mut() && ciphertext < DECRYPT_BYTES_MAX {
             match decrypt(&mut tls.borrow_mut(), &self.tcp, buffer) {
-                Ok(0) => break,
-                Ok(more) => size += more,
+                Ok(it) if it.plaintext == Some(0) => break,
+                Ok(it) => {
+                    size += it.plaintext.unwrap_or(0);
+                    ciphertext += it.ciphertext;
+                }
                 // The next read meets the error again.
                 Err(_) if size > 0 => break,
                 Err(error) => {
@@ -174,6 +202,10 @@ impl Transport {
                     return Err(error);
                 }
             }
+        }
+        if size == 0 && ciphertext >= DECRYPT_BYTES_MAX {
+            self.must_yield.set(true);
+            return Err(ErrorKind::WouldBlock.into());
         }
         Ok(size)
     }

@@ -6,6 +6,8 @@
 //! incoming queue pauses the reading.
 
 mod dialer;
+#[cfg(test)]
+mod fairness_tests;
 mod handshake;
 mod links;
 mod listener;

@@ -109,13 +109,15 @@ impl AsyncRead for Stream {
         let Some(tls) = tls else {
             return Pin::new(tcp).poll_read(context, buffer);
         };
-        // A peer that always has more to send must leave the thread to the other links.
-        let budget = ready!(coop::poll_proceed(context));
         loop {
+            // A peer that always has more to send must leave the thread to the other links. Each read costs a unit of
+            // the task's budget, with or without plaintext. Without a unit, this wakes the task and returns `Pending`.
+            let budget = ready!(coop::poll_proceed(context));
             match decrypt(tls, tcp, buffer) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     ready!(tcp.poll_read_ready(context))?
                 }
+                Ok(it) if it.plaintext.is_none() => budget.made_progress(),
                 read => {
                     budget.made_progress();
                     return Poll::Ready(read.map(drop).map_err(tls_error));
