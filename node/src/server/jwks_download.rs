@@ -104,6 +104,12 @@ impl Endpoint {
         })
     }
 
+    /// The URL for the log. The query may have a secret.
+    fn url_without_query(&self) -> String {
+        let authority = self.url.authority().map_or("", |it| it.as_str());
+        format!("https://{authority}{}", self.url.path())
+    }
+
     /// Reads the trusted certificates. Each download does so, because they may have changed.
     fn connector(&self) -> Result<TlsConnector, PemError> {
         let trusted = match &self.ca_file {
@@ -144,7 +150,7 @@ impl Endpoint {
 
     /// Replaces the keys, or keeps them if the download fails. Returns whether it has succeeded.
     async fn refresh(&self, keys: &watch::Sender<Vec<Jwk>>) -> bool {
-        let (url, downloaded) = (&self.url, self.download().await);
+        let (url, downloaded) = (self.url_without_query(), self.download().await);
         match &downloaded {
             Ok(new) if *new == *keys.borrow() => {}
             Ok(new) => {

@@ -205,11 +205,15 @@ fn the_issuer_needs_a_certificate_of_the_ca_file_or_else_of_the_systems_roots() 
         ("", "event=jwks_loaded"),
         ("--oauth-jwks-ca foreign", "UnknownIssuer"),
     ] {
-        let mut command = site.command("sasl=OAUTHBEARER", &format!("{} {more}", server.flags()));
+        let flags = server.flags().replace("/keys", "/keys?key=hunter2");
+        let mut command = site.command("sasl=OAUTHBEARER", &format!("{flags} {more}"));
         let log = std::fs::File::create(site.0.join("log")).expect("created");
         let _broker = spawned(command.env("SSL_CERT_FILE", "roots").stderr(log));
-        server.respond("200 OK", &keys);
-        site.logged(&[outcome]);
+        let request = server.respond("200 OK", &keys);
+        assert_eq!(request.contains("/keys?key=hunter2"), more.is_empty());
+        site.logged(&[outcome, "/keys"]);
+        let log = std::fs::read_to_string(site.0.join("log")).expect("read");
+        assert!(!log.contains("hunter2"), "{log}");
     }
     for (flags, cause) in [
         (server.flags().replace("https", "http"), "expected https://"),

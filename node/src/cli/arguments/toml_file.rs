@@ -11,11 +11,25 @@ use crate::config::suggest::closest;
 
 const SETTINGS: &str = "settings";
 
+/// Hides the queries of HTTPS addresses, because a syntax error quotes its line. Every byte keeps its position.
+fn mask_queries(text: &str) -> String {
+    let masked = text.split('\n').map(|line| match line.split_once('?') {
+        Some((url, query)) if url.contains("https://") => {
+            format!("{url}?{}", "*".repeat(query.len()))
+        }
+        _ => line.into(),
+    });
+    Vec::from_iter(masked).join("\n")
+}
+
 /// Reads the file at `path`, which has this text. Its keys are the flags of these commands.
 pub fn read(path: &str, text: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
-    let table: Table = text.parse().map_err(|source| ArgumentError::Toml {
-        path: path.into(),
-        source: Box::new(source),
+    let table: Table = text.parse().map_err(|mut source: toml::de::Error| {
+        source.set_input(Some(&mask_queries(text)));
+        ArgumentError::Toml {
+            path: path.into(),
+            source: Box::new(source),
+        }
     })?;
     let longs = Vec::from_iter(commands.into_iter().flat_map(flags).map(|it| it.0));
     let (mut source, mut pairs, settings) = (Source::default(), Vec::new(), settings());
@@ -119,4 +133,26 @@ pub fn documented(start: &Command) -> String {
         "{text}\n# Only Kafka's settings follow. The keys above must stay above this section.\n[{SETTINGS}]\n{}",
         String::from_iter(settings).trim_end()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_syntax_error_does_not_quote_the_query_of_an_address() {
+        let (text, command) = (
+            "rack = 'a'\noauth-jwks-url = https://i/k?key=hunter2\n",
+            Command::new("start"),
+        );
+        let message = read("f", text, [&command; 2])
+            .expect_err("unquoted")
+            .to_string();
+        assert!(
+            message.contains("line 2")
+                && message.contains("https://i/k?")
+                && !message.contains("hunter2"),
+            "{message}"
+        );
+    }
 }
