@@ -124,3 +124,55 @@ fn a_kafka_config_serves_the_same_certificate_and_login() {
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn a_secured_kafka_config_gets_no_open_listener_by_accident() {
+    let data = scratch_dir("secure-only");
+    fs::create_dir(&data).expect("made");
+    let (secured, mixed) = (
+        "SSL://127.0.0.1:0",
+        "SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+    );
+    let controller = "CONTROLLER://127.0.0.1:1";
+    let (added, default) = ("would add one without security", "add a secured --listener");
+    // A start that passes the check of the listeners fails at a later one, before it binds a port.
+    let (no_certificate, long_rack) = ("broker.pem: No such file", "--rack must be at most");
+    for (listeners, flags, variable, cause) in [
+        (secured, "--listen 127.0.0.1:0", "", added),
+        (secured, "--advertise a:1", "", added),
+        (secured, "", "127.0.0.1:0", added),
+        (secured, "", "", no_certificate),
+        (mixed, "--listen 127.0.0.1:0", "", no_certificate),
+        (controller, "", "", default),
+        (
+            controller,
+            "--listener a://127.0.0.1:0 --advertise a:1",
+            "",
+            default,
+        ),
+        (controller, "--listener a://127.0.0.1:0", "", long_rack),
+        (controller, "", "127.0.0.1:0", long_rack),
+    ] {
+        let keystore = if listeners == controller {
+            ""
+        } else {
+            "ssl.keystore.location=secure/broker.pem"
+        };
+        let text = format!(
+            "listeners={listeners}\nlistener.security.protocol.map=CONTROLLER:SSL\n{keystore}"
+        );
+        fs::write(data.join("server.properties"), text).expect("written");
+        let line = format!(
+            "start --config server.properties --cluster-key-file key --rack {} {flags}",
+            "r".repeat(256)
+        );
+        let mut command = seedlog();
+        command
+            .args(line.split_whitespace())
+            .env("SEEDLOG_LISTEN", variable);
+        let output = command.current_dir(&data).output().expect("ran");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(error.contains(cause), "{listeners} {flags}: {error}");
+    }
+    fs::remove_dir_all(&data).expect("removed");
+}

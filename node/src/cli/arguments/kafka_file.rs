@@ -313,6 +313,22 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_key_of_a_listener_does_not_hide_the_plain_key() {
+        let text =
+            "listeners=SSL://a:1\nssl.client.auth=required\nlistener.name.ssl.ssl.client.auth=";
+        assert_eq!(flags(text), "listener=ssl://a:1?mtls");
+    }
+
+    #[test]
+    fn the_listener_between_brokers_is_reported_as_ignored_only_if_it_is_not_bound() {
+        for (name, count) in [("ssl", 0), ("other", 1)] {
+            let text = format!("listeners=SSL://a:1\ninter.broker.listener.name={name}");
+            let warnings = read("f", &text).expect(name).warnings;
+            assert_eq!(warnings.len(), count, "{warnings:?}");
+        }
+    }
+
+    #[test]
     fn the_keys_for_tokens_become_flags() {
         let text = "listeners=SASL_SSL://a:1\nsasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.expected.issuer=i\n\
                     listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.expected.audience=a\n\

@@ -11,6 +11,7 @@ use super::kafka_keys::File;
 use super::kafka_listeners::{items, Endpoint, Listeners};
 use super::kafka_unsafe::{NO_KERBEROS, TO_PEM};
 use super::properties::Property;
+use super::source::ListenerRule;
 
 /// One of Kafka's four security protocols.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -29,6 +30,8 @@ impl Protocol {
         })
     }
 }
+
+const INTER_BROKER_LISTENER: &str = "inter.broker.listener.name";
 
 /// The keys for tokens, and their flags.
 const TOKEN_KEYS: [(&str, &str); 4] = [
@@ -55,11 +58,8 @@ pub fn take(
     protocols: &[Protocol],
     stated: &Property,
 ) -> Result<(), ArgumentError> {
-    let between = (file
-        .rest
-        .iter()
-        .find(|it| it.key == "inter.broker.listener.name"))
-    .map(|it| it.value.to_uppercase());
+    let between = (file.rest.iter().find(|it| it.key == INTER_BROKER_LISTENER))
+        .map(|it| it.value.to_uppercase());
     let mut translation = Translation {
         file,
         stated,
@@ -69,6 +69,7 @@ pub fn take(
     for (listener, &protocol) in listeners.bound.iter_mut().zip(protocols) {
         if between.as_ref() == Some(&listener.name) {
             secure_peers(translation.file, protocol, stated);
+            translation.used.insert(INTER_BROKER_LISTENER.into());
         }
         if listeners.controller_names.contains(&listener.name) {
             translation.skip_controller(listener, protocol);
@@ -83,7 +84,32 @@ pub fn take(
     }
     let used = translation.used;
     file.rest.retain(|it| !used.contains(&it.key));
+    file.source.listener_rule = listener_rule(file, listeners, protocols, stated);
     Ok(())
+}
+
+fn listener_rule(
+    file: &File,
+    listeners: &Listeners,
+    protocols: &[Protocol],
+    stated: &Property,
+) -> Option<ListenerRule> {
+    let is_secured = |it: &Protocol| *it != Protocol::default();
+    let for_clients = (listeners.bound.iter().zip(protocols))
+        .filter(|it| !listeners.controller_names.contains(&it.0.name))
+        .map(|it| *it.1);
+    let for_clients = Vec::from_iter(for_clients);
+    if for_clients.is_empty() {
+        let why = "the controller listener is secured, but every Seedlog node also listens for clients, and the \
+                   default for that has no login; add a secured --listener, without --advertise, or add --listen \
+                   HOST:PORT for a listener without security";
+        return (protocols.iter().any(is_secured))
+            .then(|| ListenerRule::NoDefault(file.fault(stated, why)));
+    }
+    let why = "all client listeners are secured, but --listen or --advertise would add one without security; remove \
+               these flags and SEEDLOG_LISTEN and SEEDLOG_ADVERTISE, or add a PLAINTEXT listener to the file. The \
+               container image's default command has both flags, so replace it with `start --config FILE`";
+    (for_clients.iter().all(is_secured)).then(|| ListenerRule::NoUnnamed(file.fault(stated, why)))
 }
 
 /// Nodes prove themselves with the cluster key, which also gives them TLS.
@@ -100,18 +126,21 @@ pub fn secure_peers(file: &mut File, protocol: Protocol, property: &Property) {
 }
 
 impl Translation<'_, '_> {
-    /// The listener's own value for a key, or else the broker's.
+    /// The listener's own value for a key, or else the broker's. An empty value counts as unset.
     fn get(&mut self, listener: &Endpoint, key: &str) -> Option<Property> {
         let prefix = format!("listener.name.{}.", listener.name.to_lowercase());
         let mechanism = key
             .starts_with("sasl.oauthbearer.")
             .then(|| format!("{prefix}oauthbearer.{key}"));
         let keys = Vec::from_iter(mechanism.into_iter().chain([prefix + key, key.into()]));
-        let found = keys
-            .iter()
-            .find_map(|key| self.file.rest.iter().find(|it| it.key == *key));
+        let found = keys.iter().find_map(|key| {
+            self.file
+                .rest
+                .iter()
+                .find(|it| it.key == *key && !it.value.is_empty())
+        });
         self.used.extend(keys.iter().cloned());
-        found.filter(|it| !it.value.is_empty()).cloned()
+        found.cloned()
     }
 
     /// The cluster key replaces the certificates and logins of the controller listener.

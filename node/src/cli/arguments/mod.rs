@@ -28,7 +28,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use crate::config::settings::SettingError;
 use crate::logging::escape;
 use error::{ArgumentError, PathError};
-use source::{flag, flags, Entry, Key, Source, CONFIG};
+use source::{flag, flags, Entry, Key, ListenerRule, Source, CONFIG};
 use variables::Environment;
 
 /// Flags of subcommands that may also stand before them. Each takes a value.
@@ -270,7 +270,26 @@ impl Arguments {
         }
         let is_missing = |long| flag(command, long).is_some_and(|it| !self.has(it));
         let missing = source.needs.into_iter().find(|it| is_missing(it.0));
-        missing.map_or(Ok(()), |it| Err(it.1))
+        missing.map_or(Ok(()), |it| Err(it.1))?;
+        self.check_listeners(command, source.listener_rule)
+    }
+
+    fn check_listeners(
+        &self,
+        command: &Command,
+        rule: Option<ListenerRule>,
+    ) -> Result<(), ArgumentError> {
+        let [listen, advertise, listener] = ["listen", "advertise", "listener"]
+            .map(|long| flag(command, long).is_some_and(|it| self.has(it)));
+        // `dev` always has its plain port, and `format` has none.
+        match rule.filter(|_| command.get_name() == "start") {
+            Some(ListenerRule::NoUnnamed(error)) if listen || advertise => Err(error),
+            // `--advertise` alone also opens the default listener.
+            Some(ListenerRule::NoDefault(error)) if !listen && (advertise || !listener) => {
+                Err(error)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn expand_paths(

@@ -26,6 +26,16 @@ pub struct Entry {
     pub origin: String,
 }
 
+/// Keeps `start` from opening a listener without security for a file that has only secured ones. Each variant has the
+/// error for a breach.
+#[derive(Debug)]
+pub enum ListenerRule {
+    /// The file has client listeners, so no source may give `--listen` or `--advertise`.
+    NoUnnamed(ArgumentError),
+    /// The file has no client listener, so another source must give one in place of the default.
+    NoDefault(ArgumentError),
+}
+
 /// The content of a file or of the environment.
 #[derive(Debug, Default)]
 pub struct Source {
@@ -35,6 +45,7 @@ pub struct Source {
     pub warnings: Vec<String>,
     /// Flags that another source must give, each with the error for its absence.
     pub needs: Vec<(&'static str, ArgumentError)>,
+    pub listener_rule: Option<ListenerRule>,
 }
 
 impl Source {
