@@ -1,6 +1,6 @@
 //! What a connection may send before its login, and the bare tokens that follow SaslHandshake version 0.
 //!
-//! The core decides the login. This side only watches its responses, to keep a stranger's frames few and small.
+//! The core decides the login. This side only watches its responses, to keep the frames before it few and small.
 
 use seedlog_core::api::table::{ApiRequest, API_VERSIONS};
 use seedlog_core::api::{Response, SaslAuthenticateRequest, SaslHandshakeRequest};

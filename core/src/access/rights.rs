@@ -102,7 +102,9 @@ impl<'a> Rights<'a> {
     pub fn new(turn: &Turn<'a>, identity: &'a Identity) -> Rights<'a> {
         let rights = Rights::by(turn.image, turn.config, identity);
         Rights {
-            is_current: !rights.authorizer.is_enforcing() || turn.has_lease(),
+            is_current: !rights.authorizer.is_enforcing()
+                || turn.has_lease()
+                || planted!(turn, EnforcedFetchWithoutLease),
             ..rights
         }
     }

@@ -25,6 +25,7 @@ mod connection;
 mod consumer;
 mod coordinator;
 mod credentials;
+mod errors;
 mod fetch;
 mod groups;
 mod held;

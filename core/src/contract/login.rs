@@ -23,7 +23,7 @@ pub struct Origin {
     pub handshake_ms: u64,
 }
 
-/// A check that takes too long for a shard's turn, and that a stranger can ask for. The driver runs it on a thread
+/// A check that takes too long for a shard's turn, and that any client can ask for. The driver runs it on a thread
 /// that does nothing else, and lets the addresses take turns. A connection has at most one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LoginJob {

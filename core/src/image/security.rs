@@ -20,9 +20,10 @@ pub const AUTHORIZER_MODE: &str = "authorizer.mode";
 pub const SUPER_USERS: &str = "super.users";
 
 /// What the brokers do with ACLs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum AuthorizerMode {
     /// Every client may do everything, and requests about ACLs get SECURITY_DISABLED.
+    #[default]
     Off,
     /// Every client may do everything, and the audit log has what [`AuthorizerMode::Enforce`] would deny.
     Log,
@@ -150,7 +151,7 @@ impl Security {
 
     /// See [`ScramCredential::fake`].
     pub(crate) fn fake_credential(&self, user: &str, hash: ScramHash) -> ScramCredential {
-        // A stranger must not make the broker scan all users.
+        // An unauthenticated client must not make the broker scan all users.
         let mut first = self.users.values().take(64);
         let model = first.find_map(|it| it.get(&hash.code()));
         let key = self.salt_key.clone().unwrap_or_default();

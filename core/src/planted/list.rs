@@ -363,14 +363,16 @@ bugs! {
     BlockedLeadersAlternate = 752, [Test("two_replicas_that_reach_only_each_other_resign_for_the_other_three")], "Two replicas below min ISR pass the leadership to each other for ever.";
     DamagedLeaderYieldsToFullDisk = 753, [Test("a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk")], "A damaged leader that can write hands over to a replica whose disk is full.";
     CopyOfLastRunPasses = 754, [Test("a_copy_from_the_last_run_loses_its_vote_and_its_eligibility")], "A directory that was copied during its last run keeps its vote.";
-    FetchCheckedWithoutSession = 900, [Test("a_revocation_reaches_a_fetch_session")], "A fetch is checked on the partitions that it names, not on those of its session.";
-    ParkedFetchUnfiltered = 901, [Test("a_revocation_reaches_a_parked_fetch")], "A parked fetch returns records after its client has lost the right to read them.";
-    ExistenceCheckedFirst = 902, [Test("a_hidden_topic_and_an_absent_one_answer_alike")], "A topic's existence is checked before the client's rights, which reveals hidden topics.";
-    ControllerTrustsGateway = 903, [Test("the_controller_checks_by_its_own_acls")], "The controller does not check a forwarded request against its own ACLs.";
-    LongerPrefixHidesShorter = 904, [Test("a_short_prefix_counts_beside_a_longer_one")], "Only the longest matching prefix of a principal's ACLs counts.";
-    SnapshotOmitsDenials = 905, [Test("a_denial_outlives_snapshots_and_a_restart")], "A metadata snapshot leaves out the ACLs that deny.";
-    EndedSessionGoesOn = 906, [Test("a_session_ends_unless_it_is_renewed")], "A connection is served after its SASL session has ended.";
-    RenewalChangesPrincipal = 907, [Test("a_renewal_keeps_user_and_mechanism_and_is_rare")], "A second login on a connection may name another user.";
-    RegexIgnoresRights = 908, [Test("a_regular_expression_matches_only_visible_topics_also_after_a_load")], "The coordinator resolves a regular expression without the principal in its member's record.";
-    AuthorizationIdBelieved = 909, [Test("an_authorization_id_may_only_repeat_the_user")], "A client that logs in becomes the user that its authorization id names.";
+    FetchCheckedWithoutSession = 900, [ClusterSeeds, Test("a_revocation_reaches_a_fetch_session")], "A fetch is checked on the partitions that it names, not on those of its session.";
+    ParkedFetchUnfiltered = 901, [ClusterSeeds, Test("a_revocation_reaches_a_parked_fetch")], "A parked fetch returns records after its client has lost the right to read them.";
+    ExistenceCheckedFirst = 902, [ClusterSeeds, Test("a_hidden_topic_and_an_absent_one_answer_alike")], "A topic's existence is checked before the client's rights, which reveals hidden topics.";
+    ControllerTrustsGateway = 903, [ClusterSeeds, Test("the_controller_checks_by_its_own_acls")], "The controller does not check a forwarded request against its own ACLs.";
+    LongerPrefixHidesShorter = 904, [ClusterSeeds, Test("a_short_prefix_counts_beside_a_longer_one")], "Only the longest matching prefix of a principal's ACLs counts.";
+    SnapshotOmitsDenials = 905, [ClusterSeeds, Test("a_denial_outlives_snapshots_and_a_restart")], "A metadata snapshot leaves out the ACLs that deny.";
+    EndedSessionGoesOn = 906, [ClusterSeeds, Test("a_session_ends_unless_it_is_renewed")], "A connection is served after its SASL session has ended.";
+    RenewalChangesPrincipal = 907, [ClusterSeeds, Test("a_renewal_keeps_user_and_mechanism_and_is_rare")], "A second login on a connection may name another user.";
+    RegexIgnoresRights = 908, [ClusterSeeds, Test("a_regular_expression_matches_only_visible_topics_also_after_a_load")], "The coordinator resolves a regular expression without the principal in its member's record.";
+    AuthorizationIdBelieved = 909, [ClusterSeeds, Test("an_authorization_id_may_only_repeat_the_user")], "A client that logs in becomes the user that its authorization id names.";
+    EnforcedFetchWithoutLease = 910, [ClusterSeeds], "A broker that enforces ACLs serves fetches after its lease has ended.";
+    QuotaOfEachShard = 911, [ClusterSeeds], "The shards of a broker do not tell each other of a quota's use.";
 }

@@ -1,4 +1,4 @@
-//! Parses the messages that a client sends during a login. They come from a stranger, so no error repeats their text.
+//! Parses the messages that a client sends during a login. Anybody can send them, so no error repeats their text.
 
 use base64::prelude::{Engine, BASE64_STANDARD};
 

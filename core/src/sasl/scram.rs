@@ -53,7 +53,7 @@ impl ScramCredential {
     }
 
     /// A credential for an unknown user, which no password matches. Its salt stays the same, and looks like that of a
-    /// real `model`, so that a stranger cannot tell which users exist.
+    /// real `model`, so that a client cannot tell which users exist.
     pub(crate) fn fake(hash: ScramHash, key: &Secret, user: &str, model: Option<&Self>) -> Self {
         let blocks = (0u8..).flat_map(|block| {
             let message = [&[hash.code() as u8, block], user.as_bytes()].concat();

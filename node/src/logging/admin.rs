@@ -15,7 +15,6 @@ use crate::logging::audit::acl_text;
 use crate::logging::audit_file::write_to_both;
 use crate::logging::line::{listed, shortened, Line, ITEMS_MAX};
 use crate::logging::rate_limit::RateLimited;
-use crate::metrics::errors::for_each_error;
 
 /// The lines that a shard logs per [`INTERVAL`], for requests without an error and for the others. A flood of refused
 /// requests thus hides no change.
@@ -349,7 +348,7 @@ impl AdminLog {
             }
         };
         let mut errors = Vec::new();
-        for_each_error(response, |code| {
+        response.for_each_error(|code| {
             if !errors.contains(&code.name()) {
                 errors.push(code.name());
             }

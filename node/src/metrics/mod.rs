@@ -4,7 +4,6 @@
 //! (`scrape.rs`) asks every shard for a report (`report.rs`), and adds the reports up. Nothing runs between scrapes.
 
 pub mod cluster;
-pub mod errors;
 pub mod groups;
 pub mod histogram;
 pub mod lag_watch;

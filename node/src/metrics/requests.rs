@@ -11,7 +11,6 @@ use seedlog_core::ids::{ConnId, RequestId, Uuid};
 use seedlog_core::image::Image;
 use seedlog_core::time::Instant;
 
-use crate::metrics::errors::for_each_error;
 use crate::metrics::histogram::{Histogram, LATENCY, SIZE};
 
 /// The records that clients have written and read. Bytes are those of whole batches, as they were sent.
@@ -207,7 +206,7 @@ impl RequestMetrics {
         let api = self.counts.api(key);
         api.latency.observe(now.0.saturating_sub(since.0) / 1_000);
         let mut has_errors = false;
-        for_each_error(response, |code| {
+        response.for_each_error(|code| {
             *api.errors.entry(code).or_default() += 1;
             has_errors = true;
         });

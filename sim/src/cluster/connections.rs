@@ -1,7 +1,7 @@
 //! Clients' connections to brokers. They carry Kafka's bytes through `net`, and last until a fault or a timeout ends them.
 
 use seedlog_core::api::Request;
-use seedlog_core::contract::{CloseReason, Input};
+use seedlog_core::contract::CloseReason;
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::limits::Limits;
 use seedlog_net::{client, server};
@@ -9,6 +9,7 @@ use seedlog_net::{client, server};
 use super::findings::{require, Verdict};
 use super::node::Place;
 use super::plan::Kind;
+use super::tenancy::{Login, ROOT};
 use super::world::{Connection, Event, World};
 use crate::choices::Choices;
 use crate::kernel::{self, Host, Link, LinkEvent, Sockets};
@@ -49,7 +50,11 @@ impl World {
             true => 0,
             false => draw.below(config.shards.into()) as usize,
         };
-        let codec = server::Connection::new(format!("n{index}"), 9092, config.limits);
+        let mut codec = server::Connection::new(format!("n{index}"), 9092, config.limits);
+        let peer = self.clients[client].peer().unwrap_or(ROOT);
+        if let Login::Sasl(_) = peer.login {
+            codec = codec.with_login();
+        }
         let mut link = Link::new(client, shard, codec);
         link.reads_from = node.slow_clients_until;
         let is_cut =
@@ -59,7 +64,7 @@ impl World {
         let (hello, bytes) = Hello::ask(draw.chance(1, 4));
         let connection = Connection {
             node: index,
-            codec: client::Connection::new("sim"),
+            codec: client::Connection::new(peer.client_id),
             hello: Some(hello),
             used_us: self.now_us,
             is_cut,
@@ -67,7 +72,8 @@ impl World {
         };
         self.connections.insert(conn, connection);
         self.findings.count("connected");
-        self.host(index).deliver(shard, Input::Connect { conn });
+        let accepted = self.accept(client, conn, index);
+        self.host(index).deliver(shard, accepted);
         self.host(index).put_on_link(conn, &bytes);
         Some(conn)
     }
@@ -93,6 +99,7 @@ impl World {
         connection.used_us = self.now_us;
         connection.has_unanswered |= matches!(request, Request::Produce(it) if it.acks == 0);
         self.observe_request(client, (conn, CallId(correlation as u64)), node, request);
+        self.show_request(conn, node, request);
         self.host(node).put_on_link(conn, &bytes);
     }
 
@@ -124,7 +131,9 @@ impl World {
             require!(is_right, "wire", "n{node} lists wrong API versions");
             (connection.hello, bytes) = (None, rest);
         }
-        let responses = connection.codec.receive(bytes);
+        let responses = connection.codec.receive(bytes.clone());
+        let verdict = self.security.receive(conn, &bytes);
+        self.inside(verdict)?;
         for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
             let answer = (CallId(correlation as u64), response);
             self.after(0, Event::Answer(conn, Some(answer)));
@@ -158,20 +167,22 @@ impl World {
         let is_stalled = |it: &Link| it.dead != [false; 2] || it.reads_nothing(since_us);
         let troubles = &self.history.troubles;
         let has_stood = troubles.disturbed(since_us) & 1 << place.node != 0;
+        let now = self.nodes[place.node].now(self.now_us).mono;
+        let is_of_login = self.security.explains(place, conn, why, now);
         let (is_explained, counter) = match why {
             CloseReason::UnansweredFailure => (connection.has_unanswered, "closed-unanswered"),
             CloseReason::Idle => (
                 self.now_us > connection.used_us + IDLE_US || is_stalled(link),
                 "closed-idle",
             ),
-            // No simulated client logs in, or has a quota.
-            CloseReason::LoginFailed
-            | CloseReason::NotLoggedIn
-            | CloseReason::LoginTimeout
-            | CloseReason::LoginsBusy
-            | CloseReason::SessionExpired
-            | CloseReason::UserDeleted
-            | CloseReason::ConnectionRate => (false, "closed-by-security"),
+            CloseReason::LoginFailed => (is_of_login, "closed-login-failed"),
+            CloseReason::LoginTimeout => (is_of_login, "closed-login-timeout"),
+            CloseReason::SessionExpired => (is_of_login, "closed-session-expired"),
+            CloseReason::UserDeleted => (is_of_login, "closed-user-deleted"),
+            // No client sends a request in the middle of a login, and no address has a quota.
+            CloseReason::NotLoggedIn | CloseReason::LoginsBusy | CloseReason::ConnectionRate => {
+                (false, "")
+            }
             CloseReason::StalledReader => (is_stalled(link) || has_stood, "closed-slow-reader"),
             // A request that waits for room in a small pool is not read either.
             CloseReason::StalledRequest => {

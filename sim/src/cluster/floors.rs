@@ -2,7 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::{
+    DescribeClusterRequest, ListGroupsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+};
+
 use super::plan::{Cue, Kind};
+use super::security::COUNTERS;
 
 /// What forty seeds must come to at least: a third of what they do, or less.
 const FLOORS: &[(&str, u64)] = &[
@@ -65,6 +71,25 @@ const FLOORS: &[(&str, u64)] = &[
     ("written-through", 1_000),
 ];
 
+/// The same for 280 seeds, of which forty have `security`.
+const SECURITY_FLOORS: &[(&str, u64)] = &[];
+/// The APIs that need no right.
+const OPEN_APIS: [i16; 4] = [
+    DescribeClusterRequest::API.key,
+    ListGroupsRequest::API.key,
+    SaslAuthenticateRequest::API.key,
+    SaslHandshakeRequest::API.key,
+];
+
+/// Besides those, each API is both allowed and denied to a tenant.
+fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
+    let apis = COUNTERS.iter().flat_map(|(key, [allowed, denied])| {
+        [Some(allowed), (!OPEN_APIS.contains(key)).then_some(denied)]
+    });
+    let apis = apis.flatten().map(|name| (*name, 5));
+    apis.chain(SECURITY_FLOORS.iter().copied())
+}
+
 /// What so many seeds have counted less often than they must.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     let names = Kind::ALL
@@ -72,8 +97,10 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
         .map(|it| it.name())
         .chain(Cue::ALL.iter().map(|it| it.name()));
     let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
-    let short = floors.filter_map(|(name, floor)| {
-        let (count, floor) = (counters.get(name).copied().unwrap_or(0), floor * seeds / 40);
+    let floors = floors.map(|(name, floor)| (name, floor * seeds / 40));
+    let of_security = security_floors().map(|(name, floor)| (name, floor * (seeds / 280)));
+    let short = floors.chain(of_security).filter_map(|(name, floor)| {
+        let count = counters.get(name).copied().unwrap_or(0);
         (count < floor).then(|| format!("{name}: {count} of {floor}"))
     });
     short.collect()

@@ -14,6 +14,7 @@ use seedlog_net::records::{self, Record};
 use super::facts::{Contradicted, Fact};
 use super::findings::{require, Verdict, Violation};
 use super::groups::Group;
+use super::tenancy::Tenancy;
 use super::troubles::Troubles;
 use crate::check;
 use crate::plan::HOUR_US;
@@ -146,6 +147,7 @@ pub struct History {
     pub decommissioned: BTreeSet<NodeId>,
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
+    pub tenancy: Tenancy,
     pub troubles: Troubles,
     /// What the clients of the numbered topics know, and what their own judges take for the brokers' troubles.
     pub load: check::history::History,

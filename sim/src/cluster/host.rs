@@ -136,6 +136,10 @@ impl Host for NodeHost<'_> {
         });
     }
 
+    fn rejected(&mut self, conn: ConnId, reason: String) {
+        self.judge(0, |world, place| world.rejected(place.node, conn, reason));
+    }
+
     fn halted(&mut self, shard: usize, halt: Halt) {
         self.judge(shard, |world, place| world.halted(place, &halt));
     }

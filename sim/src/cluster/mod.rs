@@ -8,6 +8,7 @@
 //! - `wounds.rs`, `atlas.rs`, `damage.rs`, `journals.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
 //! - `monitor.rs`, `commits.rs`, `voters.rs`, `decisions.rs`, `coordinators.rs`, `promises.rs`, `audit.rs`: the white box
 //! - `clients/`, `history.rs`, `numbered.rs`, `groups.rs`, `ndjson.rs`: the black box; `troubles.rs`, `excuses.rs`: what explains an error
+//! - `tenancy.rs`, `secured.rs`, `security/`: users, ACLs and quotas, and their judge
 //! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
@@ -45,10 +46,13 @@ mod plan;
 pub mod planted;
 mod promises;
 mod rules;
+mod secured;
+mod security;
 mod shape;
 mod shrink;
 #[cfg(test)]
 mod stories;
+mod tenancy;
 mod timeline;
 mod troubles;
 mod turns;

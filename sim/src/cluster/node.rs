@@ -4,20 +4,25 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use seedlog_core::config::{Config, Knobs, Settings};
+use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::partition::Replica;
+use seedlog_core::sasl::Mechanism;
 use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 
 use super::plan::Plan;
+use super::tenancy::{LOGIN_TIMEOUT_MS, REAUTH_MS};
 use super::workload::{HEARTBEAT_MS, OFFSETS_PARTITIONS, SESSION_MS};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
 use crate::kernel::{Machine, SMALL_POOLS};
 use crate::load::script::short_sessions;
 use crate::plan::Clock;
+
+/// What `docs/cluster.md` promises of a broker that is cut off.
+pub const LEASE_MS: u64 = 1_500;
 
 /// A shard of one process.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,6 +78,10 @@ impl Node {
         let machine = Machine {
             index: index as usize,
             id: NodeId(index as i32),
+            listeners: match plan.security {
+                0 => Vec::new(),
+                _ => listeners(index),
+            },
             disk_us: 4_000,
             clock: Clock {
                 uptime_s: draw.pick(&[0, 1, 5_000, 900_000]),
@@ -213,7 +222,25 @@ fn settings(plan: &Plan) -> Settings {
         settings.consumer_heartbeat_ms = HEARTBEAT_MS;
         settings.consumer_min_heartbeat_ms = HEARTBEAT_MS;
     }
+    if plan.security > 0 {
+        (settings.reauth_ms, settings.login_timeout_ms) = (REAUTH_MS, LOGIN_TIMEOUT_MS);
+    }
     settings
+}
+
+/// The first listener takes certificates and anonymous clients, and the second asks for a SASL login.
+fn listeners(node: u64) -> Vec<ClientListener> {
+    let listener = |name: &str, port, mechanisms: &[Mechanism]| ClientListener {
+        name: name.into(),
+        bound: (format!("n{node}"), port),
+        advertised: (format!("n{node}"), port),
+        has_tls: true,
+        mechanisms: mechanisms.into(),
+    };
+    vec![
+        listener("default", 9092, &[]),
+        listener("sasl", 9094, &Mechanism::ALL),
+    ]
 }
 
 /// The replicas of a shard, that of the metadata too.

@@ -259,6 +259,7 @@ impl World {
                 );
                 self.history.keeps_last_values()?;
                 self.inside(self.audit())?;
+                self.inside(self.security.check_denials_held(&self.monitor))?;
             }
             Phase::Chaos | Phase::Reading | Phase::Resting => {}
         }
@@ -303,7 +304,9 @@ impl World {
 
     fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
         let image = self.monitor.newest();
-        let is_shared = move |name: &str| name != OFFSETS_TOPIC && !self.plan.is_numbered(name);
+        let is_shared = move |name: &str| {
+            name != OFFSETS_TOPIC && !self.plan.is_numbered(name) && !self.plan.is_of_tenants(name)
+        };
         let all = self.monitor.partitions();
         all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))
     }

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::expect::{unmet, Expectation};
 use super::findings::Findings;
+use super::tenancy::is_tenant_topic;
 use super::workload::Workload;
 
 /// The length of a fault that lasts until all faults end.
@@ -310,6 +311,8 @@ header! {
     idle_s = 0, 0..=200_000;
     /// An operator decommissions nodes and switches automatic rebalancing, so many times slower than the pace; 0 for none.
     balancer = 0, 0..=40;
+    /// The brokers enforce ACLs. Tenants log in and try every API, while an admin changes users, ACLs and quotas.
+    security = 0, 0..=1;
     /// madsim schedules the shards as its tasks, and kills and starts the processes.
     tasks = 0, 0..=1;
 }
@@ -368,6 +371,11 @@ impl Plan {
     /// clients use them.
     pub(super) fn is_numbered(&self, topic: &str) -> bool {
         self.workload.is_standard() && topic.starts_with("topic-")
+    }
+
+    /// Only the tenants use this topic.
+    pub(super) fn is_of_tenants(&self, topic: &str) -> bool {
+        self.security > 0 && is_tenant_topic(topic)
     }
 
     /// How many nodes hold replicas: the first ones.

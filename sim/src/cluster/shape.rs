@@ -6,6 +6,8 @@ use crate::choices::Choices;
 
 /// One seed in so many runs its shards as madsim's tasks.
 const TASKS_ONE_IN: u64 = 16;
+/// One seed in so many has users, ACLs and quotas. No other shape depends on a multiple of this.
+const SECURITY_ONE_IN: u64 = 7;
 
 impl Plan {
     fn without_faults(seed: u64, draw: &mut Choices) -> Plan {
@@ -38,6 +40,7 @@ impl Plan {
                 .chance(1, 3)
                 .into(),
             balancer: balancer(seed, brokers),
+            security: (seed % SECURITY_ONE_IN == 4).into(),
             tasks: (seed % TASKS_ONE_IN == 5).into(),
             ..Plan::with_clients(seed)
         }

@@ -9,7 +9,7 @@ use seedlog_core::time::Instant;
 
 use super::balance;
 use super::findings::{require, Verdict};
-use super::node::Place;
+use super::node::{Place, LEASE_MS};
 use super::world::{Event, World};
 use crate::disk::path_of;
 use crate::kernel::paths::dir_of;
@@ -17,8 +17,6 @@ use crate::kernel::{self, Host};
 
 /// A shard is in a busy loop if it carries so many tails forward in a second: twenty times all that it has.
 const CARRIES_MAX: u32 = 400;
-/// What `docs/cluster.md` promises of a broker that is cut off.
-const LEASE_MS: u64 = 1_500;
 
 impl World {
     pub fn look_at_turn(&mut self, place: Place, out: &Effects) -> Verdict {
@@ -42,6 +40,7 @@ impl World {
         }
         self.observe_turn(place);
         let verdict = verdict.and(self.leases_are_earned(place, out));
+        let verdict = verdict.and(self.show_turn(place, out));
         self.inside(verdict)
     }
 

@@ -19,6 +19,7 @@ use super::monitor::Monitor;
 use super::node::Node;
 use super::plan::{Fault, Plan};
 use super::promises::Promises;
+use super::security::Judge;
 use super::timeline::Timeline;
 use super::wounds::Damage;
 use crate::draws::Draws;
@@ -109,6 +110,7 @@ pub struct World {
     pub decisions: Decisions,
     pub stored_groups: StoredGroups,
     pub promises: Promises,
+    pub security: Judge,
     pub history: History,
     pub findings: Findings,
     /// Kept only for a run that is to be explained.
@@ -150,6 +152,7 @@ impl World {
             decisions: Decisions::default(),
             stored_groups: StoredGroups::default(),
             promises: Promises::default(),
+            security: Judge::default(),
             history: History::of(plan),
             timeline: None,
             findings: Findings {

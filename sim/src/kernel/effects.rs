@@ -33,6 +33,15 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
             .unwrap_or_else(|| draw.between(20, 3_000));
         host.schedule(host.now_us() + took_us, Event::Work { life, shard, job });
     }
+    for job in out.logins {
+        let took_us = host.parts().draws.of("login-time", key).between(20, 20_000);
+        host.schedule(host.now_us() + took_us, Event::Login { life, shard, job });
+    }
+    for (conn, is_paused) in out.pauses {
+        if let Some(link) = host.link(conn) {
+            link.server.set_paused(is_paused);
+        }
+    }
     for (to, message) in out.neighbours {
         let (from, shard) = (ShardId(shard as u16), usize::from(to.0));
         let link = ConnId(u64::MAX - u64::from(from.0) * 64 - u64::from(to.0));

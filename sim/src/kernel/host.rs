@@ -59,6 +59,10 @@ pub trait Host: Sized {
     fn send_to_peer(&mut self, datagram: &Datagram);
     fn noted(&mut self, shard: usize, note: &Note);
     fn closed(&mut self, shard: usize, conn: ConnId, why: CloseReason);
+    /// The broker's codec refuses what a client has sent.
+    fn rejected(&mut self, _conn: ConnId, reason: String) {
+        self.violate("wire", reason);
+    }
     fn halted(&mut self, shard: usize, halt: Halt);
     /// Bytes of responses have reached the client's socket.
     fn reached_client(&mut self, conn: ConnId);

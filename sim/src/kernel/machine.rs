@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use seedlog_core::contract::Input;
+use seedlog_core::config::ClientListener;
+use seedlog_core::contract::{Input, LoginJob};
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use seedlog_core::ids::{ConnId, NodeId};
 use seedlog_core::partition::Replica;
@@ -52,6 +53,11 @@ pub enum Event {
         shard: usize,
         job: WorkJob,
     },
+    Login {
+        life: u64,
+        shard: usize,
+        job: LoginJob,
+    },
     Link(ConnId, LinkEvent),
 }
 
@@ -89,6 +95,8 @@ pub struct Machine {
     pub id: NodeId,
     pub clock: Clock,
     pub disk: SimDisk,
+    /// Its named listeners. Without any, it has one that is open.
+    pub listeners: Vec<ClientListener>,
     /// The longest that a healthy disk takes for an operation.
     pub disk_us: u64,
     /// Rises when a process starts, and when it ends.

@@ -1,7 +1,8 @@
 //! Runs a broker on a simulated machine, as `node` does on a real one. Every run uses it for each of its nodes.
 //!
 //! - `machine.rs`: a node's state and events; `host.rs`: what a world must supply; `queue.rs`: its events by time
-//! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects; `link.rs`, `sockets.rs`: clients' connections
+//! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects
+//! - `link.rs`, `sockets.rs`, `logins.rs`: clients' connections
 //! - `marks.rs`, `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
 
 mod effects;
@@ -9,6 +10,7 @@ pub mod files;
 pub mod foreign;
 mod host;
 mod link;
+mod logins;
 mod machine;
 mod marks;
 pub mod paths;

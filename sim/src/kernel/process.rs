@@ -10,6 +10,7 @@ use seedlog_core::work;
 
 use super::effects::{carry_out, count_fired, end_disk_op};
 use super::host::{Host, Parts};
+use super::logins;
 use super::machine::{Event, LinkEvent, Machine};
 use super::rows;
 use super::sockets::Sockets;
@@ -55,7 +56,9 @@ pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
     host.parts().machine.monitor.begins(now_us);
     for (shard, config) in configs.into_iter().enumerate() {
         let mut out = Effects::default();
-        let booted = Shard::boot(config, seeds.seed(), host.now(), &mut out);
+        let listeners = host.machine().listeners.clone();
+        let booted =
+            Shard::boot_with_listeners(config, listeners, seeds.seed(), host.now(), &mut out);
         host.parts().machine.shards.push(booted);
         carry_out(host, shard, out);
     }
@@ -102,6 +105,10 @@ pub fn take(host: &mut impl Host, event: Event) {
             host.count("work");
             let result = work::run(&job.request);
             host.deliver(shard, Input::Work { id: job.id, result });
+        }
+        Event::Login { life, shard, job } if life == present => {
+            let (conn, result) = (job.conn, logins::run(job.check));
+            host.deliver(shard, Input::Login { conn, result });
         }
         _ => {}
     }

@@ -1,7 +1,7 @@
 //! The broker's end of its connections. It does what `node/src/server` does with real sockets.
 //!
-//! It reads nothing from a connection that has a whole request waiting, and little while the shard has no budget for
-//! bytes. It decodes a request once that request's pool has room. The shard learns what the socket has taken of its
+//! It reads nothing from a connection that is paused or has a whole request waiting, and little while the shard has no
+//! budget for bytes. It decodes a request once that request's pool has room. The shard learns what the socket has taken of its
 //! responses. Bytes on their way are split and merged at any place, and either direction may die at any byte.
 
 use bytes::Bytes;
@@ -229,6 +229,9 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
     if link.server.has_frame() {
         return Some(true);
     }
+    if link.server.is_paused() {
+        return Some(false);
+    }
     let (missing, buffered) = (link.server.missing(), link.server.buffered_bytes());
     let most = if room.frame_bytes > 0 {
         room.frame_bytes as usize
@@ -286,7 +289,13 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
             host.count("paused-by-unsent");
             return Some(false);
         }
-        match link.server.decode() {
+        let (decoded, client_id) = (link.server.decode(), link.server.take_client_id());
+        // Only quotas need it, and only a broker with named listeners gets any.
+        if let Some(id) = client_id.filter(|_| !host.machine().listeners.is_empty()) {
+            host.deliver(shard, Input::ClientId { conn, id });
+        }
+        let link = host.link(conn)?;
+        match decoded {
             Ok(Some(Call {
                 call,
                 request,
@@ -308,7 +317,7 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
                 host.answer_on_link(conn, bytes, 0);
             }
             Err(close) => {
-                host.violate("wire", close.reason);
+                host.rejected(conn, close.reason);
                 return Some(false);
             }
         }

@@ -44,3 +44,4 @@ impl Role {
         }
     }
 }
+pub mod token;

@@ -179,15 +179,15 @@ impl Gateway {
     fn stalled_longest(&self, held: Held) -> Option<(Instant, ConnId)> {
         let closed = matches!(held, Held::Request) && !self.pools.frames.has_space();
         let stalled = self.conns.iter().filter_map(|(conn, connection)| {
-            let is_stranger =
+            let is_unauthenticated =
                 matches!(held, Held::Request) && connection.login.deadline().is_some();
-            let most = if closed && !is_stranger {
+            let most = if closed && !is_unauthenticated {
                 connection.receiving
             } else {
                 0
             };
             Some((
-                Reverse((is_stranger, most)),
+                Reverse((is_unauthenticated, most)),
                 connection.stalled_with(held)?,
                 *conn,
             ))

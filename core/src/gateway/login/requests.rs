@@ -207,8 +207,8 @@ impl Gateway {
         self.wait(in_flight.of(Awaited::FailedLogin(Box::new(response)), Some(due)));
     }
 
-    /// Lets a request of a login wait. It releases its bytes first, so that strangers cannot fill the pool that other
-    /// clients need. The driver bounds its own queue of jobs.
+    /// Lets a request of a login wait. It releases its bytes first, so that unauthenticated clients cannot fill the
+    /// pool that others need. The driver bounds its own queue of jobs.
     fn wait(&mut self, in_flight: InFlight) {
         self.pools.requests.give(in_flight.held);
         self.open_request(InFlight {

@@ -131,7 +131,7 @@ impl Buckets {
             .0
             .saturating_add(nanos.try_into().unwrap_or(u64::MAX));
         *full_at = Instant(until).min(now.plus_millis(DEBT_MAX_MS));
-        if owner(turn, &bucket) != turn.config.shard {
+        if owner(turn, &bucket) != turn.config.shard && !planted!(turn, QuotaOfEachShard) {
             *self.unreported.entry(bucket).or_default() += amount;
         }
     }

@@ -13,9 +13,13 @@ mod mixed;
 mod mover;
 mod operator;
 mod pipeliner;
+mod probes;
 mod producer;
+mod sasl;
 mod scene;
 mod scripted;
+mod security_admin;
+mod tenant;
 mod trimmer;
 mod unclean;
 
@@ -25,6 +29,7 @@ use seedlog_core::ids::PartitionId;
 use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::plan::Plan;
+use super::tenancy::{Peer, TENANTS};
 use answers::Subject;
 pub use scene::Scene;
 use scene::{Call, LastCall, Route, Routes, Script};
@@ -112,6 +117,17 @@ impl Client {
             for index in 0..group.members {
                 let script = group_consumer::GroupConsumer::new(group, index);
                 all.push(Client::new(format!("{}/{index}", group.name), script, 1));
+            }
+        }
+        if plan.security > 0 {
+            let script = security_admin::SecurityAdmin::default();
+            all.push(Client::new("security admin".into(), script, 1));
+            for (nth, peer) in TENANTS.into_iter().enumerate() {
+                all.push(Client::new(
+                    format!("tenant {nth}"),
+                    tenant::Tenant::new(peer),
+                    1,
+                ));
             }
         }
         all
@@ -219,6 +235,10 @@ impl Client {
         wakes_us.max(scene.history.idle_until_us) - now_us
     }
 
+    pub fn peer(&self) -> Option<Peer> {
+        self.script.peer()
+    }
+
     pub fn keeps_order(&self) -> bool {
         self.script.keeps_order()
     }
@@ -230,7 +250,9 @@ impl Client {
         first: Request,
         scene: &mut Scene,
     ) -> (Vec<(u64, Request, Option<i16>)>, u64) {
-        let is_metadata = matches!(&first, Request::Metadata(it) if it.topics.is_none());
+        let first = self.script.instead(scene).unwrap_or(first);
+        let is_metadata =
+            matches!(&first, Request::Metadata(it) if it.topics.is_none()) && self.peer().is_none();
         self.metadata_calls = if is_metadata {
             self.metadata_calls + 1
         } else {
@@ -311,7 +333,8 @@ impl Client {
         self.trusts_routes = true;
         self.script.learn(told);
         let is_numbered = self.script.is_numbered();
-        let topics = told.topics.iter().filter(|it| !it.is_internal);
+        let topics = told.topics.iter();
+        let topics = topics.filter(|it| !it.is_internal && !scene.plan.is_of_tenants(it.name()));
         for topic in topics.filter(|it| scene.plan.is_numbered(it.name()) == is_numbered) {
             scene.allows("Metadata", Subject::Controller, topic.error, &[])?;
             for partition in topic.partitions.iter().filter(|it| it.leader.0 >= 0) {

@@ -10,6 +10,7 @@ use crate::choices::Choices;
 use crate::cluster::findings::{Findings, Violation};
 use crate::cluster::history::{History, Phase};
 use crate::cluster::plan::Plan;
+use crate::cluster::tenancy::Peer;
 
 /// A partition with a leader, as Metadata has told it.
 #[derive(Clone, Debug, Default)]
@@ -132,6 +133,16 @@ impl Clone for Box<dyn Script> {
 /// A kind of client. It has one call open at a time.
 pub trait Script: Boxed + Send {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
+
+    /// Who it is, if the judge of security follows its connections.
+    fn peer(&self) -> Option<Peer> {
+        None
+    }
+
+    /// The step of a login that its last call must send instead, now that the connection is known.
+    fn instead(&mut self, _scene: &mut Scene) -> Option<Request> {
+        None
+    }
 
     /// What follows its last call on the same connection, each so many microseconds after the one before.
     fn behind(&mut self, _scene: &mut Scene) -> Vec<(u64, Request)> {

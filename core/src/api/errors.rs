@@ -1,10 +1,16 @@
 //! Finds the error codes in a response.
 
-use seedlog_core::api::Response;
-use seedlog_core::error_code::ErrorCode;
+use super::Response;
+use crate::error_code::ErrorCode;
 
-/// Calls `found` for each error of the response as a whole, of a topic, of a partition or of a group.
-pub fn for_each_error(response: &Response, mut found: impl FnMut(ErrorCode)) {
+impl Response {
+    /// Calls `found` for each error of the response as a whole, of a topic, of a partition or of a group.
+    pub fn for_each_error(&self, mut found: impl FnMut(ErrorCode)) {
+        visit_errors(self, &mut found);
+    }
+}
+
+fn visit_errors(response: &Response, found: &mut impl FnMut(ErrorCode)) {
     macro_rules! visit {
         ($it:ident . error $($rest:tt)*) => {{
             if $it.error != ErrorCode::None {

@@ -1,0 +1,271 @@
+//! A request of each API with which a tenant tests its rights. An allowed one disturbs no other client.
+
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_net::records::{self, Record};
+
+use super::scene::Scene;
+use crate::cluster::tenancy::{GROUPS, PASSING, TAG};
+use crate::plan::Clock;
+
+/// No user, group member or feature has this name, and no node this id.
+const NOBODY: &str = "nobody";
+const NO_NODE: NodeId = NodeId(99);
+const TIMEOUT_MS: i32 = 1_000;
+
+fn named(topic: &str) -> TopicRef {
+    TopicRef {
+        name: topic.into(),
+        ..TopicRef::default()
+    }
+}
+
+fn first_partition(topic: &str) -> Vec<TopicIndexes> {
+    vec![TopicIndexes {
+        topic: named(topic),
+        partitions: vec![0],
+    }]
+}
+
+fn next_serial(scene: &mut Scene) -> u64 {
+    scene.history.tenancy.serial += 1;
+    scene.history.tenancy.serial
+}
+
+pub fn new_topic(name: &str, validate_only: bool) -> Request {
+    let topics = vec![NewTopic {
+        name: name.into(),
+        partitions: 1,
+        replication_factor: -1,
+        ..NewTopic::default()
+    }];
+    Request::CreateTopics(CreateTopicsRequest {
+        topics,
+        timeout_ms: TIMEOUT_MS,
+        validate_only,
+    })
+}
+
+pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> Request {
+    let configs = configs.iter().map(|&(name, value)| ConfigChange {
+        name: name.into(),
+        operation: OPERATION_SET,
+        value: Some(value.into()),
+    });
+    let resources = vec![ConfigChanges {
+        resource_type,
+        resource_name: name.into(),
+        configs: configs.collect(),
+    }];
+    Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    })
+}
+
+/// One record whose value no other has.
+pub fn produce(topic: TopicRef, scene: &mut Scene) -> Request {
+    let (serial, width) = (next_serial(scene), scene.draw.between(20, 600) as usize);
+    let record = Record {
+        timestamp: Clock::default().wall_ms(scene.findings.now_us),
+        value: Some(format!("{serial:width$}").into()),
+        ..Record::default()
+    };
+    let records = Some(records::build(&[record], None));
+    Request::Produce(ProduceRequest {
+        acks: -1,
+        timeout_ms: TIMEOUT_MS,
+        by_id: !topic.id.is_zero(),
+        topics: vec![TopicProduce::new(
+            topic,
+            vec![PartitionProduce { index: 0, records }],
+        )],
+        ..ProduceRequest::default()
+    })
+}
+
+pub fn fetch(topic: TopicRef, fetch_offset: i64, max_wait_ms: i32) -> FetchRequest {
+    let partition = PartitionFetch {
+        fetch_offset,
+        max_bytes: 1_500,
+        ..PartitionFetch::default()
+    };
+    FetchRequest {
+        max_wait_ms,
+        min_bytes: 1,
+        max_bytes: 1_500,
+        by_id: !topic.id.is_zero(),
+        topics: vec![TopicFetch::new(topic, vec![partition])],
+        ..FetchRequest::default()
+    }
+}
+
+/// A request of this API about this topic, as far as the API names one. `None` for the APIs of the login.
+pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Request> {
+    let mut request = Request::empty(key)?;
+    match &mut request {
+        Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return None,
+        Request::Produce(_) => request = produce(named(topic), scene),
+        Request::Fetch(it) => *it = fetch(named(topic), 0, 0),
+        Request::CreateTopics(_) => request = new_topic(topic, topic != PASSING),
+        Request::IncrementalAlterConfigs(_) => {
+            let tag = (1_000_000 + next_serial(scene)).to_string();
+            request = set_configs(RESOURCE_TOPIC, topic, &[(TAG, &tag)]);
+        }
+        other => {
+            name_topic(other, topic, scene.draw.chance(1, 3));
+            name_group(other, group, topic, scene.draw.chance(1, 3));
+            make_harmless(other);
+        }
+    }
+    Some(request)
+}
+
+/// With `lists_all`, a request that can list all topics names none.
+fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
+    let name = || topic.to_string();
+    match request {
+        Request::Metadata(it) => {
+            it.topics = (!lists_all).then(|| vec![named(topic).into()]);
+            it.allow_auto_topic_creation = false;
+        }
+        Request::DescribeTopicPartitions(it) => {
+            it.topics
+                .extend((!lists_all).then(|| Named { name: name() }));
+            // The cursor of the next page names a topic.
+            it.limit = 1;
+        }
+        Request::ListOffsets(it) => {
+            let latest = PartitionOffsetQuery {
+                timestamp: -1,
+                ..PartitionOffsetQuery::default()
+            };
+            it.topics = vec![TopicOffsetQuery::new(named(topic), vec![latest])];
+        }
+        Request::OffsetForLeaderEpoch(it) => {
+            it.topics = vec![TopicEpochQuery::new(named(topic), vec![Default::default()])];
+        }
+        Request::DeleteRecords(it) => {
+            it.topics = vec![TopicLogStarts::new(named(topic), vec![Default::default()])];
+            it.timeout_ms = TIMEOUT_MS;
+        }
+        Request::DescribeProducers(it) => it.topics = first_partition(topic),
+        Request::DeleteTopics(it) => {
+            it.topics = vec![TopicToDelete {
+                name: Some(PASSING.into()),
+                ..TopicToDelete::default()
+            }];
+            it.timeout_ms = TIMEOUT_MS;
+        }
+        Request::CreatePartitions(it) => {
+            it.topics = vec![TopicGrowth {
+                name: name(),
+                total: 2,
+                assignments: None,
+            }];
+            (it.timeout_ms, it.validate_only) = (TIMEOUT_MS, true);
+        }
+        Request::DescribeConfigs(it) => it.resources.push(ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: name(),
+            keys: Some(vec![TAG.into()]),
+        }),
+        Request::AlterConfigs(it) => {
+            it.resources.push(ConfigReplacement {
+                resource_type: RESOURCE_TOPIC,
+                resource_name: name(),
+                configs: Vec::new(),
+            });
+            it.validate_only = true;
+        }
+        Request::AlterReplicaLogDirs(it) => it.dirs.push(LogDirTarget {
+            path: "/data".into(),
+            topics: vec![TopicLogDirTarget {
+                name: name(),
+                partitions: vec![0],
+            }],
+        }),
+        _ => {}
+    }
+}
+
+/// Requests of members name one that no group has. With `lists_all`, an OffsetFetch names no topic.
+fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) {
+    let (id, member) = (group.to_string(), NOBODY.to_string());
+    match request {
+        Request::FindCoordinator(it) => it.keys = vec![id],
+        Request::DescribeGroups(it) => it.groups = vec![id],
+        Request::ConsumerGroupDescribe(it) => it.groups = vec![id],
+        Request::DeleteGroups(it) => it.groups = vec![id],
+        Request::JoinGroup(it) => (it.group_id, it.member_id) = (id, member),
+        Request::SyncGroup(it) => (it.group_id, it.member_id) = (id, member),
+        Request::Heartbeat(it) => (it.group_id, it.member_id) = (id, member),
+        Request::LeaveGroup(it) => {
+            it.group_id = id;
+            it.members.push(LeavingMember {
+                member_id: member,
+                ..LeavingMember::default()
+            });
+        }
+        Request::ConsumerGroupHeartbeat(it) => {
+            (it.group_id, it.member_id, it.member_epoch) = (id, member, 1);
+            it.topic_names = Some(vec![topic.into()]);
+        }
+        Request::OffsetCommit(it) => {
+            it.group_id = GROUPS[0].into();
+            it.topics = vec![TopicCommit {
+                topic: named(topic),
+                partitions: vec![PartitionCommit::default()],
+            }];
+        }
+        Request::OffsetFetch(it) => it.groups.push(GroupOffsetQuery {
+            group_id: id,
+            topics: (!lists_all).then(|| first_partition(topic)),
+            ..GroupOffsetQuery::default()
+        }),
+        Request::OffsetDelete(it) => {
+            it.group_id = id;
+            it.topics.push(TopicOffsetDelete {
+                name: topic.into(),
+                partitions: vec![PartitionIndex { index: 0 }],
+            });
+        }
+        _ => {}
+    }
+}
+
+/// Aims the requests that need a right on the cluster at nothing that exists.
+fn make_harmless(request: &mut Request) {
+    let principal = format!("User:{NOBODY}");
+    match request {
+        Request::CreateAcls(it) => it.creations.push(AclBinding {
+            resource_type: AclResourceType::Group.code(),
+            resource_name: NOBODY.into(),
+            pattern_type: AclPatternType::Literal.code(),
+            principal,
+            host: "*".into(),
+            operation: AclOperation::Read.code(),
+            permission_type: AclPermission::Allow.code(),
+        }),
+        Request::DeleteAcls(it) => it.filters.push(AclFilter {
+            principal: Some(principal),
+            ..AclFilter::default()
+        }),
+        Request::AlterUserScramCredentials(it) => it.deletions.push(CredentialDeletion {
+            name: NOBODY.into(),
+            mechanism: 1,
+        }),
+        Request::AlterClientQuotas(it) => it.entries.push(QuotaChanges::default()),
+        Request::UpdateFeatures(it) => it.updates.push(FeatureUpdate {
+            feature: NOBODY.into(),
+            ..FeatureUpdate::default()
+        }),
+        Request::ElectLeaders(it) => it.topics = Some(Vec::new()),
+        Request::DescribeLogDirs(it) => it.topics = Some(Vec::new()),
+        Request::DescribeQuorum(it) => *it = DescribeQuorumRequest::of_metadata(),
+        Request::UnregisterBroker(it) => it.node = NO_NODE,
+        Request::AddRaftVoter(it) => (it.node, it.timeout_ms) = (NO_NODE, TIMEOUT_MS),
+        Request::RemoveRaftVoter(it) => it.node = NO_NODE,
+        _ => {}
+    }
+}

@@ -1,0 +1,132 @@
+//! A tenant's logins on one connection. During the faults, some are wrong, late or left out on purpose.
+
+use bytes::Bytes;
+use seedlog_core::api::{Request, Response, SaslAuthenticateRequest, SaslHandshakeRequest};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::ConnId;
+use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
+use seedlog_core::secret::Secret;
+
+use super::scene::Scene;
+use crate::cluster::findings::Verdict;
+use crate::cluster::history::Phase;
+use crate::cluster::tenancy::{password_of, USERS};
+use crate::load::token;
+use crate::plan::Clock;
+
+/// A broker allows one login a second, by its own clock.
+const RENEWAL_PAUSE_US: u64 = 1_100_000;
+const MONTH_MS: i64 = 30 * 86_400_000;
+
+#[derive(Clone)]
+pub struct Sasl {
+    pub conn: ConnId,
+    user: &'static str,
+    mechanism: Mechanism,
+    /// The login that is under way, with its next message.
+    pending: Option<(SaslClient, Bytes)>,
+    has_handshake: bool,
+    /// When the client logs in again.
+    renews_us: u64,
+}
+
+impl Sasl {
+    pub fn new(conn: ConnId, user: &'static str, scene: &mut Scene) -> Sasl {
+        let skips_login = errs(scene, 25);
+        Sasl {
+            conn,
+            user,
+            mechanism: scene.draw.pick(&Mechanism::ALL),
+            pending: None,
+            has_handshake: false,
+            renews_us: if skips_login { u64::MAX } else { 0 },
+        }
+    }
+
+    /// The request that must go before any other.
+    pub fn next_request(&mut self, scene: &mut Scene) -> Option<Request> {
+        if self.pending.is_none() && scene.findings.now_us >= self.renews_us {
+            let login = self.draw_login(scene);
+            let random = *scene.draw.seed().first_chunk()?;
+            self.pending = Some(SaslClient::start(login.clone(), random));
+            self.has_handshake = false;
+            scene.history.tenancy.logins.insert(self.conn, login);
+        }
+        let auth_bytes = self.pending.as_ref()?.1.clone();
+        Some(match self.has_handshake {
+            true => Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes }),
+            false => Request::SaslHandshake(SaslHandshakeRequest {
+                mechanism: self.mechanism.name().into(),
+            }),
+        })
+    }
+
+    fn draw_login(&self, scene: &mut Scene) -> ClientLogin {
+        let other = USERS[usize::from(self.user == USERS[0])];
+        let is_renewal = self.renews_us > 0;
+        let user = match errs(scene, 8) {
+            true if is_renewal => other,
+            _ => self.user,
+        };
+        let now_ms = Clock::default().wall_ms(scene.findings.now_us);
+        let salt = scene.history.tenancy.salts.get(user).cloned();
+        let secret = match (self.mechanism, errs(scene, 8)) {
+            (Mechanism::OAuthBearer, false) => token::issue(user, now_ms + MONTH_MS),
+            // The broker allows for 30 s of skew, so the second kind ends about now.
+            (Mechanism::OAuthBearer, true) => match scene.draw.below(3) {
+                0 => token::issue(user, now_ms - MONTH_MS),
+                1 => token::issue(user, now_ms - scene.draw.between(27_000, 31_000) as i64),
+                _ => Secret::new(b"unsigned"),
+            },
+            (_, false) => password_of(salt.unwrap_or_default().as_bytes()),
+            (_, true) => password_of(b"wrong"),
+        };
+        let authorization_id = errs(scene, 8).then(|| scene.draw.pick(&[user, other]).into());
+        ClientLogin {
+            mechanism: self.mechanism,
+            user: user.into(),
+            secret,
+            authorization_id,
+        }
+    }
+
+    /// Takes the response to [`Sasl::next_request`]. After an error, the broker closes the connection.
+    pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
+        self.has_handshake = true;
+        let (Response::SaslAuthenticate(told), Some((client, message))) =
+            (response, &mut self.pending)
+        else {
+            return Ok(());
+        };
+        if told.error != ErrorCode::None {
+            (self.pending, self.renews_us) = (None, u64::MAX);
+            return Ok(());
+        }
+        let tenancy = &mut scene.history.tenancy;
+        let next = client.step_with(&told.auth_bytes, |hash, password, salt, _| {
+            // Another password needs no real hash to be wrong.
+            match password == password_of(salt).expose() {
+                true => tenancy.salted_password(hash, salt),
+                false => Secret::new(password),
+            }
+        });
+        match next.map_err(|why| ("login", why.to_string()))? {
+            Some(next) => *message = next,
+            None => {
+                let lifetime_us = told.session_lifetime_ms as u64 * 1_000;
+                let after_us = match errs(scene, 4) {
+                    true => u64::MAX,
+                    false => RENEWAL_PAUSE_US.max(lifetime_us / 2),
+                };
+                self.renews_us = scene.findings.now_us.saturating_add(after_us);
+                self.pending = None;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the client does something wrong on purpose. It does so once in `times`, and only during the faults.
+pub fn errs(scene: &mut Scene, times: u64) -> bool {
+    scene.history.phase == Phase::Chaos && scene.draw.chance(1, times)
+}

@@ -1,0 +1,267 @@
+//! A client that is no superuser. It uses every API whatever its rights, and ignores `throttle_time_ms`.
+//!
+//! It judges nothing itself, because the right response depends on the metadata that the broker had.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use seedlog_core::api::table::CORE_APIS;
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+
+use super::probes::{fetch, probe, produce};
+use super::sasl::{errs, Sasl};
+use super::scene::{Call, Routes, Scene, Script};
+use crate::cluster::findings::Violation;
+use crate::cluster::history::Phase;
+use crate::cluster::tenancy::*;
+
+/// After the faults, it must get so many responses.
+const SERVED_LEAST: u64 = 5;
+
+#[derive(Clone, Copy)]
+enum Step {
+    /// An API's key, a topic and a group.
+    Probe(i16, &'static str, &'static str),
+    Produce(&'static str),
+    /// A fetch from the start of the log, or one that waits at its end.
+    Fetch(&'static str, bool),
+    /// The first opens a fetch session, and the others name no partition.
+    FetchInSession(&'static str),
+    Heartbeat,
+}
+
+#[derive(Clone)]
+pub struct Tenant {
+    peer: Peer,
+    /// What it will ask of `node`.
+    steps: VecDeque<Step>,
+    node: NodeId,
+    logins: BTreeMap<NodeId, Sasl>,
+    /// The last high watermark of each topic, and the topic of the last fetch.
+    ends: BTreeMap<&'static str, i64>,
+    fetched: &'static str,
+    /// The id and the next epoch of its fetch session.
+    session: (i32, i32),
+    /// Its epoch and its partitions in the consumer group.
+    member: (i32, Vec<PartitionsById>),
+    /// For how long each broker has last paused it.
+    throttle_us: BTreeMap<NodeId, u64>,
+    wakes_us: u64,
+    served: u64,
+}
+
+fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
+    let leader = scene
+        .history
+        .troubles
+        .partitions
+        .get(&id)
+        .map(|it| it.leader);
+    let leader = leader.filter(|it| it.0 >= 0 && scene.history.frozen & 1 << it.0 == 0);
+    leader.unwrap_or_else(|| scene.any_node())
+}
+
+/// Names a topic by its id or by its name.
+fn refer_to(topic: &str, scene: &mut Scene) -> TopicRef {
+    let id = scene.history.troubles.partition(topic, 0).topic;
+    match id.is_zero() || scene.draw.chance(1, 2) {
+        true => TopicRef {
+            name: topic.into(),
+            ..TopicRef::default()
+        },
+        false => TopicRef {
+            id,
+            ..TopicRef::default()
+        },
+    }
+}
+
+impl Tenant {
+    pub fn new(peer: Peer) -> Tenant {
+        Tenant {
+            peer,
+            steps: VecDeque::new(),
+            node: NodeId(0),
+            logins: BTreeMap::new(),
+            ends: BTreeMap::new(),
+            fetched: "",
+            session: (0, 0),
+            member: (0, Vec::new()),
+            throttle_us: BTreeMap::new(),
+            wakes_us: 0,
+            served: 0,
+        }
+    }
+
+    fn plan_steps(&mut self, scene: &mut Scene) {
+        let (topic, group) = (scene.draw.pick(&TOPICS[..3]), scene.draw.pick(&GROUPS));
+        let count = scene.draw.between(2, 10) as usize;
+        let leader = leader_of(scene.history.troubles.partition(topic, 0), scene);
+        let coordinator = leader_of(scene.home_of(group), scene);
+        let any_api = |scene: &mut Scene| scene.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
+        let steps;
+        (self.node, steps) = match scene.draw.below(16) {
+            0..=2 => (leader, vec![Step::Produce(topic); count]),
+            3 => (leader, vec![Step::Fetch(topic, false); count]),
+            4 => (leader, vec![Step::Fetch(topic, true); 2]),
+            5 => (leader, vec![Step::FetchInSession(topic); count]),
+            6 | 7 if scene.history.tenancy.is_set_up => {
+                let coordinator = leader_of(scene.home_of(GROUPS[1]), scene);
+                (coordinator, vec![Step::Heartbeat; 2])
+            }
+            8 | 9 => {
+                let keys = Vec::from_iter((0..count).map(|_| any_api(scene)));
+                let twins = |key| [HIDDEN, ABSENT].map(|it| Step::Probe(key, it, group));
+                (scene.any_node(), keys.into_iter().flat_map(twins).collect())
+            }
+            _ => {
+                let (any, topic) = (scene.any_node(), scene.draw.pick(&[topic, topic, PASSING]));
+                let probes = (0..count).map(|_| Step::Probe(any_api(scene), topic, group));
+                let probes = probes.collect();
+                (scene.draw.pick(&[any, leader, coordinator]), probes)
+            }
+        };
+        (self.steps, self.session) = (steps.into(), (0, 0));
+    }
+
+    fn request(&mut self, step: Step, scene: &mut Scene) -> Option<Request> {
+        Some(match step {
+            Step::Probe(key, topic, group) => {
+                self.fetched = topic;
+                probe(key, topic, group, scene)?
+            }
+            Step::Produce(topic) => produce(refer_to(topic, scene), scene),
+            Step::Fetch(topic, waits) => {
+                self.fetched = topic;
+                let end = self.ends.get(topic).filter(|_| waits).copied();
+                Request::Fetch(fetch(refer_to(topic, scene), end.unwrap_or(0), 400))
+            }
+            Step::FetchInSession(topic) => {
+                self.fetched = topic;
+                let named = TopicRef {
+                    name: topic.into(),
+                    ..TopicRef::default()
+                };
+                let mut request = fetch(named, 0, 50);
+                (request.session_id, request.session_epoch) = self.session;
+                request.topics.retain(|_| self.session.1 == 0);
+                Request::Fetch(request)
+            }
+            Step::Heartbeat => Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+                group_id: GROUPS[1].into(),
+                member_id: self.peer.ip().to_string(),
+                member_epoch: self.member.0,
+                rebalance_timeout_ms: 1_000,
+                topic_regex: Some("acl-.*".into()),
+                owned: Some(self.member.1.clone()),
+                ..ConsumerGroupHeartbeatRequest::default()
+            }),
+        })
+    }
+
+    fn hear_fetch(&mut self, told: &FetchResponse) {
+        let partition = told.topics.first().map(|it| &it.partitions[0]);
+        if let Some(partition) = partition.filter(|it| it.error == ErrorCode::None) {
+            self.ends.insert(self.fetched, partition.high_watermark);
+        }
+        self.session = match told.session_id {
+            0 => (0, 0),
+            id => (id, self.session.1 + 1),
+        };
+    }
+
+    fn hear_heartbeat(&mut self, told: ConsumerGroupHeartbeatResponse) {
+        match told.error {
+            ErrorCode::None => {
+                self.member.0 = told.member_epoch;
+                if let Some(assigned) = told.assignment {
+                    self.member.1 = assigned.topics;
+                }
+            }
+            _ => self.member = (0, Vec::new()),
+        }
+    }
+}
+
+impl Script for Tenant {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        let phase = scene.history.phase;
+        if !matches!(phase, Phase::Chaos | Phase::Minority) && self.is_done(phase) {
+            return None;
+        }
+        loop {
+            let Some(step) = self.steps.front().copied() else {
+                self.plan_steps(scene);
+                continue;
+            };
+            match self.request(step, scene) {
+                Some(request) => return Some((self.node, request)),
+                None => self.steps.pop_front(),
+            };
+        }
+    }
+
+    fn peer(&self) -> Option<Peer> {
+        Some(self.peer)
+    }
+
+    fn instead(&mut self, scene: &mut Scene) -> Option<Request> {
+        if let (Login::Sasl(user), Some(conn)) = (self.peer.login, scene.call.conn) {
+            if self.logins.get(&self.node).is_none_or(|it| it.conn != conn) {
+                self.logins.insert(self.node, Sasl::new(conn, user, scene));
+            }
+            if let Some(request) = self.logins.get_mut(&self.node)?.next_request(scene) {
+                return Some(request);
+            }
+        }
+        self.steps.pop_front();
+        None
+    }
+
+    /// It is patient, and so proves that a paused connection goes on.
+    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+        match errs(scene, 2) {
+            true => 700_000,
+            false => 2_000_000 + self.throttle_us.get(&self.node).copied().unwrap_or(0),
+        }
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        self.steps.clear();
+        self.wakes_us = scene.findings.now_us + scene.draw.below(50_000);
+    }
+
+    fn wakes_us(&self) -> Option<u64> {
+        Some(self.wakes_us)
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        self.wakes_us = scene.findings.now_us + scene.draw.between(500, 20_000);
+        let mut throttle_ms = 0;
+        match response {
+            Response::SaslHandshake(_) | Response::SaslAuthenticate(_) => {
+                if let Some(sasl) = self.logins.get_mut(&self.node) {
+                    sasl.hear(&response, scene)?;
+                }
+                self.wakes_us += u64::from(errs(scene, 80)) * LOGIN_TIMEOUT_MS * 1_100;
+                return Ok(true);
+            }
+            Response::Produce(told) => throttle_ms = told.throttle_time_ms,
+            Response::Fetch(told) => {
+                throttle_ms = told.throttle_time_ms;
+                self.hear_fetch(&told);
+            }
+            Response::ConsumerGroupHeartbeat(told) => self.hear_heartbeat(told),
+            _ => {}
+        }
+        self.throttle_us
+            .insert(self.node, throttle_ms as u64 * 1_000);
+        self.served += u64::from(scene.history.phase == Phase::Writing);
+        Ok(true)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase != Phase::Writing || self.served >= SERVED_LEAST
+    }
+}

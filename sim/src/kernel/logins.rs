@@ -1,0 +1,25 @@
+//! The checks of passwords and tokens that `node` runs on its login thread.
+
+use seedlog_core::contract::{LoginCheck, LoginResult, TokenClaims};
+
+use crate::load::token;
+
+/// Passwords are really hashed. Tokens have no signature.
+pub fn run(check: LoginCheck) -> LoginResult {
+    match check {
+        LoginCheck::Password {
+            hash,
+            credential,
+            password,
+        } => LoginResult::Password(credential.is_of(hash, &password)),
+        LoginCheck::Token(secret) => {
+            let claims = token::read(&secret).map(|(user, expires_ms)| TokenClaims {
+                subject: user.into(),
+                user: user.into(),
+                not_before_ms: None,
+                expires_ms,
+            });
+            LoginResult::Token(claims.ok_or("the token is not signed"))
+        }
+    }
+}
