@@ -5,11 +5,13 @@
 //! hidden topic and an absent one get the same response. `docs/security.md` has the table of rights.
 
 mod cluster;
+mod granted;
 mod groups;
 mod partitions;
 mod rights;
 mod topics;
 
+pub use granted::Granted;
 pub use rights::Rights;
 use rights::{Guarded, Verdict, REFUSED};
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use super::granted::Granted;
 use crate::api::table::ApiRequest;
 use crate::api::{AclOperation, AclResourceType, TopicRef, CLUSTER_RESOURCE, OPERATIONS_OMITTED};
 use crate::authorizer::Authorizer;
@@ -93,6 +94,7 @@ pub struct Rights<'a> {
     identity: &'a Identity,
     authorizer: Authorizer<'a>,
     is_current: bool,
+    granted: Option<&'a mut Granted>,
     denials: Vec<Denial>,
     omitted: u64,
 }
@@ -117,9 +119,19 @@ impl<'a> Rights<'a> {
             identity,
             authorizer: Authorizer::new(image.security(), identity, &config.knobs),
             is_current: true,
+            granted: None,
             denials: Vec::new(),
             omitted: 0,
         }
+    }
+
+    /// These rights, for a connection that remembers what it has been given.
+    pub fn remembering(mut self, granted: &'a mut Granted) -> Rights<'a> {
+        if !self.authorizer.is_open() {
+            granted.move_to(planted!(self, GrantOutlivesAcls => 0, else self.image.offset()));
+            self.granted = Some(granted);
+        }
+        self
     }
 
     /// The event for the audit log, if the request has lacked a right.
@@ -169,7 +181,20 @@ impl<'a> Rights<'a> {
         resource_type: AclResourceType,
         name: &str,
     ) -> Result<(), ErrorCode> {
+        let granted = self
+            .granted
+            .as_mut()
+            .filter(|_| resource_type == AclResourceType::Topic);
+        if granted
+            .as_ref()
+            .is_some_and(|it| it.contains(operation, name))
+        {
+            return Ok(());
+        }
         let Err(rule) = self.authorizer.decide(operation, resource_type, name) else {
+            granted
+                .into_iter()
+                .for_each(|it| it.insert(operation, name));
             return Ok(());
         };
         match self.denials.len() < AUDITED_DENIALS {

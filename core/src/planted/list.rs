@@ -375,4 +375,5 @@ bugs! {
     AuthorizationIdBelieved = 909, [ClusterSeeds, Test("an_authorization_id_may_only_repeat_the_user")], "A client that logs in becomes the user that its authorization id names.";
     EnforcedFetchWithoutLease = 910, [ClusterSeeds], "A broker that enforces ACLs serves fetches after its lease has ended.";
     QuotaOfEachShard = 911, [ClusterSeeds], "The shards of a broker do not tell each other of a quota's use.";
+    GrantOutlivesAcls = 912, [ClusterSeeds], "A connection keeps the rights that it has been given when the ACLs change.";
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::work_list::ResponseClass;
+use crate::access::Granted;
 use crate::api::Request;
 use crate::contract::CloseReason;
 use crate::gateway::login::state::Login;
@@ -47,6 +48,7 @@ pub struct Connection {
     pub(in crate::gateway) listener: usize,
     pub(in crate::gateway) login: Login,
     pub(in crate::gateway) quotas: ClientQuotas,
+    pub(in crate::gateway) granted: Granted,
     /// A quota keeps the driver from reading the connection until then.
     pub(in crate::gateway) paused_until: Option<Instant>,
     /// Requests that have not started, each with the bytes that it holds in a pool.
@@ -96,6 +98,7 @@ impl Connection {
             listener,
             login,
             quotas: ClientQuotas::default(),
+            granted: Granted::default(),
             paused_until: None,
             waiting: VecDeque::new(),
             waiting_produces: 0,

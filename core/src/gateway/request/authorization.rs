@@ -60,13 +60,12 @@ impl Gateway {
             let (request, _) = check(request, &mut Rights::new(turn, &Identity::BROKER));
             return self.proceed(turn, in_flight, request);
         }
-        let Some(connection) = self.conns.get(&conn) else {
+        let Some(connection) = self.conns.get_mut(&conn) else {
             return;
         };
-        let (api, mut rights) = (
-            request.api().name,
-            Rights::new(turn, connection.login.identity()),
-        );
+        let api = request.api().name;
+        let mut rights =
+            Rights::new(turn, connection.login.identity()).remembering(&mut connection.granted);
         let (checked, filter) = check(request, &mut rights);
         if let Some(event) = rights.into_audit(api) {
             self.audit(turn, conn, event);
