@@ -231,3 +231,27 @@ fn no_request_prints_its_secret() {
         "[SaslAuthenticate(..), AlterUserScramCredentials(..)]"
     );
 }
+
+#[test]
+fn a_full_pool_closes_an_unauthenticated_client_before_a_larger_and_older_holder() {
+    let mut broker = Broker::open(|it| it.limits.frame_bytes = 100_000);
+    let (user, _) = broker.try_login(token(&broker, "a", 0));
+    let new = [(); 2].map(|()| broker.connect(1, Principal::ANONYMOUS));
+    let shard = broker.driver.shard_of(user);
+    let other = new
+        .into_iter()
+        .find(|it| broker.driver.shard_of(*it) == shard);
+    let other = other.expect("connections alternate between the shards");
+    for (conn, bytes) in [(user, 60_000), (other, 50_000)] {
+        let (conn, whole) = (seedlog_core::ids::ConnId(conn), false);
+        let input = seedlog_core::contract::Input::Receiving { conn, bytes, whole };
+        broker.driver.inputs.push_back((shard, input));
+        broker.driver.run();
+        broker.driver.stop_for(1);
+    }
+    (0..10).for_each(|_| broker.driver.stop_for(100));
+    assert_eq!(
+        [user, other].map(|it| broker.closed(it)),
+        [None, Some(CloseReason::StalledRequest)]
+    );
+}

@@ -446,6 +446,26 @@ fn a_denial_outlives_snapshots_and_a_restart() {
     });
 }
 
+fn subscribe_by_expression(
+    broker: &mut Broker,
+    conn: u64,
+    member_epoch: i32,
+) -> ConsumerGroupHeartbeatResponse {
+    let request = ConsumerGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "m".into(),
+        member_epoch,
+        rebalance_timeout_ms: 9_000,
+        topic_regex: Some("t.*".into()),
+        owned: Some(Vec::new()),
+        ..Default::default()
+    };
+    match broker.call(conn, Request::ConsumerGroupHeartbeat(request)) {
+        Response::ConsumerGroupHeartbeat(it) => it,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
 fn a_regular_expression_matches_only_visible_topics_also_after_a_load() {
     finds(Bug::RegexIgnoresRights, |broker| {
@@ -456,20 +476,7 @@ fn a_regular_expression_matches_only_visible_topics_also_after_a_load() {
         let mut assigned = |broker: &mut Broker| {
             let (conn, mut topics) = (broker.as_user("a"), 0);
             for _ in 0..3 {
-                let request = ConsumerGroupHeartbeatRequest {
-                    group_id: "g".into(),
-                    member_id: "m".into(),
-                    member_epoch,
-                    rebalance_timeout_ms: 9_000,
-                    topic_regex: Some("t.*".into()),
-                    owned: Some(Vec::new()),
-                    ..Default::default()
-                };
-                let Response::ConsumerGroupHeartbeat(it) =
-                    broker.call(conn, Request::ConsumerGroupHeartbeat(request))
-                else {
-                    panic!()
-                };
+                let it = subscribe_by_expression(broker, conn, member_epoch);
                 (member_epoch, topics) = (
                     it.member_epoch,
                     it.assignment.expect("all is told").topics.len(),
@@ -525,4 +532,26 @@ fn the_mode_log_allows_and_audits_what_enforce_denies() {
             (mode == "enforce", Some(&rule))
         );
     }
+}
+
+#[test]
+fn a_hidden_topic_does_not_raise_the_epoch_of_a_member_whose_expression_matches_it() {
+    let mut broker = with_group(Broker::enforcing(|_| {}));
+    broker.admin(grant(&[
+        allow("a", Read, Topic, "t"),
+        allow("a", Read, Topic, "t3"),
+    ]));
+    let (conn, mut member_epoch) = (broker.as_user("a"), 0);
+    let epochs = ["u", "t2", "t3"].map(|topic| {
+        broker.admin(create(topic));
+        for _ in 0..3 {
+            member_epoch = subscribe_by_expression(&mut broker, conn, member_epoch).member_epoch;
+            broker.driver.stop_for(2_000);
+        }
+        member_epoch
+    });
+    assert!(
+        epochs[0] == epochs[1] && epochs[1] < epochs[2],
+        "{epochs:?}"
+    );
 }
