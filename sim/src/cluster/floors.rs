@@ -72,7 +72,24 @@ const FLOORS: &[(&str, u64)] = &[
 ];
 
 /// The same for 280 seeds, of which forty have `security`.
-const SECURITY_FLOORS: &[(&str, u64)] = &[];
+const SECURITY_FLOORS: &[(&str, u64)] = &[
+    ("assigned-by-regex", 150),
+    ("closed-before-login", 15),
+    ("closed-login-failed", 120),
+    ("closed-login-timeout", 3),
+    ("closed-session-expired", 40),
+    ("closed-user-deleted", 25),
+    ("denial-logged", 150),
+    ("hidden-like-absent", 200),
+    ("logged-in", 250),
+    ("login-renewed", 100),
+    ("quota-shared", 2),
+    ("revoked-during-fetch", 2),
+    ("revoked-in-session", 200),
+    ("security-changed", 400),
+    ("throttled", 150),
+    ("topic-left-out", 80),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 4] = [
     DescribeClusterRequest::API.key,

@@ -114,6 +114,7 @@ impl Plan {
         let target = target(&mut draw, brokers);
         plan.insert(Fault::new(at_ms, Kind::Oracle, target, 0, value));
         plan.add_kind_in_turn(&mut draw);
+        plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
         plan
@@ -135,6 +136,21 @@ impl Plan {
                 for_ms,
                 draw.below(10_000),
             ));
+        }
+    }
+
+    /// In a secured cluster, some broker decides by old ACLs: once while it still reaches the controller, and once not.
+    fn delay_revocations(&mut self, draw: &mut Choices) {
+        if self.security == 0 {
+            return;
+        }
+        for kind in [Kind::HoldMetadata, Kind::Deafen] {
+            let (at_ms, node) = (
+                draw.between(1_000, self.chaos_ms),
+                draw.below(self.holders()),
+            );
+            let (target, for_ms) = (Target::Node(node as usize), draw.between(1_500, 3_000));
+            self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
         }
     }
 

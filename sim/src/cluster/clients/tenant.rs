@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use seedlog_core::api::table::CORE_APIS;
+use seedlog_core::api::table::{ApiRequest, CORE_APIS};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
@@ -101,7 +101,7 @@ impl Tenant {
         let coordinator = leader_of(scene.home_of(group), scene);
         let any_api = |scene: &mut Scene| scene.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
         let steps;
-        (self.node, steps) = match scene.draw.below(16) {
+        (self.node, steps) = match scene.draw.below(18) {
             0..=2 => (leader, vec![Step::Produce(topic); count]),
             3 => (leader, vec![Step::Fetch(topic, false); count]),
             4 => (leader, vec![Step::Fetch(topic, true); 2]),
@@ -114,6 +114,12 @@ impl Tenant {
                 let keys = Vec::from_iter((0..count).map(|_| any_api(scene)));
                 let twins = |key| [HIDDEN, ABSENT].map(|it| Step::Probe(key, it, group));
                 (scene.any_node(), keys.into_iter().flat_map(twins).collect())
+            }
+            // The controller checks these again.
+            10 | 11 => {
+                let key = IncrementalAlterConfigsRequest::API.key;
+                let steps = TOPICS[..3].iter().map(|it| Step::Probe(key, it, group));
+                (scene.any_node(), steps.collect())
             }
             _ => {
                 let (any, topic) = (scene.any_node(), scene.draw.pick(&[topic, topic, PASSING]));

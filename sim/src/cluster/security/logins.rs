@@ -65,7 +65,6 @@ impl Logins {
                 self.check_success(exchange, login, told, findings)
             }
             (Response::SaslAuthenticate(told), Some(login)) if told.error != ErrorCode::None => {
-                findings.count("login-failed");
                 self.check_failure(exchange, login, told.error)
             }
             (Response::SaslAuthenticate(_), Some(_)) => Ok(()),
