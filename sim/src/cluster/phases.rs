@@ -163,8 +163,16 @@ impl World {
             return Ok(());
         }
         let without_us = spent_us.min(self.now_us - self.controlled_us);
+        // A decommissioning goes on after the faults, and a controller resigns once it has removed itself from the voters.
+        let last = self.monitor.last_leader(METADATA);
+        let has_left = last.is_some_and(|it| self.monitor.voters.newest() & 1 << it == 0);
+        let waited_us = if has_left {
+            without_us
+        } else {
+            known_us.max(without_us)
+        };
         require!(
-            known_us.max(without_us) <= CONTROLLER_WITHIN_US,
+            waited_us <= CONTROLLER_WITHIN_US,
             "no-controller",
             "{spent_us} us into {phase:?}"
         );
