@@ -14,7 +14,7 @@ use seedlog_core::time::{Instant, Now};
 use super::exchange::{Exchange, Sent, Turn};
 use super::logins::Logins;
 use super::model::Model;
-use super::quotas::{Buckets, Throttle};
+use super::quotas::{Charges, Throttle};
 use super::visibility::{check_assignment, Visibility};
 use crate::cluster::findings::{require, Findings, Verdict};
 use crate::cluster::history::{records_in, records_of, History};
@@ -52,7 +52,7 @@ pub struct Judge {
     /// Each shard's metadata offset after its last turn.
     offsets: BTreeMap<Place, i64>,
     /// By node and life.
-    buckets: BTreeMap<(usize, u64), Buckets>,
+    charges: BTreeMap<(usize, u64), Charges>,
     /// The lowest offset that a coordinator of each member can have had, by the member's address.
     joined: BTreeMap<[u8; 4], i64>,
     /// The record values and the config values of the requests that were denied.
@@ -193,11 +193,11 @@ impl Judge {
         if exchange.refusal().is_some() {
             self.denied.extend(value_of(&request));
         }
-        let buckets = self.buckets.entry((place.node, place.life)).or_default();
+        let charges = self.charges.entry((place.node, place.life)).or_default();
         let has_run = |since_us| history.troubles.disturbed(since_us) & 1 << place.node == 0;
         connection
             .throttle
-            .check(exchange, buckets, has_run, findings)
+            .check(exchange, charges, has_run, findings)
     }
 
     /// Whether this connection has yet to log in, and has sent a request that needs a login.

@@ -16,9 +16,21 @@ use crate::cluster::findings::{require, Findings, Verdict};
 const BURST_MS: u64 = 1_000;
 /// By so much a shard's copy of a bucket may differ from the owner's.
 const TOLERANCE_MS: u64 = 50;
+/// A shard's report reaches the bucket's owner within this time, unless a fault holds it up.
+const REPORT_MS: u64 = 5;
 
+/// The bytes of one request. The broker has charged them between these two times.
+#[derive(Clone, Copy, Debug)]
+pub struct Charge {
+    sent_at: Instant,
+    answered_at: Instant,
+    bytes: u64,
+}
+
+/// The charges to each bucket of one broker, in the order in which their requests were sent.
+pub type Charges = BTreeMap<Quota, Vec<Charge>>;
 /// When each bucket is full again, at the earliest.
-pub type Buckets = BTreeMap<Quota, Instant>;
+type Buckets = BTreeMap<Quota, Instant>;
 
 /// The quotas of one connection.
 #[derive(Clone, Debug, Default)]
@@ -34,10 +46,22 @@ pub struct Throttle {
     has_met_quota: bool,
 }
 
-fn charge(buckets: &mut Buckets, quota: Quota, at: Instant, bytes: u64) -> Instant {
-    let full_at = buckets.entry(quota).or_default();
-    *full_at = (*full_at).max(at).plus_millis(bytes * 1_000 / quota.rate);
-    *full_at
+impl Charge {
+    /// When a bucket is full again that was going to be full at `full_at` without this charge.
+    fn delays(&self, full_at: Instant, quota: Quota) -> Instant {
+        let full_at = full_at.max(self.sent_at);
+        full_at.plus_millis(self.bytes * 1_000 / quota.rate)
+    }
+
+    /// Adds this charge to the broker's. Returns when the bucket is full again by those that its owner had before.
+    fn add_to(self, charges: &mut Vec<Charge>, quota: Quota) -> Instant {
+        let is_reported = |it: &&Charge| it.answered_at.plus_millis(REPORT_MS) <= self.sent_at;
+        let known = charges.iter().filter(is_reported).chain([&self]);
+        let full_at = known.fold(Instant::default(), |full_at, it| it.delays(full_at, quota));
+        let place = charges.partition_point(|it| it.sent_at <= self.sent_at);
+        charges.insert(place, self);
+        full_at
+    }
 }
 
 impl Throttle {
@@ -46,7 +70,7 @@ impl Throttle {
     pub fn check(
         &mut self,
         exchange: &Exchange,
-        shared: &mut Buckets,
+        shared: &mut Charges,
         has_run_since: impl Fn(u64) -> bool,
         findings: &mut Findings,
     ) -> Verdict {
@@ -56,17 +80,8 @@ impl Throttle {
             "quota",
             "{early_ms} ms before its pause can end, {exchange}"
         );
-        let (bytes, throttle_ms) = match (exchange.request, exchange.response) {
-            (Request::Produce(asked), Response::Produce(told)) => {
-                let batch = asked.topics[0].partitions[0].records.as_ref();
-                (batch.map_or(0, |it| it.len()), told.throttle_time_ms)
-            }
-            (_, Response::Fetch(told)) => {
-                let partitions = told.topics.iter().flat_map(|it| &it.partitions);
-                let bytes = partitions.map(PartitionFetched::bytes).sum();
-                (bytes, told.throttle_time_ms)
-            }
-            _ => return Ok(()),
+        let Some((bytes, throttle_ms)) = charged(exchange) else {
+            return Ok(());
         };
         let is_produce = matches!(exchange.request, Request::Produce(_));
         let policies = exchange.model.during(&exchange.at_gateway());
@@ -82,8 +97,14 @@ impl Throttle {
         let Some(quota) = quotas[0].filter(|_| is_settled) else {
             return Ok(());
         };
-        let (at, bytes) = (exchange.sent.now.mono, bytes as u64);
-        let mut full_at = charge(&mut self.own, quota, at, bytes);
+        let charge = Charge {
+            sent_at: exchange.sent.now.mono,
+            answered_at: exchange.turn.now.mono,
+            bytes: bytes as u64,
+        };
+        let own = self.own.entry(quota).or_default();
+        *own = charge.delays(*own, quota);
+        let mut full_at = *own;
         if let Some(heard) = self.heard.get(&quota) {
             let heard = heard.minus_millis(TOLERANCE_MS);
             if heard > full_at && has_run_since(self.heard_us) {
@@ -98,8 +119,25 @@ impl Throttle {
             "quota",
             "{quota:?} is {owed_ms} ms in debt when {exchange}"
         );
-        self.heard.insert(quota, charge(shared, quota, at, bytes));
+        let heard = charge.add_to(shared.entry(quota).or_default(), quota);
+        self.heard.insert(quota, heard);
         self.heard_us = exchange.sent.at_us;
         Ok(())
+    }
+}
+
+/// The bytes that count towards a quota, and the response's `throttle_time_ms`. `None` for an API without quotas.
+fn charged(exchange: &Exchange) -> Option<(usize, i32)> {
+    match (exchange.request, exchange.response) {
+        (Request::Produce(asked), Response::Produce(told)) => {
+            let batch = asked.topics[0].partitions[0].records.as_ref();
+            Some((batch.map_or(0, |it| it.len()), told.throttle_time_ms))
+        }
+        (_, Response::Fetch(told)) => {
+            let partitions = told.topics.iter().flat_map(|it| &it.partitions);
+            let bytes = partitions.map(PartitionFetched::bytes).sum();
+            Some((bytes, told.throttle_time_ms))
+        }
+        _ => None,
     }
 }
