@@ -11,117 +11,34 @@
 //! thread is woken.
 //!
 //! With `DISCARD` set it neither checks nor writes, which measures only the client and the socket.
+//!
+//! `bound lead --port P --data DIR --followers ADDRESS,ADDRESS` and two of `bound follow --port P --data DIR` are the
+//! same log with three replicas, which `replication.rs` describes.
 
+mod gathering;
 mod reading;
+mod replication;
 mod wire;
 
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, Sender};
 use std::sync::Arc;
 use std::time::Duration;
 
-use memmap2::{Advice, MmapMut};
+use gathering::{create, huge_pages, sync_name, Gathered, Shared, BUFFER_BYTES};
+use reading::{Logs, BLOCK};
+use wire::{FETCH, PRODUCE};
 
-use reading::{Batch, Logs};
-use wire::{Partition, FETCH, PRODUCE};
-
-const BUFFER_BYTES: usize = 16 << 20;
+const USAGE: &str = "usage: bound dev|follow --port P --data FOLDER, \
+                     or bound lead --port P --data FOLDER --followers IP:PORT,IP:PORT";
 /// The size of the ring for a connection's small requests. They can be fetched until they are overwritten.
 const RING_BYTES: usize = 4 << 20;
-const BLOCK: usize = 4096;
 /// Four are a tenth faster than one with batches of 1 MB.
 const APPENDERS: usize = 4;
-
-/// The state that all connections share.
-#[derive(Default)]
-struct Shared {
-    logs: Logs,
-    discards: bool,
-}
-
-fn huge_pages() -> io::Result<MmapMut> {
-    let memory = MmapMut::map_anon(BUFFER_BYTES)?;
-    memory.advise(Advice::HugePage).map(|()| memory)
-}
-
-/// Requests that are written together, with their batches and their responses.
-struct Gathered {
-    memory: MmapMut,
-    bytes: usize,
-    batches: Vec<(Partition, Batch)>,
-    responses: Vec<u8>,
-}
-
-impl Gathered {
-    fn new() -> io::Result<Gathered> {
-        Ok(Gathered {
-            memory: huge_pages()?,
-            bytes: 0,
-            batches: Vec::new(),
-            responses: Vec::new(),
-        })
-    }
-
-    /// Adds the produce request in this range of the memory.
-    fn take(&mut self, body: std::ops::Range<usize>, mut response: Vec<u8>, shared: &Shared) {
-        self.bytes = body.end;
-        wire::produce(&self.memory[body], &mut response, |partition, batch| {
-            assert!(shared.discards || wire::has_valid_crc(batch));
-            let mut logs = shared.logs.lock().expect("unharmed");
-            let end = &mut logs.entry(partition.clone()).or_default().end;
-            let first = std::mem::replace(end, *end + wire::count(batch));
-            let batch = Batch {
-                offsets: first..*end,
-                position: batch.as_ptr().addr() - self.memory.as_ptr().addr(),
-                bytes: batch.len(),
-            };
-            self.batches.push((partition, batch));
-            first
-        });
-        self.responses.extend(response);
-    }
-
-    /// Write and sync. Returns the bytes written.
-    fn write(&mut self, file: &File, at: usize) -> io::Result<usize> {
-        let bytes = self.bytes.next_multiple_of(BLOCK);
-        self.batches.iter_mut().for_each(|it| it.1.position += at);
-        file.write_all_at(&self.memory[..bytes], at as u64)?;
-        file.sync_data().map(|()| bytes)
-    }
-
-    /// Makes the batches, which are durable in this file, available to fetches.
-    fn publish(&mut self, file: &Arc<File>, logs: &Logs) {
-        let mut logs = logs.lock().expect("unharmed");
-        for (partition, batch) in self.batches.drain(..) {
-            logs.entry(partition)
-                .or_default()
-                .batches
-                .push((file.clone(), batch));
-        }
-    }
-
-    /// Sends the responses, and empties the buffer.
-    fn response(&mut self, mut client: &TcpStream) -> io::Result<()> {
-        self.bytes = 0;
-        self.batches.clear();
-        client.write_all(&std::mem::take(&mut self.responses))
-    }
-}
-
-fn create(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    let options = options.read(true).write(true).create_new(true);
-    options.custom_flags(libc::O_DIRECT).open(path)
-}
-
-/// Syncs the directory entry of this file or directory.
-fn sync_name(path: &Path) -> io::Result<()> {
-    File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
-}
 
 /// The file of a connection's small requests, each of which takes a block.
 struct Ring {
@@ -256,31 +173,50 @@ fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result
     Ok(())
 }
 
-fn run(listener: &TcpListener, dir: &Path, shared: Shared) -> io::Result<()> {
+#[derive(Clone, Copy)]
+enum Role {
+    Alone,
+    Leader([SocketAddr; 2]),
+    Follower,
+}
+
+fn run(listener: &TcpListener, dir: &Path, role: Role, shared: Shared) -> io::Result<()> {
     let shared = Arc::new(shared);
     std::fs::create_dir(dir)?;
     sync_name(dir)?;
     println!("bound is ready on {}, with nothing", listener.local_addr()?);
     for (nth, client) in listener.incoming().enumerate() {
         let (client, name, shared) = (client?, dir.join(nth.to_string()), shared.clone());
-        // If a connection fails, its client reports that.
-        std::thread::spawn(move || serve(client, &name, &shared));
+        std::thread::spawn(move || {
+            let served = match role {
+                Role::Alone => serve(client, &name, &shared),
+                Role::Leader(followers) => replication::lead(client, &name, followers, &shared),
+                Role::Follower => replication::follow(client, &name),
+            };
+            served.unwrap_or_else(|error| eprintln!("connection {nth} failed: {error}"));
+        });
     }
     Ok(())
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let words = Vec::from_iter(std::env::args().skip(1));
-    let (port, dir) = match Vec::from_iter(words.iter().map(String::as_str))[..] {
-        ["dev", "--port", port, "--data", dir] => (port.parse()?, Path::new(dir)),
-        [] | ["dev", ..] => return Err("usage: bound dev --port P --data FOLDER".into()),
+    let (role, port, dir) = match Vec::from_iter(words.iter().map(String::as_str))[..] {
+        ["dev", "--port", port, "--data", dir] => (Role::Alone, port, dir),
+        ["follow", "--port", port, "--data", dir] => (Role::Follower, port, dir),
+        ["lead", "--port", port, "--data", dir, "--followers", followers] => {
+            let (first, second) = followers.split_once(',').ok_or(USAGE)?;
+            (Role::Leader([first.parse()?, second.parse()?]), port, dir)
+        }
+        [] | ["dev" | "follow" | "lead", ..] => return Err(USAGE.into()),
         _ => return Ok(()),
     };
     let shared = Shared {
         discards: std::env::var_os("DISCARD").is_some(),
         ..Shared::default()
     };
-    Ok(run(&TcpListener::bind(("127.0.0.1", port))?, dir, shared)?)
+    let listener = TcpListener::bind(("127.0.0.1", port.parse()?))?;
+    Ok(run(&listener, Path::new(dir), role, shared)?)
 }
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::wire::{self, Partition};
-use crate::BLOCK;
 
+/// The alignment that direct I/O needs.
+pub const BLOCK: usize = 4096;
 /// A partition's share of a response, apart from its first batch. Six shares are about the size of the broker's
 /// responses.
 const SHARE_BYTES: usize = 1 << 20;

@@ -8,13 +8,15 @@ pub const FETCH: i16 = 1;
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const API_VERSIONS: i16 = 18;
+const INIT_PRODUCER_ID: i16 = 22;
 /// Keys and their one version.
-pub const OFFERED: [(i16, i16); 5] = [
+pub const OFFERED: [(i16, i16); 6] = [
     (PRODUCE, 3),
     (FETCH, 4),
     (LIST_OFFSETS, 1),
     (METADATA, 1),
     (API_VERSIONS, 3),
+    (INIT_PRODUCER_ID, 0),
 ];
 /// The ListOffsets timestamp for the log start offset.
 const EARLIEST: i64 = -2;
@@ -96,6 +98,8 @@ fn metadata(mut request: &[u8], port: u16, response: &mut Vec<u8>) {
 pub fn other(key: i16, request: &[u8], port: u16, response: &mut Vec<u8>) -> bool {
     match key {
         API_VERSIONS => api_versions(response),
+        // No throttling, no error, producer 0 and epoch 0. The log checks no sequence numbers, so producers share an id.
+        INIT_PRODUCER_ID => response.extend([0; 16]),
         METADATA => metadata(request, port, response),
         LIST_OFFSETS => partitions(&request[4..], response, |_, request, response| {
             response.put_i64(-1);
