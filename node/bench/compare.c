@@ -1,8 +1,12 @@
-// The librdkafka client of compare.py. It sends the same load to any broker, and prints one line of numbers.
+// The librdkafka client of compare.py and commit.py. It sends the same load to any broker, and prints a line of numbers.
 //
 //   compare produce BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds
 //   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds, from the first record on
 //   compare latency BROKERS TOPIC PARTITIONS SIZE RECORDS RATE LINGER_MS   prints p50 and p99 of the acks, in ms
+//   compare commit  BROKERS TOPIC PARTITIONS SIZE                          see below
+//
+// The mode commit keeps one idempotent producer connected, with linger.ms=0 and no consumer. For each line
+// "RECORDS RATE" of its input it sends that load, and prints p50 and p99 of the acks in ms, and the seconds it took.
 //
 // The variable CLIENT_SETTINGS may hold further settings of librdkafka, as NAME=VALUE on one line each.
 //
@@ -13,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <time.h>
 
 #define TIMEOUT_SECONDS 60
@@ -102,11 +107,19 @@ static rd_kafka_t *new_consumer(int64_t offset, const char *const *settings) {
     return client;
 }
 
-// Sends all records, `rate` a second or with 0 as fast as possible. Returns the seconds until the last acknowledgement.
-static double produce(double rate, const char *linger_ms) {
+typedef struct {
+    rd_kafka_t *client;
+    rd_kafka_topic_t *topic;
+    char *value;
+} Producer;
+
+static Producer new_producer(const char *linger_ms, int is_for_commits) {
     const char *settings[] = {"acks", "all", "linger.ms", linger_ms, "batch.num.messages", "10000",
                               "batch.size", "1000000", "queue.buffering.max.messages", "1000000",
-                              "queue.buffering.max.kbytes", "262144", "message.timeout.ms", "60000", NULL};
+                              "queue.buffering.max.kbytes", "262144", "message.timeout.ms", "60000",
+                              // The other modes' list ends here. Nagle's algorithm would hold back small requests.
+                              is_for_commits ? "enable.idempotence" : NULL, "true",
+                              "socket.nagle.disable", "true", NULL};
     rd_kafka_t *client = new_client(RD_KAFKA_PRODUCER, settings);
     rd_kafka_topic_t *handle = rd_kafka_topic_new(client, topic, NULL);
     const struct rd_kafka_metadata *metadata;
@@ -117,6 +130,26 @@ static double produce(double rate, const char *linger_ms) {
     for (size_t at = 0; at < size; at++) {
         value[at] = (char)(rand() >> 7);
     }
+    return (Producer){client, handle, value};
+}
+
+// Queues a record that carries the time at which it was due. Returns 0 if the client's queue is full.
+static int enqueue(const Producer *producer, long nth, double due) {
+    memcpy(producer->value, &due, sizeof due);
+    int partition = (int)(nth % partitions);
+    if (!rd_kafka_produce(producer->topic, partition, RD_KAFKA_MSG_F_COPY, producer->value, size, NULL, 0, NULL)) {
+        return 1;
+    }
+    if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) {
+        fail(rd_kafka_err2str(rd_kafka_last_error()));
+    }
+    return 0;
+}
+
+// Sends all records, `rate` a second or with 0 as fast as possible. Returns the seconds until the last acknowledgement.
+static double produce(double rate, const char *linger_ms) {
+    Producer producer = new_producer(linger_ms, 0);
+    rd_kafka_t *client = producer.client;
     double began = seconds();
     for (long sent = 0; sent < records; sent++) {
         // Latency counts from when a record is due, so a client that falls behind hides no stall.
@@ -127,11 +160,7 @@ static double produce(double rate, const char *linger_ms) {
                 pause_for(0.0002);
             }
         }
-        memcpy(value, &due, sizeof due);
-        while (rd_kafka_produce(handle, (int)(sent % partitions), RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL)) {
-            if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) {
-                fail(rd_kafka_err2str(rd_kafka_last_error()));
-            }
+        while (!enqueue(&producer, sent, due)) {
             rd_kafka_poll(client, 5);
         }
         if (sent % 256 == 0) {
@@ -185,6 +214,11 @@ static int ascending(const void *left, const void *right) {
     return (a > b) - (a < b);
 }
 
+static void print_percentiles(void) {
+    qsort(latencies, (size_t)records, sizeof *latencies, ascending);
+    printf("%f %f", latencies[records / 2] * 1e3, latencies[records * 99 / 100] * 1e3);
+}
+
 static void latency(double rate, const char *linger_ms) {
     pthread_t follower;
     latencies = calloc((size_t)records, sizeof *latencies);
@@ -196,22 +230,72 @@ static void latency(double rate, const char *linger_ms) {
     produce(rate, linger_ms);
     is_over = 1;
     pthread_join(follower, NULL);
-    qsort(latencies, (size_t)records, sizeof *latencies, ascending);
-    printf("%f %f\n", latencies[records / 2] * 1e3, latencies[records * 99 / 100] * 1e3);
+    print_percentiles();
+    printf("\n");
+}
+
+// Blocks for delivery reports on its own thread, so that each is timed when it arrives.
+static void *await_acks(void *client) {
+    while (acked < records) {
+        rd_kafka_poll(client, 10);
+    }
+    return NULL;
+}
+
+static void sleep_until(double due) {
+    struct timespec time = {(time_t)due, (long)((due - (double)(time_t)due) * 1e9)};
+    while (seconds() < due) {
+        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, NULL);
+    }
+}
+
+static void commit(void) {
+    Producer producer = new_producer("0", 1);
+    // By default the kernel may end a sleep 0.05 ms late.
+    prctl(PR_SET_TIMERSLACK, 1UL);
+    double rate;
+    for (int fields; (fields = scanf("%ld %lf", &records, &rate)) != EOF;) {
+        if (fields != 2 || records < 1 || !(rate > 0)) {
+            fail("a line of the input must be RECORDS RATE, both above 0");
+        }
+        pthread_t receiver;
+        acked = 0;
+        latencies = calloc((size_t)records, sizeof *latencies);
+        if (!latencies || pthread_create(&receiver, NULL, await_acks, producer.client)) {
+            fail("there is no memory for this load");
+        }
+        // The first record waits one interval too, so that it does not pay for the start of the thread.
+        double began = seconds();
+        for (long sent = 0; sent < records; sent++) {
+            double due = began + (double)(sent + 1) / rate;
+            sleep_until(due);
+            while (!enqueue(&producer, sent, due)) {
+                pause_for(0.001);
+            }
+        }
+        pthread_join(receiver, NULL);
+        double took = seconds() - began;
+        print_percentiles();
+        printf(" %f\n", took);
+        fflush(stdout);
+        free(latencies);
+    }
 }
 
 int main(int argc, char **argv) {
     const char *usage = "the first lines of compare.c list the arguments";
-    if (argc < 7) {
+    if (argc < 6) {
         fail(usage);
     }
     brokers = argv[2];
     topic = argv[3];
     partitions = atoi(argv[4]);
     size = (size_t)atol(argv[5]);
-    records = atol(argv[6]);
-    if (partitions < 1 || size < sizeof(double) || records < 2) {
+    records = argc > 6 ? atol(argv[6]) : 0;
+    if (partitions < 1 || size < sizeof(double) || (argc > 6 && records < 2)) {
         fail(usage);
+    } else if (argc == 6 && strcmp(argv[1], "commit") == 0) {
+        commit();
     } else if (argc == 7 && strcmp(argv[1], "produce") == 0) {
         printf("%f\n", produce(0, "5"));
     } else if (argc == 7 && strcmp(argv[1], "consume") == 0) {

@@ -121,13 +121,22 @@ def find_kafka(directory: Path | None) -> Path:
     return home / "libs"
 
 
+def build_client(directory: Path) -> Path:
+    client = directory / "compare-client"
+    run("cc", "-O2", "-pthread", HERE / "compare.c", "-o", client, "-lrdkafka")
+    return client
+
+
 def free_ports() -> tuple[int, int]:
     with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
         return first.getsockname()[1], second.getsockname()[1]
 
 
-def kafka_command(jars: Path, directory: Path, port: int, controller_port: int) -> list[str]:
-    """Formats a data directory for one combined broker and controller, and returns the command that starts it."""
+def kafka_command(jars: Path, directory: Path, port: int, controller_port: int, overrides: str = "") -> list[str]:
+    """Formats a data directory for one combined broker and controller, and returns the command that starts it.
+
+    The lines of `overrides` come last in its properties, so they win.
+    """
     properties = directory / "server.properties"
     properties.write_text(
         "process.roles=broker,controller\n"
@@ -137,6 +146,7 @@ def kafka_command(jars: Path, directory: Path, port: int, controller_port: int) 
         "controller.listener.names=CONTROLLER\n"
         f"log.dirs={directory / 'data'}\n"
         "offsets.topic.replication.factor=1\n"
+        f"{overrides}"
     )
     java = ["java", *JVM_OPTIONS, "-cp", f"{jars}/*"]
     run(*java, "kafka.tools.StorageTool", "format", "-t", "c2VlZGxvZy1iZW5jaC0xNg", "-c", properties)
@@ -235,8 +245,7 @@ def main() -> None:
     binary = arguments.broker.resolve()
     run(binary, "--version")
     TARGET.mkdir(exist_ok=True)
-    client = TARGET / "compare-client"
-    run("cc", "-O2", "-pthread", HERE / "compare.c", "-o", client, "-lrdkafka")
+    client = build_client(TARGET)
     if arguments.other is None:
         second = Broker("Kafka", binary, find_kafka(arguments.kafka))
     else:

@@ -16,7 +16,20 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from compare import CPU, HERE, P50, P99, RATE, TARGET, figure, find_kafka, free_ports, kafka_command, run, serving
+from compare import (
+    CPU,
+    P50,
+    P99,
+    RATE,
+    TARGET,
+    build_client,
+    figure,
+    find_kafka,
+    free_ports,
+    kafka_command,
+    run,
+    serving,
+)
 from overhead import cpu_seconds
 
 PARTITIONS, RECORD_BYTES = 6, 1024
@@ -268,8 +281,7 @@ def main() -> None:
 
     TARGET.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="security-", dir=TARGET) as name:
-        setup = Setup(arguments.broker.resolve(), Path(name, "client"), Path(name), runs, divisor)
-        run("cc", "-O2", "-pthread", HERE / "compare.c", "-o", setup.client, "-lrdkafka")
+        setup = Setup(arguments.broker.resolve(), build_client(Path(name)), Path(name), runs, divisor)
         (setup.folder / "password").write_text(PASSWORD)
         key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost"
         extensions = "-addext subjectAltName=IP:127.0.0.1,DNS:localhost -addext basicConstraints=critical,CA:FALSE"
