@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -60,6 +61,12 @@ pub fn with_port(address: &str) -> String {
 
 fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+}
+
+impl AsFd for BrokerConnection {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.socket().as_fd()
+    }
 }
 
 impl BrokerConnection {
@@ -383,6 +390,15 @@ impl BrokerConnection {
             }
             self.read_responses()?;
         }
+    }
+
+    /// Reads once, and returns all complete responses, oldest first. It is for callers that poll the socket: on a
+    /// readable socket it waits at most for the rest of a TLS record.
+    pub fn receive_ready(&mut self) -> Result<impl Iterator<Item = Response>, ClientError> {
+        self.read_responses()?;
+        Ok(std::mem::take(&mut self.responses)
+            .into_iter()
+            .map(|it| it.1))
     }
 
     /// Reads once, and queues the responses that are complete.

@@ -1,4 +1,4 @@
-//! Builds Produce and Fetch requests.
+//! Builds Produce and Fetch requests, and requests producer ids.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,8 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 
+use crate::client::error::{check_code, with_retries, ClientError};
+use crate::client::routing::Client;
 use crate::client::topics::topic_ref;
 
 /// The maximum size of a decompressed batch.
@@ -14,6 +16,23 @@ pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
 /// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
 pub fn append_time(header: &BatchHeader) -> Option<i64> {
     (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
+}
+
+/// Requests a producer id and epoch.
+pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
+    let request = InitProducerIdRequest {
+        transactional_id: None,
+        producer_id: -1,
+        producer_epoch: -1,
+    };
+    let request = Request::InitProducerId(request);
+    with_retries(|| match client.call(&request)? {
+        Response::InitProducerId(response) => {
+            check_code(response.error, "a producer id", None)?;
+            Ok((response.producer_id, response.producer_epoch))
+        }
+        other => Err(ClientError::unexpected(&other)),
+    })
 }
 
 /// Builds a produce request for one batch, with acks=all.

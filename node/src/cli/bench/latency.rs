@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::load::WriteFlags;
+use super::load::{WriteFlags, PARTITIONS};
 use super::report::Report;
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_line, progress};
@@ -55,7 +55,7 @@ impl Schedule {
 /// Runs `bench latency`.
 pub fn measure(options: &Latency) -> Result<(), CommandError> {
     let (writing, rate) = (&options.writing, f64::from(options.rate));
-    writing.create_topic()?;
+    writing.create_topic(PARTITIONS)?;
     let found = writing
         .common
         .leaders(Some(0))?
@@ -84,7 +84,8 @@ pub fn measure(options: &Latency) -> Result<(), CommandError> {
     print_line(&report.text(
         schedule.began.elapsed().max(options.duration),
         writing.common.format,
-    ))
+    ))?;
+    report.draw(writing.common.format)
 }
 
 fn write(
@@ -105,7 +106,7 @@ fn write(
             .map(|it| schedule.due(it))
             .take_while(|it| *it <= now);
         let dues = Vec::from_iter(dues.take(per_batch as usize));
-        let batch = writing.batch(&random_values, dues.len() as u64);
+        let batch = writing.batch(&random_values, dues.len() as u64, None);
         report.count(dues.len() as u64, batch.len());
         connection.send(&produce_request(topic, 0, batch))?;
         if writing.common.acknowledged(&mut connection)? != next {

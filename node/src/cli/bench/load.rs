@@ -10,7 +10,7 @@ use clap::Args;
 use seedlog_core::api::*;
 use seedlog_core::batch::{verify, BatchHeader};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::records::{self, Record};
+use seedlog_net::records::{self, Producer, Record};
 
 use crate::cli::error::CommandError;
 use crate::cli::target::Target;
@@ -22,6 +22,11 @@ use crate::client::topics::{
 };
 use crate::logging::writer::Style;
 use crate::random::{self, RandomError};
+
+/// The partition count of a new topic, except in `bench mixed`.
+pub const PARTITIONS: i32 = 6;
+/// The maximum size of a record or a batch.
+pub const SIZE_MAX: u64 = 16 << 20;
 
 // The flags of every run.
 #[derive(Args, Debug)]
@@ -55,7 +60,7 @@ pub struct WriteFlags {
 /// Parses the size of a record or a batch.
 pub fn size(text: &str) -> Result<usize, String> {
     match text.parse()? {
-        ByteSize(bytes @ 1..=0x100_0000) => Ok(bytes as usize),
+        ByteSize(bytes @ 1..=SIZE_MAX) => Ok(bytes as usize),
         _ => Err("expected a size from 1B to 16MiB".into()),
     }
 }
@@ -90,12 +95,16 @@ impl BenchFlags {
 
     /// Waits for the response to the oldest produce request on this connection. Returns its base offset.
     pub fn acknowledged(&self, connection: &mut BrokerConnection) -> Result<i64, ClientError> {
-        let (_, response) = connection.receive()?;
-        let Response::Produce(produced) = &response else {
-            return Err(ClientError::unexpected(&response));
+        self.base_offset(&connection.receive()?.1)
+    }
+
+    /// Checks the response to a produce request. Returns its base offset.
+    pub fn base_offset(&self, response: &Response) -> Result<i64, ClientError> {
+        let Response::Produce(produced) = response else {
+            return Err(ClientError::unexpected(response));
         };
         let Some(part) = produced.topics.first().and_then(|it| it.partitions.first()) else {
-            return Err(ClientError::unexpected(&response));
+            return Err(ClientError::unexpected(response));
         };
         check_code(
             part.error,
@@ -115,35 +124,46 @@ impl BenchFlags {
             Response::Fetch(response) => response,
             other => return Err(ClientError::unexpected(&other)),
         };
-        check_code(response.error, "fetch", None)?;
         let mut headers = Vec::new();
+        self.each_batch(response, |index, header| {
+            next.entry(index)
+                .and_modify(|it| *it = header.next_offset());
+            headers.push(header);
+        })?;
+        Ok(headers)
+    }
+
+    /// Checks a fetch response and its checksums. Passes the partition and the header of each batch to `take`.
+    pub fn each_batch(
+        &self,
+        response: FetchResponse,
+        mut take: impl FnMut(i32, BatchHeader),
+    ) -> Result<(), ClientError> {
+        check_code(response.error, "fetch", None)?;
         for part in response.topics.into_iter().flat_map(|it| it.partitions) {
             let what = format!("fetch of {}/{}", self.topic, part.index);
             check_code(part.error, &what, None)?;
             let damaged = || ClientErrorKind::Malformed(format!("{what}: a batch is damaged"));
             for piece in part.records {
                 for (_, batch) in records::batches(piece).map_err(|_| damaged())? {
-                    let header = verify(&batch).map_err(|_| damaged())?;
-                    next.entry(part.index)
-                        .and_modify(|it| *it = header.next_offset());
-                    headers.push(header);
+                    take(part.index, verify(&batch).map_err(|_| damaged())?);
                 }
             }
         }
-        Ok(headers)
+        Ok(())
     }
 }
 
 impl WriteFlags {
     /// Creates the topic unless it exists. An existing topic with another partition count or replication factor is
     /// refused, because its results would be misleading.
-    pub fn create_topic(&self) -> Result<(), CommandError> {
+    pub fn create_topic(&self, default_partitions: i32) -> Result<(), CommandError> {
         let BenchFlags { topic, target, .. } = &self.common;
         let client = &mut target.connect()?;
         match create_topic(
             client,
             topic,
-            self.partitions.unwrap_or(6),
+            self.partitions.unwrap_or(default_partitions),
             self.replication_factor,
             Vec::new(),
         ) {
@@ -181,7 +201,7 @@ impl WriteFlags {
     }
 
     /// Builds a batch from the first `records` of these values.
-    pub fn batch(&self, random_values: &Bytes, records: u64) -> Bytes {
+    pub fn batch(&self, random_values: &Bytes, records: u64, producer: Option<Producer>) -> Bytes {
         let timestamp = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()
@@ -194,6 +214,6 @@ impl WriteFlags {
             value: Some(random_values.slice_ref(value)),
             ..Record::default()
         };
-        records::build(&Vec::from_iter(values.map(record)), None)
+        records::build(&Vec::from_iter(values.map(record)), producer)
     }
 }

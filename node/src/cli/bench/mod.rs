@@ -1,10 +1,12 @@
 //! `seedlog bench`: measures the throughput and latency of any Kafka-compatible broker.
 //!
-//! `produce` and `consume` follow a leader change, and the pause counts toward their results. `latency` stops at any
-//! error.
+//! `produce` and `consume` follow a leader change, and the pause counts toward their results. `latency` and `mixed`
+//! stop at any error.
 
+mod histogram;
 mod latency;
 mod load;
+mod mixed;
 mod report;
 mod throughput;
 
@@ -22,6 +24,9 @@ pub enum Bench {
     /// Measure acknowledgement and end-to-end latency. Produces to one partition at a fixed rate, with one request in
     /// flight.
     Latency(latency::Latency),
+    /// Measure throughput and latency under many small batches. Idempotent producers write to many partitions with
+    /// acks=all, while consumers read at the tail.
+    Mixed(mixed::Mixed),
 }
 
 /// Runs a `bench` subcommand.
@@ -30,5 +35,6 @@ pub fn run(bench: &Bench) -> Result<(), CommandError> {
         Bench::Produce(options) => throughput::produce(options),
         Bench::Consume(common) => throughput::consume(common),
         Bench::Latency(options) => latency::measure(options),
+        Bench::Mixed(options) => mixed::measure(options),
     }
 }

@@ -1,11 +1,15 @@
 //! Collects a benchmark's counts and latency histograms, and formats them as text or JSON.
 
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use serde_json::{json, Map};
+use serde_json::{json, Map, Value};
 
+use super::histogram;
+use crate::cli::error::CommandError;
+use crate::cli::output::print_line;
 use crate::logging::writer::Style;
 
 const QUANTILES: [(&str, f64); 5] = [
@@ -24,6 +28,8 @@ pub struct Report {
     bytes: u64,
     /// Latencies in microseconds, by the name of the measurement.
     times: BTreeMap<&'static str, Histogram<u64>>,
+    /// Further fields of the JSON object.
+    fields: Map<String, Value>,
 }
 
 impl Report {
@@ -40,7 +46,20 @@ impl Report {
 
     /// Records one latency sample.
     pub fn time(&mut self, what: &'static str, took: Duration) {
-        *self.times_of(what) += took.as_micros() as u64;
+        self.time_each(what, took, 1);
+    }
+
+    /// Records the same latency for each of these records.
+    pub fn time_each(&mut self, what: &'static str, took: Duration, records: u64) {
+        let recorded = self
+            .times_of(what)
+            .record_n(took.as_micros() as u64, records);
+        recorded.expect("the histogram resizes itself");
+    }
+
+    /// Adds a field to the JSON object.
+    pub fn set(&mut self, name: &str, value: impl Into<Value>) {
+        self.fields.insert(name.into(), value.into());
     }
 
     fn times_of(&mut self, what: &'static str) -> &mut Histogram<u64> {
@@ -78,9 +97,22 @@ impl Report {
                 all.map(|(name, ms)| format!("{name}={ms:.2}")).join(" ")
             );
         }
+        for (name, value) in &self.fields {
+            object[name] = value.clone();
+        }
         match style {
             Style::Text => lines,
             Style::Json => object.to_string(),
+        }
+    }
+
+    /// Draws the latency distributions, but only on a terminal: scripts parse the lines in a pipe.
+    pub fn draw(&self, style: Style) -> Result<(), CommandError> {
+        match style {
+            Style::Text if io::stdout().is_terminal() => {
+                print_line(&format!("\n{}", histogram::draw(&self.times)))
+            }
+            _ => Ok(()),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use clap::Args;
 
-use super::load::{size, BenchFlags, Leader, WriteFlags};
+use super::load::{size, BenchFlags, Leader, WriteFlags, PARTITIONS};
 use super::report::Report;
 use crate::cli::advice::with_advice;
 use crate::cli::error::CommandError;
@@ -95,7 +95,7 @@ fn with_each(
 /// Runs `bench produce`.
 pub fn produce(options: &Produce) -> Result<(), CommandError> {
     let (writing, common) = (&options.writing, &options.writing.common);
-    writing.create_topic()?;
+    writing.create_topic(PARTITIONS)?;
     let (total, per_batch) = (
         options.total.0.div_ceil(writing.record_size as u64),
         writing.records_in(options.batch_size),
@@ -103,7 +103,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
     let (random_values, leaders) = (writing.random_values(per_batch)?, common.leaders(None)?);
     // Reuse one batch: building each would cost as much as the broker spends on it.
     let (full, bar) = (
-        writing.batch(&random_values, per_batch),
+        writing.batch(&random_values, per_batch, None),
         progress(Some(total)),
     );
     let partitions = leaders.iter().map(|it| it.1.len() as u64).sum::<u64>();
@@ -133,7 +133,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
                     let (index, records) =
                         (nth % partitions, per_batch.min(total - nth * per_batch));
                     let batch = if records < per_batch {
-                        writing.batch(&random_values, records)
+                        writing.batch(&random_values, records, None)
                     } else {
                         full.clone()
                     };

@@ -17,7 +17,7 @@ use super::rules::Rules;
 use crate::cli::output::progress;
 use crate::cli::record_json::Parsed;
 use crate::client::error::{check_code, with_retries, ClientError};
-use crate::client::records::produce_request;
+use crate::client::records::{new_producer, produce_request};
 use crate::client::routing::Client;
 
 /// A partition's batch is sent once it has this many bytes.
@@ -205,23 +205,6 @@ impl Sender<'_> {
         self.sent.inc(records.len() as u64);
         Ok(())
     }
-}
-
-/// Requests a producer id and epoch.
-fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
-    let request = InitProducerIdRequest {
-        transactional_id: None,
-        producer_id: -1,
-        producer_epoch: -1,
-    };
-    let request = Request::InitProducerId(request);
-    with_retries(|| match client.call(&request)? {
-        Response::InitProducerId(response) => {
-            check_code(response.error, "a producer id", None)?;
-            Ok((response.producer_id, response.producer_epoch))
-        }
-        other => Err(ClientError::unexpected(&other)),
-    })
 }
 
 #[cfg(test)]
