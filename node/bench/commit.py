@@ -38,6 +38,8 @@ COMMIT_RATES = (200, 1_000)
 CURVE_RATES = (200, 1_000, 5_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000, 2_000_000)
 # A subject has fallen behind if a load takes this many times as long as planned.
 BEHIND = 1.1
+# Falling behind ends the curve only from this rate on. Below it the cause may be one stall, and going on is cheap.
+ENDS_CURVE_FROM = 20_000
 SLOW_SYNC_MS = 2
 # Kafka is warm when this many rounds in a row differ by at most this factor.
 STEADY_ROUNDS, STEADY_SPREAD = 3, 1.1
@@ -122,9 +124,10 @@ def connected(setup: Setup, cluster: Cluster) -> Iterator[Producer]:
 
 def warm_up(setup: Setup, subject: Subject, load: str, one_round: Callable[[], Values]) -> None:
     """Runs one round. Kafka repeats it until every value stands still, or until the time for that is over."""
-    rounds, deadline = [], time.monotonic() + setup.warm_up_seconds
+    # The first round may create a topic, so the limit starts after it.
+    rounds = [one_round()]
+    deadline = time.monotonic() + setup.warm_up_seconds
     while True:
-        rounds.append(one_round())
         report(subject, f"warm-up for {load}", rounds[-1])
         series = [[it[measure] for it in rounds[-STEADY_ROUNDS:]] for measure in rounds[0]]
         is_steady = len(rounds) >= STEADY_ROUNDS and all(max(it) <= STEADY_SPREAD * min(it) for it in series)
@@ -133,18 +136,21 @@ def warm_up(setup: Setup, subject: Subject, load: str, one_round: Callable[[], V
         if time.monotonic() > deadline:
             setup.note(f"In one run, {subject.name} was not steady under {load} after {len(rounds)} rounds of warm-up.")
             return
+        rounds.append(one_round())
 
 
 def measure_curve(setup: Setup, producer: Producer) -> None:
-    """A rate at which the subject has fallen behind counts as an infinite latency, and so do all higher rates."""
-    seconds, keeps_up = setup.seconds / 2, True
+    """A rate at which the subject has fallen behind counts as an infinite latency, and so does a skipped rate."""
+    seconds, goes_on = setup.seconds / 2, True
     for rate in CURVE_RATES:
         values = {P50: math.inf, P99: math.inf}
-        if keeps_up:
+        if goes_on:
             records = math.ceil(rate * seconds)
             p50, p99, took = producer.send(records, rate)
-            if keeps_up := took <= BEHIND * records / rate:
+            if took <= BEHIND * records / rate:
                 values = {P50: p50, P99: p99}
+            else:
+                goes_on = rate < ENDS_CURVE_FROM
         setup.record("curve", f"{rate:,} records/s", producer.cluster.subject, values)
 
 
@@ -202,6 +208,8 @@ def measure(setup: Setup, subject: Subject, folder: Path) -> None:
     if not has_single and not mixed_parts:
         return
     setup.slow_sync.set(0)
+    # Otherwise this subject would pay for the deletion of the last one's data.
+    os.sync()
     with started(subject, folder, setup.slow_sync.prefix if "slow" in mixed_parts else []) as cluster:
         cluster.create_topic(setup.tool, TOPIC, PARTITIONS)
         # Single records come first, so that the 1,000 partitions of the mixed load do not weigh on them.
@@ -224,6 +232,10 @@ def cell(values: list[float]) -> str:
     return median if low == high else f"{median} ({low} to {high})"
 
 
+def ratio(value: float) -> str:
+    return f"{value:.2f}" if value >= 0.1 else f"{value:.3f}"
+
+
 def print_table(part: str, table: Table, subjects: list[Subject]) -> None:
     """Prints medians with their ranges, and the ratio of the first subject's median to each other one."""
     names = [it.name for it in subjects if any(it.name in row for row in table.values())]
@@ -233,7 +245,7 @@ def print_table(part: str, table: Table, subjects: list[Subject]) -> None:
         ours, *others = medians = [statistics.median(values.get(name, [math.inf])) for name in names]
         if min(medians) < math.inf:
             cells = [cell(values[name]) if name in values else "" for name in names]
-            ratios = [f"{ours / it:.2f}" if ours < math.inf and 0 < it < math.inf else "" for it in others]
+            ratios = [ratio(ours / it) if ours < math.inf and 0 < it < math.inf else "" for it in others]
             print("|", " | ".join([*row, *cells, *ratios]), "|")
 
 
