@@ -15,8 +15,8 @@ use rustix::io::Errno;
 use seedlog_core::batch::sequence_after;
 
 use super::consumer::{self, Fetcher};
+use super::flags::Mixed;
 use super::schedule::{Choices, Schedule};
-use super::Mixed;
 use crate::cli::bench::report::Report;
 use crate::cli::error::CommandError;
 use crate::cli::output::progress;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::consumer::Fetcher;
+use super::flags::Mixed;
 use super::run::Producer;
-use super::Mixed;
 use crate::cli::bench::load::Leader;
 use crate::cli::error::CommandError;
 use crate::client::connection::{BrokerConnection, REQUEST_TIMEOUT};
