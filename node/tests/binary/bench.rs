@@ -98,3 +98,52 @@ fn a_run_follows_a_leader_that_moves() {
     drop(broker);
     std::fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn a_mixed_run_counts_what_the_topic_holds() {
+    let data = scratch_dir("bench-mixed");
+    let broker = started(dev(&data).args(["--brokers", "3"]));
+    let mixed = |flags: &str| {
+        let line = format!("mixed --topic t --partitions 12 --connections 7 {flags}");
+        figures(&broker, &line)
+    };
+    let unlimited = mixed("--duration 200ms");
+    let mut records = unlimited["records"].as_u64().expect("a count");
+    assert_eq!(unlimited["end_to_end_count"], records);
+    assert!(unlimited["rate_kept"].is_null());
+    // Later runs reuse the topic. On a busy machine, a run may fall behind its rate.
+    let mut paced = Value::Null;
+    let run_paced = || {
+        paced = mixed("--duration 1s --rate 110 --consumers 5");
+        records += paced["records"].as_u64().expect("a count");
+        paced["rate_kept"].to_string()
+    };
+    until(run_paced, |it| it == "true");
+    assert_eq!(
+        ["batches", "records", "ack_count", "end_to_end_count"].map(|it| &paced[it]),
+        [20, 110, 110, 110]
+    );
+    assert_eq!(figures(&broker, "consume t")["records"], records);
+    drop(broker);
+    std::fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_mixed_run_reports_a_rate_that_was_not_kept() {
+    let data = scratch_dir("bench-behind");
+    let broker = start(&data);
+    let line =
+        "bench mixed -p 2 --connections 2 --consumers 0 --rate 4000000000 --duration 100ms -o json";
+    let out = output_of(seedlog().args(words(line)).args(["-b", &broker.address]));
+    assert!(out.status.success(), "{out:?}");
+    let warning = "did not keep the rate of 4000000000 records/s";
+    assert!(
+        String::from_utf8_lossy(&out.stderr).contains(warning),
+        "{out:?}"
+    );
+    let figures: Value = serde_json::from_slice(&out.stdout).expect("an object");
+    assert_eq!(figures["rate_kept"], false);
+    assert!(figures["end_to_end_ms"].is_null());
+    drop(broker);
+    std::fs::remove_dir_all(&data).expect("removed");
+}

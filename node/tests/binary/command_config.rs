@@ -143,6 +143,10 @@ fn commands_outlive_their_sessions() {
         &broker,
         &format!("bench latency --rate 20 --duration 3s {admin}"),
     );
+    run(
+        &broker,
+        &format!("bench mixed --topic t --connections 2 --rate 100 --duration 2s {admin}"),
+    );
 }
 
 #[test]
@@ -217,6 +221,9 @@ fn tls_carries_large_records_and_verifies_the_broker() {
         line.as_bytes(),
     );
     assert!(run(&broker, &format!("consume t --until-end {admin}")) == line);
+    // Each fetch response spans several TLS records, and the benchmark polls its sockets.
+    let load = "--topic t --connections 2 --record-size 20KB --duration 100ms";
+    run(&broker, &format!("bench mixed {load} {admin}"));
     assert_fails(
         &broker,
         &format!("topic ls {}", trusting("other")),
