@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use seedlog_core::batch::{header_alone, BatchHeader};
 use seedlog_core::log::Log;
+use seedlog_core::metadata::{decode_records, Image};
 use seedlog_core::partition::Replica;
+use seedlog_net::records;
 
-use super::findings::{require, Verdict};
+use super::findings::{require, Verdict, Violation};
 
 /// What is looked at after each turn of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,6 +96,26 @@ pub struct Commits {
 }
 
 impl Commits {
+    /// For the metadata log: judges the images before and after each decision from `old` to `new`. Returns the last image.
+    pub fn judge_each_decision(
+        &self,
+        old: &Image,
+        new: &Image,
+        judge: impl Fn(&Image, &Image) -> Verdict,
+    ) -> Result<Image, Violation> {
+        let mut image = old.clone();
+        for (_, (head, body)) in self.batches.range(old.offset()..new.offset()) {
+            let values = records::read(head, body.clone()).unwrap_or_default();
+            let decided = values
+                .into_iter()
+                .filter_map(|it| decode_records(it.value?));
+            let before = image.clone();
+            image.apply(&Vec::from_iter(decided.flatten()), head.next_offset());
+            judge(&before, &image)?;
+        }
+        Ok(image)
+    }
+
     /// A replica has begun to lead. Nobody shares or resumes an epoch.
     pub fn elect(&mut self, epoch: i32, leader: (usize, u64)) -> Verdict {
         let first = *self.leaders.entry(epoch).or_insert(leader);

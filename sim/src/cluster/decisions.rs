@@ -50,8 +50,8 @@ impl Decisions {
             .or_insert(Troubled { now, earlier });
     }
 
-    /// Judges the decisions between two images. `replaced` has a bit for each node that has lost its directory.
-    pub fn check(&self, old: &Image, new: &Image, replaced: u8) -> Verdict {
+    /// Judges the decisions between two images.
+    pub fn check(&self, old: &Image, new: &Image) -> Verdict {
         let since = self.troubled.range((old.offset() + 1, i32::MIN)..);
         let troubled = since.clone().fold(0, |all, it| all | it.1.now);
         let proposed = since.fold(troubled, |all, it| all | it.1.earlier);
@@ -79,13 +79,27 @@ impl Decisions {
                 "needless-shrink",
                 "{id:?}: {left:?} leaves the ISR, and no replica has had trouble"
             );
-            let least = min_isr(old, id).min(min_isr(new, id));
-            if state.isr.len() < least && state.partition_epoch == before.partition_epoch + 1 {
-                keeps_eligible(id, before, state, replaced)?;
-            }
         }
         Ok(())
     }
+}
+
+/// Judges the ELR of each partition that has changed once between two images. `replaced` has a bit for each node that has
+/// lost its directory.
+pub fn check_eligible(old: &Image, new: &Image, replaced: u8) -> Verdict {
+    for (id, state) in partitions_of(new) {
+        let is_previous = |it: &&PartitionState| {
+            it.loss == state.loss && it.partition_epoch + 1 == state.partition_epoch
+        };
+        let is_below_min_isr = || state.isr.len() < min_isr(old, id).min(min_isr(new, id));
+        if let Some(before) = old
+            .partition(id)
+            .filter(|it| is_previous(it) && is_below_min_isr())
+        {
+            keeps_eligible(id, before, state, replaced)?;
+        }
+    }
+    Ok(())
 }
 
 /// Below min ISR nothing is committed, so each replica that could lead still can (KIP-966).
@@ -144,7 +158,8 @@ mod tests {
     fn rule(old: &Image, new: &Image, troubled: u8) -> Option<&'static str> {
         let mut decisions = Decisions::default();
         decisions.appended(NodeId(0), (new.offset(), 1), troubled);
-        decisions.check(old, new, 0).err().map(|it| it.0)
+        let verdict = decisions.check(old, new).and(check_eligible(old, new, 0));
+        verdict.err().map(|it| it.0)
     }
 
     #[test]
@@ -179,7 +194,7 @@ mod tests {
             decisions.note_troubles(0b100, false);
             decisions.note_troubles(0, is_quorum_well);
             decisions.appended(NodeId(0), (new.offset(), 1), 0);
-            decisions.check(&old, &new, 0).is_ok()
+            decisions.check(&old, &new).is_ok()
         };
         assert_eq!([false, true].map(holds_after), [true, false]);
         assert_eq!(rule(&old, &shrunk(1, 2), 0b100), None);

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::{table::ApiRequest, DescribeQuorumRequest};
 use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Pulled, Status};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::metadata::{decode_records, shard_of, Image, PartitionState, Topic, METADATA};
+use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
-use seedlog_net::records;
 
 use super::commits::{Commits, Held, Marks};
 use super::facts::{Contradicted, Fact};
@@ -401,17 +400,7 @@ impl Monitor {
         if from == new.offset() || !partitions_of(old).any(has_shrunk) {
             return Ok(());
         }
-        let mut image = old.clone();
-        for (_, (head, body)) in self.commits[&METADATA].batches.range(from..new.offset()) {
-            let values = records::read(head, body.clone())
-                .unwrap_or_default()
-                .into_iter();
-            let decided =
-                Vec::from_iter(values.filter_map(|it| decode_records(it.value?)).flatten());
-            let before = image.clone();
-            image.apply(&decided, head.next_offset());
-            Self::keeps_copies(&before, &image)?;
-        }
+        let image = self.commits[&METADATA].judge_each_decision(old, new, Self::keeps_copies)?;
         require!(
             image.topics() == new.topics(),
             "image",

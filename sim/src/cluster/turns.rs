@@ -5,9 +5,11 @@ use seedlog_core::codec::{Form, Reader, Writer};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note};
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
+use seedlog_core::metadata::{Image, METADATA};
 use seedlog_core::time::Instant;
 
 use super::balance;
+use super::decisions::check_eligible;
 use super::findings::{require, Verdict};
 use super::node::{Place, LEASE_MS};
 use super::world::{Event, World};
@@ -30,7 +32,12 @@ impl World {
                     self.monitor.newest(),
                     self.plan.balancer > 0 && self.plan.mover == 0,
                 );
-                verdict = verdict.and(self.decisions.check(old, new, replaced));
+                let judge = |old: &Image, new: &Image| check_eligible(old, new, replaced);
+                // Min ISR may have been lower between the two images.
+                let log = || &self.monitor.commits[&METADATA];
+                let one_by_one = |_| log().judge_each_decision(old, new, judge).map(drop);
+                verdict = verdict.and(self.decisions.check(old, new));
+                verdict = verdict.and(judge(old, new).or_else(one_by_one));
                 verdict = verdict.and(balance::check(old, new, keeps_factors));
             }
             self.note_metadata();
