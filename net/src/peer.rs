@@ -117,6 +117,10 @@ schema! {
         address: String, tag(0);
         /// It offers TLS. If both ends do, the TLS handshake follows the two hellos.
         offers_tls: bool, tag(1);
+        /// The most bulk connections that it accepts from one peer. It is 0 from a build that always has one.
+        bulk_links: u16, tag(2);
+        /// The shard that is to read this bulk connection.
+        shard: u16, tag(3);
     }
 }
 

@@ -153,6 +153,7 @@ async fn serve(
         Some(peers::start(
             it.me.clone(),
             it.listener.as_ref()?,
+            peers::bulk_links(wanted, options.open_files()),
             frame_bytes_max(&config),
         ))
     });
@@ -189,9 +190,6 @@ async fn serve(
         }
     };
     let outcome = incarnations.await;
-    if let (Ok(()), Some(peers)) = (&outcome, peers) {
-        peers.flush().await;
-    }
     run.end(&outcome);
     outcome
 }

@@ -116,16 +116,27 @@ impl Options {
         config
     }
 
+    /// This broker's share of the open file limit.
+    pub fn open_files(&self) -> u64 {
+        raise_open_files()
+            / self
+                .cluster
+                .as_ref()
+                .map_or(1, |it| u64::from(it.in_process))
+    }
+
     /// Divides this broker's share of the open file limit for `running` data shards.
     pub fn descriptors(&self, running: u16) -> Result<Descriptors, ServerError> {
-        let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
-        let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
+        let share = self.open_files();
+        let bulk_links = peers::bulk_links(running, share);
         let apart = self.metrics.map_or(0, |_| http::DESCRIPTORS)
-            + self.with_peers().map_or(0, |it| peers::descriptors(&it.me));
+            + self
+                .with_peers()
+                .map_or(0, |it| peers::descriptors(&it.me, bulk_links));
         let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
         match files.sockets {
             0 => Err(ServerError::TooFewFiles {
-                limit,
+                limit: raise_open_files(),
                 shards: running,
             }),
             _ => Ok(files),

@@ -121,6 +121,8 @@ struct ShardLoop {
     blocked: [VecDeque<ConnId>; KINDS.len()],
     next_conn: u64,
     turns: u64,
+    /// The last turn has queued datagrams, which other tasks of this thread write.
+    has_sent_datagrams: bool,
     /// The last partition whose invariants were checked.
     checked: Option<PartitionId>,
     closing: CloseLog,
@@ -151,7 +153,9 @@ pub async fn run(
 ) {
     let started = context.started;
     let me = config.shard;
-    if context.peers.is_some() {
+    let links = (!config.is_quorum()).then_some(me.0);
+    let links = (context.peers.as_ref()).map(|it| it.serve_on_this_thread(links));
+    if links.is_some() {
         tokio::spawn(crate::server::memory::purge_this_thread());
     }
     let mut out = Effects::default();
@@ -179,6 +183,7 @@ pub async fn run(
         // The shard id in the top bits makes connection ids unique across shards.
         next_conn: u64::from(me.0) << 48,
         turns: 0,
+        has_sent_datagrams: false,
         checked: None,
         queries: PendingQueries::default(),
         closing: CloseLog::default(),
@@ -200,14 +205,21 @@ pub async fn run(
             }
         };
         let _ = tokio::time::timeout(DRAIN_MAX, drained).await;
+        if let Some(links) = &links {
+            links.flush().await;
+        }
     }
+    // The next incarnation of this shard may start as soon as the halt is reported.
+    drop(links);
     let _ = this.context.halted.send((me, halt));
 }
 
 impl ShardLoop {
     /// Waits until there is work. Returns the event that ended the wait, if there was one.
     async fn wait(&mut self) -> Option<Event> {
-        if self.turns.is_multiple_of(SOCKETS_EVERY) {
+        let has_next_turn = self.sockets.has_sent() || !self.context.events.is_empty();
+        let has_datagrams = std::mem::take(&mut self.has_sent_datagrams);
+        if (has_datagrams && has_next_turn) || self.turns.is_multiple_of(SOCKETS_EVERY) {
             // Under a steady stream of events, sockets would otherwise wait for up to 128 of them (tokio's budget).
             tokio::task::yield_now().await;
         }
@@ -625,6 +637,7 @@ impl ShardLoop {
                 }
             } else if let Some(peers) = &self.context.peers {
                 peers.send(datagram);
+                self.has_sent_datagrams = true;
             } else {
                 out.halt = Some(Halt::Fatal(events::needs_peer_port(datagram.to.node)));
             }

@@ -10,11 +10,12 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::Mutex;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
 use super::handshake::HANDSHAKE_TIMEOUT;
-use super::links::{Link, LinkId, Peers, Queued};
+use super::links::{Link, Peers, Queued};
 use super::resolver::Resolver;
 use super::stream::{is_protocol_error, Stream};
 use crate::logging::line::Line;
@@ -32,13 +33,20 @@ const FRAMES_AT_ONCE: usize = 64;
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keeps a link connected, forever.
-pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
-    let LinkId { node, is_bulk } = link.id;
+pub async fn run(peers: Arc<Peers>, link: Arc<Link>, queue: UnboundedReceiver<Queued>) {
+    // The queue outlives each task that writes it, which ends with its shard.
+    let queue = Arc::new(Mutex::new(queue));
+    let (node, is_bulk) = (link.id.node, link.id.is_bulk());
     let (mut pause, mut was_up, mut refusals) = (BACKOFF_MIN, false, LogOnce::default());
     let (mut resolvers, mut warnings) = (Default::default(), RateLimited::every(WARN_INTERVAL));
     loop {
-        let peer = format!("broker {} at {}", node.0, *link.address.borrow());
-        let error = match dial(&peers, &link, &mut resolvers).await {
+        peers.wait_for_shard(link.id).await;
+        let dialed = match is_bulk {
+            true => dial_bulk(&peers, &link, &queue).await,
+            false => dial_control(&peers, &link, &mut resolvers).await,
+        };
+        let peer = format!("broker {} at {}", node.0, *link.peer.address.borrow());
+        let error = match dialed {
             Ok(stream) => {
                 if !is_bulk && peers.me.offers_tls() && stream.tls.is_none() {
                     let text = format!(
@@ -51,10 +59,7 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
                 link.last_error.send_replace(None);
                 (was_up, refusals) = (true, LogOnce::default());
                 let since = Instant::now();
-                let error = tokio::select! {
-                    Err(error) = write(stream, &mut queue) => error,
-                    () = link.displaced.notified() => io::Error::other("another process had its id"),
-                };
+                let Err(error) = write_on_shard(&peers, &link, stream, &queue).await;
                 // Reset the backoff only if the connection lasted, so that a peer that keeps hanging up does not cause
                 // a busy loop.
                 if since.elapsed() > BACKOFF_MAX {
@@ -79,34 +84,64 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
         link.last_error.send_replace(Some(error.to_string()));
         // A queued datagram survives until the next attempt has failed, so a response to a peer that has just started
         // is not lost.
-        while queue.try_recv().is_ok() {}
+        while queue.lock().await.try_recv().is_ok() {}
         let _ = timeout(pause, link.peer_connected.notified()).await;
         pause = BACKOFF_MAX.min(2 * pause);
     }
 }
 
+/// Dials the address of the control link, once the peer is known to have this link.
+async fn dial_bulk(
+    peers: &Peers,
+    link: &Link,
+    queue: &Mutex<UnboundedReceiver<Queued>>,
+) -> io::Result<Stream> {
+    let peer = &link.peer;
+    let is_used = || link.is_among(*peer.bulk_links.borrow());
+    let (mut bulk_links, mut queue) = (peer.bulk_links.subscribe(), queue.lock().await);
+    while !is_used() {
+        tokio::select! {
+            biased;
+            _ = bulk_links.changed() => {}
+            // Frames from before the link fell out of use would keep their part of the shared budget.
+            _ = queue.recv() => {}
+        }
+    }
+    let _ = peer.reached_at.subscribe().wait_for(Option::is_some).await;
+    let _turn = peer.dialing.lock().await;
+    let unused = || io::Error::other("the peer has fewer links now");
+    let address = peer.reached_at.borrow().filter(|_| is_used());
+    let stream = shake_hands(peers, link, connect(address.ok_or_else(unused)?).await?).await?;
+    is_used().then_some(stream).ok_or_else(unused)
+}
+
 /// Tries the peer's address in `--voters` first, which may be a tunnel, and then the address that it advertises.
-async fn dial(
+async fn dial_control(
     peers: &Peers,
     link: &Link,
     [of_voters, of_peer]: &mut [Resolver; 2],
 ) -> io::Result<Stream> {
-    let advertised = link.address.borrow().clone();
+    let advertised = link.peer.address.borrow().clone();
     if let Some((_, named)) = peers
         .me
         .voters
         .iter()
         .find(|it| it.0 == link.id.node && it.1 != advertised)
     {
-        if let Ok(stream) = dial_at(peers, link.id, of_voters, named).await {
+        if let Ok(stream) = dial_at(peers, link, of_voters, named).await {
             return Ok(stream);
         }
     }
-    dial_at(peers, link.id, of_peer, &advertised).await
+    dial_at(peers, link, of_peer, &advertised).await
 }
 
 /// Connects and performs the handshake. The name is resolved each time, because a broker may return at another address.
-async fn dial_at(peers: &Peers, id: LinkId, name: &mut Resolver, text: &str) -> io::Result<Stream> {
+async fn dial_at(
+    peers: &Peers,
+    link: &Link,
+    name: &mut Resolver,
+    text: &str,
+) -> io::Result<Stream> {
     let mut connected = Err(io::Error::other("the host name has no address"));
     for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
@@ -118,12 +153,22 @@ async fn dial_at(peers: &Peers, id: LinkId, name: &mut Resolver, text: &str) -> 
             break;
         }
     }
-    let mut stream = Stream::new(connected?);
-    timeout(
-        HANDSHAKE_TIMEOUT,
-        peers.me.dial_handshake(&mut stream, id.node, id.is_bulk),
-    )
-    .await??;
+    let tcp = connected?;
+    let address = tcp.peer_addr()?;
+    let stream = shake_hands(peers, link, tcp).await?;
+    link.peer.reached_at.send_replace(Some(address));
+    Ok(stream)
+}
+
+/// Performs the handshake, which also tells how many bulk links the two nodes have in common.
+async fn shake_hands(peers: &Peers, link: &Link, tcp: TcpStream) -> io::Result<Stream> {
+    let mut stream = Stream::new(tcp);
+    let handshake = peers
+        .me
+        .dial_handshake(&mut stream, link.id, peers.bulk_links);
+    let theirs = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+    let bulk_links = theirs.bulk_links.min(peers.bulk_links).max(1);
+    link.peer.bulk_links.send_replace(bulk_links);
     Ok(stream)
 }
 
@@ -136,6 +181,29 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     // to bind it.
     socket.set_reuseaddr(true)?;
     timeout(CONNECT_TIMEOUT, socket.connect(address)).await?
+}
+
+/// Lets the link's shard write the queued frames, until the connection breaks, the shard ends, or the control link
+/// reaches the peer elsewhere.
+async fn write_on_shard(
+    peers: &Peers,
+    link: &Link,
+    stream: Stream,
+    queue: &Arc<Mutex<UnboundedReceiver<Queued>>>,
+) -> io::Result<Infallible> {
+    let runtime = peers.runtime_of(link.id);
+    let runtime = runtime.ok_or_else(|| io::Error::other("its shard has ended"))?;
+    let (address, stream) = (stream.tcp.peer_addr()?, stream.into_std()?);
+    let mut queue = queue.clone().lock_owned().await;
+    let mut writing = runtime.spawn(async move { write(stream.into_tokio()?, &mut queue).await });
+    let mut reached_at = link.peer.reached_at.subscribe();
+    let why = tokio::select! {
+        ended = &mut writing => return ended?,
+        () = link.displaced.notified() => "another process had its id",
+        _ = reached_at.wait_for(|it| *it != Some(address)) => "the peer has another address",
+    };
+    writing.abort();
+    Err(io::Error::other(why))
 }
 
 /// Writes queued frames until the connection breaks.

@@ -60,6 +60,31 @@ pub struct Identity {
     pub tls: PeerTls,
 }
 
+/// Identifies one of the links to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LinkId {
+    /// The peer.
+    pub node: NodeId,
+    /// The shard whose thread serves this bulk link, on both nodes. `None` for the control link, which the
+    /// metadata shard serves.
+    pub shard: Option<u16>,
+}
+
+impl LinkId {
+    /// The link that a dialer has opened with this hello.
+    pub fn dialed_by(hello: &Hello) -> LinkId {
+        LinkId {
+            node: hello.from,
+            shard: hello.is_bulk.then_some(hello.shard),
+        }
+    }
+
+    /// Whether the link carries bulk traffic, as opposed to control traffic.
+    pub fn is_bulk(self) -> bool {
+        self.shard.is_some()
+    }
+}
+
 /// What the proofs cover.
 struct Transcript {
     /// The dialer's hello and the listener's.
@@ -113,19 +138,21 @@ impl Identity {
         self.tls != PeerTls::Off && !self.key.0.is_empty()
     }
 
-    fn hello(&self, to: NodeId, is_bulk: bool) -> io::Result<Hello> {
+    fn hello(&self, link: LinkId, bulk_links: u16) -> io::Result<Hello> {
         let mut challenge = Uuid::ZERO;
         getrandom::fill(&mut challenge.0).map_err(|e| io::Error::other(e.to_string()))?;
         Ok(Hello {
             cluster: self.cluster,
             voters: self.ids(),
             from: self.node,
-            to,
-            is_bulk,
+            to: link.node,
+            is_bulk: link.is_bulk(),
             has_key: !self.key.0.is_empty(),
             challenge,
             address: self.address.clone(),
             offers_tls: self.offers_tls(),
+            bulk_links,
+            shard: link.shard.unwrap_or(0),
         })
     }
 
@@ -155,15 +182,16 @@ impl Identity {
         }
     }
 
-    /// Performs the dialer's side of the handshake.
+    /// Performs the dialer's side of the handshake, for a node with so many bulk links. Returns the listener's
+    /// authenticated hello.
     pub async fn dial_handshake(
         &self,
         stream: &mut Stream,
-        to: NodeId,
-        is_bulk: bool,
-    ) -> io::Result<()> {
+        link: LinkId,
+        bulk_links: u16,
+    ) -> io::Result<Hello> {
         set_keepalive(&stream.tcp)?;
-        let ours = self.hello(to, is_bulk)?;
+        let ours = self.hello(link, bulk_links)?;
         stream.write_all(&ours.encode()).await?;
         let hellos = [ours.encode(), read_frame(stream, HELLO_BYTES_MAX).await?];
         let theirs = Hello::decode(hellos[1].clone()).map_err(malformed)?;
@@ -175,15 +203,20 @@ impl Identity {
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
         let proven = self.proof(LISTENER, &transcript).verify_slice(&proof);
-        proven.map_err(|_| protocol_error(WRONG_PROOF))
+        proven.map_err(|_| protocol_error(WRONG_PROOF))?;
+        Ok(theirs)
     }
 
     /// Performs the listener's side of the handshake. Returns the dialer's authenticated hello.
-    pub async fn accept_handshake(&self, stream: &mut Stream) -> io::Result<Hello> {
+    pub async fn accept_handshake(
+        &self,
+        stream: &mut Stream,
+        bulk_links: u16,
+    ) -> io::Result<Hello> {
         set_keepalive(&stream.tcp)?;
         let first = read_frame(stream, HELLO_BYTES_MAX).await?;
         let theirs = Hello::decode(first.clone()).map_err(malformed)?;
-        let ours = self.hello(theirs.from, theirs.is_bulk)?;
+        let ours = self.hello(LinkId::dialed_by(&theirs), bulk_links)?;
         let hellos = [first, ours.encode()];
         // Respond before checking, so that a refused peer can log the reason.
         stream.write_all(&hellos[1]).await?;

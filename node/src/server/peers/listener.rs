@@ -11,13 +11,12 @@ use std::time::Duration;
 use seedlog_core::ids::NodeId;
 use seedlog_net::peer::{decode, Hello};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::Handle;
 use tokio::task::{yield_now, AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use super::handshake::{malformed, read_frame, HANDSHAKE_TIMEOUT};
-use super::links::{Link, LinkId, Peers};
+use super::handshake::{malformed, read_frame, LinkId, HANDSHAKE_TIMEOUT};
+use super::links::{Link, Peers};
 use super::stream::{is_protocol_error, protocol_error, Stream};
 use crate::logging::rate_limit::{LogOnce, RateLimited};
 
@@ -29,44 +28,82 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum time between two log lines about invalid frames.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Accepts peer connections forever. Bulk links are read on the `bulk` runtime.
-pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
+/// The tasks that read authenticated connections, each on the thread of its shard.
+#[derive(Default)]
+struct Readers {
+    tasks: JoinSet<(NodeId, io::Result<Infallible>)>,
+    /// The last task of each link, and the address that its peer has claimed.
+    current: BTreeMap<LinkId, (AbortHandle, String)>,
+}
+
+impl Readers {
+    /// The address of another process that is connected with this node id. A restarted peer has no rival for long: the
+    /// connections of a dead process end within seconds.
+    fn rival(&self, hello: &Hello) -> Option<&str> {
+        let mut all = self.current.iter();
+        all.find(|(id, (task, at))| {
+            id.node == hello.from && !task.is_finished() && *at != hello.address
+        })
+        .map(|(_, (_, at))| at.as_str())
+    }
+
+    /// Reads this connection, in place of the link's last one and of any rival's.
+    fn start(&mut self, peers: &Arc<Peers>, hello: Hello, stream: Stream<std::net::TcpStream>) {
+        let (id, links) = (
+            LinkId::dialed_by(&hello),
+            peers.set_address(hello.from, &hello.address),
+        );
+        if self.rival(&hello).is_some() {
+            links.iter().for_each(|it| it.displaced.notify_one());
+        }
+        // A peer reconnects only after it has abandoned the old connection.
+        self.current.retain(|other, (task, at)| {
+            let is_replaced = *other == id || (other.node == id.node && *at != hello.address);
+            if is_replaced {
+                task.abort();
+            }
+            !is_replaced
+        });
+        // This node may have fewer links than before, which the dialer has just learned. Or the link's shard has ended.
+        let link = links.iter().find(|it| it.id == id);
+        let (Some(link), Some(runtime)) = (link, peers.runtime_of(id)) else {
+            return;
+        };
+        let reading = read(peers.clone(), link.clone(), stream);
+        let task = self
+            .tasks
+            .spawn_on(async move { (id.node, reading.await) }, &runtime);
+        self.current.insert(id, (task, hello.address));
+        link.peer_connected.notify_one();
+    }
+}
+
+/// Accepts peer connections forever.
+pub async fn run(peers: Arc<Peers>, listener: TcpListener) {
     let (mut handshakes, mut unauthenticated) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
-    let (mut readers, mut current) = (JoinSet::new(), BTreeMap::<_, (AbortHandle, String)>::new());
+    let mut readers = Readers::default();
     let (mut refusals, mut faults) = (LogOnce::default(), RateLimited::every(WARN_INTERVAL));
     loop {
         tokio::select! {
             biased;
             Some(finished) = handshakes.join_next() => match finished {
                 Ok((host, Ok((hello, stream)))) => {
-                    let Hello { from, is_bulk, address, .. } = hello;
-                    let id = LinkId { node: from, is_bulk };
-                    // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
-                    let rival = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address);
-                    if let Some((_, first)) = rival {
-                        let wins = peers.is_registered(id, &address);
-                        refusals.log(Level::ERROR, duplicate(from, host, [first, &address], wins));
+                    let Hello { from, address, .. } = &hello;
+                    if let Some(first) = readers.rival(&hello) {
+                        let wins = peers.is_registered(*from, address);
+                        refusals.log(Level::ERROR, duplicate(*from, host, [first, address], wins));
                         if !wins {
                             continue;
                         }
                     }
-                    let link = peers.set_address(from, &address)[usize::from(is_bulk)].clone();
-                    rival.inspect(|_| link.displaced.notify_one());
-                    let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
-                    let reading = read(peers.clone(), link.clone(), stream);
-                    let reader = readers.spawn_on(async move { (from, reading.await) }, &runtime);
-                    // A peer reconnects only after it has abandoned the old connection.
-                    if let Some((old, _)) = current.insert(id, (reader, address)) {
-                        old.abort();
-                    }
-                    link.peer_connected.notify_one();
+                    readers.start(&peers, hello, stream);
                 }
                 Ok((host, Err(error))) if is_protocol_error(&error) => {
                     refusals.log(Level::WARN, format!("refused a peer from {host}: {error}"));
                 }
                 _ => {}
             },
-            Some(ended) = readers.join_next() => match ended {
+            Some(ended) = readers.tasks.join_next() => match ended {
                 Ok((node, Err(error))) if is_protocol_error(&error) => {
                     faults.log(Level::ERROR, &format!("closed the connection from broker {}: {error}", node.0));
                 }
@@ -106,7 +143,8 @@ async fn authenticate(
     tcp: TcpStream,
 ) -> io::Result<(Hello, Stream<std::net::TcpStream>)> {
     let mut stream = Stream::new(tcp);
-    let hello = timeout(HANDSHAKE_TIMEOUT, peers.me.accept_handshake(&mut stream)).await??;
+    let handshake = peers.me.accept_handshake(&mut stream, peers.bulk_links);
+    let hello = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
     Ok((hello, stream.into_std()?))
 }
 
@@ -121,11 +159,8 @@ async fn read(
         let frame = read_frame(&mut stream, peers.frame_max).await?;
         let bytes = frame.len();
         let datagram = decode(frame).map_err(malformed)?;
-        let id = LinkId {
-            node: datagram.from.node,
-            is_bulk: datagram.is_bulk(),
-        };
-        if id != link.id || datagram.to.node != peers.me.node {
+        let ends = (datagram.from.node, datagram.to.node);
+        if ends != (link.id.node, peers.me.node) || datagram.is_bulk() != link.id.is_bulk() {
             return Err(protocol_error(
                 "a datagram's sender or receiver does not match its connection",
             ));

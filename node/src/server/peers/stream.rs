@@ -88,13 +88,19 @@ impl Stream {
 }
 
 impl Stream<std::net::TcpStream> {
+    /// Moves the stream into the current runtime.
+    pub fn into_tokio(self) -> io::Result<Stream> {
+        let (tcp, tls) = (TcpStream::from_std(self.tcp)?, self.tls);
+        Ok(Stream { tcp, tls })
+    }
+
     /// Moves the stream into the current runtime, for reading.
     pub fn into_reader(self) -> io::Result<BufReader<Stream>> {
-        let (tcp, tls) = (TcpStream::from_std(self.tcp)?, self.tls);
-        Ok(match tls {
+        let stream = self.into_tokio()?;
+        Ok(match stream.tls {
             // rustls has a buffer already, and a second one would cost a copy. Every read bypasses one of this size.
-            Some(_) => BufReader::with_capacity(1, Stream { tcp, tls }),
-            None => BufReader::new(Stream { tcp, tls }),
+            Some(_) => BufReader::with_capacity(1, stream),
+            None => BufReader::new(stream),
         })
     }
 }

@@ -1,25 +1,36 @@
 //! Tests of the peer links. Broker 1 runs the real code, and the tests play broker 2 and unauthenticated clients.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
 use seedlog_core::contract::peer::{Address, Datagram, Forwarded, PeerMessage, QUORUM_SHARD};
 use seedlog_core::contract::Input;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::peer::encode;
+use seedlog_net::peer::{decode, encode};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
 use tokio::time::timeout;
 
+use super::handshake::{read_frame, LinkId};
+use super::links::Serving;
 use super::stream::Stream;
 use super::*;
 use crate::server::event::Event;
 
 const FRAME_MAX: usize = 1 << 20;
+/// Broker 1 has so many shards with partitions, and a bulk link for each.
+pub const SHARDS: u16 = 2;
+/// Broker 2's control link to broker 1.
+pub const TO_ONE: LinkId = LinkId {
+    node: NodeId(1),
+    shard: None,
+};
 
 pub struct Fixture {
     one: Arc<Peers>,
+    serving: Vec<Serving>,
     pub events: UnboundedReceiver<Event>,
     pub two: Identity,
     port_of_two: TcpListener,
@@ -45,10 +56,13 @@ impl Fixture {
             key: Key(b"secret".into()),
             tls: PeerTls::Auto,
         };
-        let one = start(identity(1), &port, FRAME_MAX).expect("started");
+        let one = start(identity(1), &port, SHARDS, FRAME_MAX).expect("started");
         let (sender, events) = unbounded_channel();
-        one.deliver_to(&[sender]);
+        one.deliver_to(&[sender.clone(), sender.clone(), sender]);
         Fixture {
+            serving: [None, Some(0), Some(1)]
+                .map(|it| one.serve_on_this_thread(it))
+                .into(),
             one,
             events,
             two: identity(2),
@@ -62,12 +76,29 @@ impl Fixture {
     }
 
     pub async fn call(&self) -> Stream {
+        self.call_shard(None).await
+    }
+
+    async fn call_shard(&self, shard: Option<u16>) -> Stream {
         let mut stream = self.connect().await;
         self.two
-            .dial_handshake(&mut stream, NodeId(1), false)
+            .dial_handshake(&mut stream, LinkId { shard, ..TO_ONE }, SHARDS)
             .await
             .expect("met");
         stream
+    }
+
+    /// Accepts broker 1's connections as a broker with so many shards, until there is one for each of these links.
+    async fn accept(&self, shards: u16, wanted: &[Option<u16>]) -> BTreeMap<Option<u16>, Stream> {
+        let mut streams = BTreeMap::new();
+        while !wanted.iter().all(|it| streams.contains_key(it)) {
+            let (tcp, _) = soon(self.port_of_two.accept()).await.expect("a call");
+            let mut stream = Stream::new(tcp);
+            if let Ok(hello) = self.two.accept_handshake(&mut stream, shards).await {
+                streams.insert(LinkId::dialed_by(&hello).shard, stream);
+            }
+        }
+        streams
     }
 }
 
@@ -109,7 +140,7 @@ async fn another_key_is_refused_at_both_ends() {
     let mut stream = fixture.connect().await;
     let result = fixture
         .two
-        .dial_handshake(&mut stream, NodeId(1), false)
+        .dial_handshake(&mut stream, TO_ONE, SHARDS)
         .await;
     assert!(result
         .expect_err("refused")
@@ -130,7 +161,7 @@ async fn silent_connections_keep_no_peer_out_and_are_closed() {
     fixture.call().await;
     let oldest = fixture
         .two
-        .dial_handshake(&mut silent[0], NodeId(1), false)
+        .dial_handshake(&mut silent[0], TO_ONE, SHARDS)
         .await;
     oldest.expect_err("it is closed");
     for mut stream in silent {
@@ -143,19 +174,9 @@ async fn the_current_shards_are_notified_of_a_lost_peer() {
     let fixture = Fixture::new().await;
     let (sender, mut events) = unbounded_channel();
     fixture.one.deliver_to(&[unbounded_channel().0, sender]);
-    loop {
-        let (tcp, _) = soon(fixture.port_of_two.accept()).await.expect("a call");
-        if fixture
-            .two
-            .accept_handshake(&mut Stream::new(tcp))
-            .await
-            .is_ok_and(|it| !it.is_bulk)
-        {
-            break;
-        }
-    }
+    let streams = fixture.accept(SHARDS, &[None]).await;
     assert!(events.is_empty());
-    drop(fixture.port_of_two);
+    drop((fixture.port_of_two, streams));
     let event = soon(events.recv()).await;
     assert!(matches!(
         event,
@@ -165,7 +186,7 @@ async fn the_current_shards_are_notified_of_a_lost_peer() {
 
 #[tokio::test]
 async fn queues_are_bounded_in_bytes() {
-    let (two, mut links) = Peers::new(Fixture::new().await.two, FRAME_MAX);
+    let (two, mut links) = Peers::new(Fixture::new().await.two, SHARDS, FRAME_MAX);
     let (link, mut queue) = links.try_recv().expect("a link");
     for _ in 0..2 {
         (0..100).for_each(|_| two.send(datagram(2, 1, 100_000)));
@@ -204,4 +225,129 @@ async fn of_two_processes_with_one_id_the_registered_one_is_heard() {
     let _second = call_as(&registered, true).await;
     soon(first.read_u8()).await.expect_err("closed");
     call_as("127.0.0.1:1", false).await;
+}
+
+fn bulk(from: i32, to: i32, shard: u16) -> Datagram {
+    let mut datagram = datagram(from, to, 1);
+    datagram.to.shard = shard;
+    datagram
+}
+
+async fn next_shard(stream: &mut Stream) -> u16 {
+    let frame = soon(read_frame(stream, FRAME_MAX)).await.expect("a frame");
+    decode(frame).expect("a datagram").to.shard
+}
+
+#[tokio::test]
+async fn each_shard_has_a_link_until_the_peer_is_an_older_build() {
+    let fixture = Fixture::new().await;
+    let mut streams = fixture.accept(5, &[None, Some(0), Some(1)]).await;
+    (0..4).for_each(|shard| fixture.one.send(bulk(1, 2, shard)));
+    for shard in 0..4 {
+        let stream = streams.get_mut(&Some(shard % 2)).expect("accepted");
+        assert_eq!(next_shard(stream).await, shard);
+    }
+    drop(streams);
+    let mut streams = fixture.accept(0, &[None, Some(0)]).await;
+    let link = &fixture.one.set_address(NodeId(2), "")[1];
+    let mut bulk_links = link.peer.bulk_links.subscribe();
+    soon(bulk_links.wait_for(|it| *it == 1))
+        .await
+        .expect("open");
+    (0..4).for_each(|shard| fixture.one.send(bulk(1, 2, shard)));
+    let stream = streams.get_mut(&Some(0)).expect("accepted");
+    for shard in 0..4 {
+        assert_eq!(next_shard(stream).await, shard);
+    }
+}
+
+#[tokio::test]
+async fn a_link_delivers_to_any_shard_and_ends_with_its_own() {
+    let mut fixture = Fixture::new().await;
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.expect("built");
+    fixture.serving.pop();
+    let mut unserved = fixture.call_shard(Some(1)).await;
+    soon(unserved.read_u8()).await.expect_err("closed");
+    let _serving = {
+        let _entered = runtime.enter();
+        fixture.one.serve_on_this_thread(Some(1))
+    };
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    thread::spawn(move || runtime.block_on(stopped));
+    let mut streams = Vec::new();
+    for shard in [0, 1] {
+        let (mut stream, sent) = (fixture.call_shard(Some(shard)).await, bulk(2, 1, 1 - shard));
+        stream
+            .write_all(&encode(&sent).concat())
+            .await
+            .expect("sent");
+        let event = soon(fixture.events.recv()).await;
+        assert!(matches!(event, Some(Event::Peer(it, _)) if *it == sent));
+        streams.push(stream);
+    }
+    drop(stop);
+    soon(streams[1].read_u8()).await.expect_err("closed");
+    let frame = encode(&bulk(2, 1, 0)).concat();
+    streams[0].write_all(&frame).await.expect("sent");
+    assert!(soon(fixture.events.recv()).await.is_some());
+    let mut beyond = fixture.call_shard(Some(SHARDS)).await;
+    soon(beyond.read_u8()).await.expect_err("closed");
+}
+
+#[tokio::test]
+async fn a_second_process_with_one_id_is_refused_on_a_link_that_the_first_lacks() {
+    let mut fixture = Fixture::new().await;
+    let mut first = fixture.call().await;
+    let frame = encode(&datagram(2, 1, 1)).concat();
+    first.write_all(&frame).await.expect("sent");
+    soon(fixture.events.recv()).await;
+    fixture.two.address = "127.0.0.1:1".into();
+    let mut second = fixture.call_shard(Some(1)).await;
+    soon(second.read_u8()).await.expect_err("closed");
+}
+
+#[tokio::test]
+async fn a_flush_returns_once_the_queued_datagrams_are_written() {
+    let fixture = Fixture::new().await;
+    let mut streams = fixture.accept(SHARDS, &[None]).await;
+    let link = &fixture.one.set_address(NodeId(2), "")[0];
+    let mut last_error = link.last_error.subscribe();
+    soon(last_error.wait_for(Option::is_none))
+        .await
+        .expect("open");
+    fixture.one.send(datagram(1, 2, 1));
+    fixture.serving[0].flush().await;
+    // No task of this thread runs from here on, as after a shard's end.
+    let tcp = streams.remove(&None).expect("accepted").tcp.into_std();
+    let tcp = tcp.expect("a socket");
+    tcp.set_nonblocking(false).expect("set");
+    tcp.set_read_timeout(Some(Duration::from_secs(60)))
+        .expect("set");
+    assert!(tcp.peek(&mut [0]).expect("it was written") > 0);
+}
+
+#[test]
+fn a_low_limit_on_open_files_bounds_the_bulk_links() {
+    let hosts = [(2, 1 << 20), (64, 1 << 20), (64, 4_096), (8, 341)];
+    assert_eq!(
+        hosts.map(|(shards, files)| bulk_links(shards, files)),
+        [2, 64, 4, 1]
+    );
+}
+
+#[tokio::test]
+async fn bulk_links_follow_the_control_link_to_another_address() {
+    let mut fixture = Fixture::new().await;
+    let mut old = fixture.accept(SHARDS, &[None, Some(0), Some(1)]).await;
+    fixture.port_of_two = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = fixture.port_of_two.local_addr().expect("bound");
+    fixture.one.set_address(NodeId(2), &address.to_string());
+    old.remove(&None);
+    let mut new = fixture.accept(SHARDS, &[None, Some(0), Some(1)]).await;
+    fixture.one.send(bulk(1, 2, 1));
+    assert_eq!(
+        next_shard(new.get_mut(&Some(1)).expect("accepted")).await,
+        1
+    );
 }

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::handshake::read_frame;
 use super::stream::Stream;
-use super::tests::{datagram, soon, Fixture};
+use super::tests::{datagram, soon, Fixture, SHARDS, TO_ONE};
 use super::{tls, Identity, PeerTls};
 use crate::server::event::Event;
 
@@ -32,7 +32,8 @@ async fn forward_hello(from: &mut Stream, to: &mut Stream, keeps_offer: bool) {
 }
 
 async fn dial(two: &Identity, mut stream: Stream) -> io::Result<()> {
-    soon(two.dial_handshake(&mut stream, NodeId(1), false)).await
+    let dialed = soon(two.dial_handshake(&mut stream, TO_ONE, SHARDS)).await;
+    dialed.map(drop)
 }
 
 fn assert_refused(result: io::Result<()>, cause: &str) {
@@ -64,7 +65,7 @@ async fn a_relay_can_read_the_payload_only_without_tls() {
         let sending = async {
             fixture
                 .two
-                .dial_handshake(&mut stream, NodeId(1), false)
+                .dial_handshake(&mut stream, TO_ONE, SHARDS)
                 .await
                 .expect("authenticated");
             stream
@@ -146,7 +147,7 @@ async fn required_refuses_a_peer_without_tls_at_either_end() {
         let [mut one, two] = modes.map(|tls| Identity { tls, ..two.clone() });
         one.node = NodeId(1);
         let (dialed, mut accepted) = pair().await;
-        let accepting = async move { one.accept_handshake(&mut accepted).await.map(drop) };
+        let accepting = async move { one.accept_handshake(&mut accepted, SHARDS).await.map(drop) };
         let (mut strict, mut other) = tokio::join!(accepting, dial(&two, dialed));
         if two.tls == PeerTls::Required {
             (strict, other) = (other, strict);
