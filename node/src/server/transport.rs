@@ -181,10 +181,22 @@ impl Transport {
         self.try_read_buf(&mut buffer)
     }
 
+    fn try_read_plain(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
+        let space = buffer.chunk_mut().len();
+        let size = self.tcp.try_read_buf(buffer)?;
+        if (1..space).contains(&size) {
+            // A short read has emptied the socket, so clearing its readiness saves the read that would fail. This thread
+            // also polls for events, so it cannot miss the one for later bytes.
+            let would_block = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
+            let _ = self.tcp.try_io(Interest::READABLE, would_block);
+        }
+        Ok(size)
+    }
+
     /// Reads into the free space of a buffer. After `WouldBlock`, wait with [`readable`](Self::readable).
     pub fn try_read_buf(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
         let Some(tls) = &self.tls else {
-            return self.tcp.try_read_buf(buffer);
+            return self.try_read_plain(buffer);
         };
         let (mut size, mut ciphertext) = (0, 0);
         self.may_hold_plaintext.set(true);
