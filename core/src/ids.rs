@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub use crate::legacy::ids::*;
+use std::cmp::Ordering;
 use std::fmt;
 
 /// A shard of one broker. The last one hosts the metadata log, and the others host partitions.
@@ -72,12 +73,30 @@ impl fmt::Debug for Uuid {
 }
 
 /// A partition, identified by its topic's id. The gateway resolves names to these.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionId {
     /// The topic's id.
     pub topic: Uuid,
     /// Partition index, from 0.
     pub index: u32,
+}
+
+/// By topic, and then by index.
+impl Ord for PartitionId {
+    #[inline]
+    fn cmp(&self, other: &PartitionId) -> Ordering {
+        // Every table of a shard compares these, and equality of ids is much cheaper than their order.
+        match self.topic == other.topic {
+            true => self.index.cmp(&other.index),
+            false => self.topic.cmp(&other.topic),
+        }
+    }
+}
+
+impl PartialOrd for PartitionId {
+    fn partial_cmp(&self, other: &PartitionId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// An in-flight request as other shards know it: the shard that its client is connected to, and its token there.

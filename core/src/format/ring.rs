@@ -403,7 +403,7 @@ impl Ring {
         let mut pieces = Vec::with_capacity(frames.len() + 2);
         pieces.push(Bytes::copy_from_slice(&header.encode()));
         pieces.extend(frames);
-        pieces.push(Bytes::from(vec![0; padding as usize]));
+        pieces.push(Bytes::from_static(&[0; PAGE as usize]).slice(..padding as usize));
         self.hold(&header, page, spec.written_ms);
         (header.seq, pieces)
     }

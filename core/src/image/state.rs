@@ -356,8 +356,10 @@ impl Image {
     /// A partition.
     pub fn partition(&self, id: PartitionId) -> Option<&PartitionState> {
         let ranges = &self.topics.get(&id.topic)?.ranges;
-        ranges
-            .get(ranges.partition_point(|it| it.end() <= id.index))
+        // With several brokers neighbours differ, so each range usually has one partition.
+        let own = ranges.get(id.index as usize);
+        own.filter(|it| it.first == id.index)
+            .or_else(|| ranges.get(ranges.partition_point(|it| it.end() <= id.index)))
             .map(|it| &it.state)
     }
 

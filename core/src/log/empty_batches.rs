@@ -42,7 +42,7 @@ impl Prefix<'_> {
     /// that is needed and not cached. The caller then loads that page and calls again.
     pub fn skip_empty(&self, mut offset: i64) -> i64 {
         let log = self.log;
-        if offset < log.log_start {
+        if !(log.log_start..self.end).contains(&offset) {
             return offset;
         }
         let is_skipped =

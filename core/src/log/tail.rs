@@ -61,7 +61,12 @@ impl Tail {
 
     /// The number of batches that end at or before `offset`.
     pub fn count_up_to(&self, offset: i64) -> usize {
-        self.batches.partition_point(|it| it.row.next <= offset)
+        let ends_before = |it: &TailBatch| it.row.next <= offset;
+        // Most offsets are at the end, where a binary search would visit batches that have left the CPU's cache.
+        match self.batches.iter().rev().take(3).position(ends_before) {
+            Some(later) => self.batches.len() - later,
+            None => self.batches.partition_point(ends_before),
+        }
     }
 
     pub fn push(&mut self, batch: TailBatch) {

@@ -10,6 +10,7 @@ use crate::error_code::ErrorCode;
 use crate::format::frame::{Frame, JournalRecord};
 use crate::ids::{NodeId, PartitionId};
 use crate::log::{Committed, Log, OffsetRange, ValidatedBatch};
+use crate::metadata::METADATA;
 use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;
 
@@ -94,7 +95,14 @@ impl Storage {
     /// Takes a follower's durable end or the leader's high watermark, each limited to the prefix that both logs are
     /// known to share. A watermark of another epoch is ignored.
     pub fn receive_watermark(&mut self, id: PartitionId, from: NodeId, watermark: Watermark) {
-        self.change_replica(id, |replica| replica.receive_watermark(from, watermark));
+        let Some(replica) = self.replicas.get_mut(&id) else {
+            return;
+        };
+        let moved = replica.receive_watermark(from, watermark);
+        // Nothing follows for a partition's leader until its slowest follower has reported.
+        if moved || replica.leader_epoch() < 0 || id == METADATA {
+            self.change_replica(id, |_| moved);
+        }
     }
 
     /// Records the start of the current leader epoch in the journal.
