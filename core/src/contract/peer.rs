@@ -212,6 +212,8 @@ schema! {
         positions: Vec<LogPosition>;
         /// Logs of which more is durable.
         progress: Vec<Progress>;
+        /// New high watermarks may wait for the next batches or keepalive. Sent from feature level 4 on.
+        may_delay_watermarks: bool, tag(0);
     }
 
     /// Where a follower's log ends.

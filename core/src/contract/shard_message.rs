@@ -133,6 +133,8 @@ pub enum ShardMessage {
     QuotaUsed(QuotaUse),
     /// The owner's reply, if the clients of other shards have used the bucket too: when it is full again.
     QuotaLevel(Arc<QuotaBucket>, Instant),
+    /// From the metadata shard: the broker has begun to hand over its leaderships.
+    HandingOver,
 }
 
 /// See [`ShardMessage::QuotaUsed`].

@@ -8,8 +8,9 @@ use crate::contract::peer::*;
 use crate::contract::ShardEvent;
 use crate::ids::PartitionId;
 use crate::image::ThrottleKeys;
+use crate::log::Log;
 use crate::metadata::METADATA;
-use crate::partition::Watermark;
+use crate::partition::{Replica, Watermark};
 use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
 use crate::time::Instant;
 use crate::timers::Timers;
@@ -17,7 +18,7 @@ use crate::turn::Turn;
 
 /// An idle session speaks so often, ms: only the next datagram shows that one was lost.
 pub const KEEPALIVE_MS: u64 = 200;
-/// And so often, once it has had nothing to say for as long: each keepalive wakes six threads.
+/// And so often, once it has had nothing to say for as long: each keepalive wakes both shards.
 const QUIET_MS: u64 = 1_000;
 /// A session in which nothing is heard for so long is over, ms. Losses show sooner, by the answer to a keepalive. An answer that
 /// takes longer than this on the wire would be asked for again and again, and never be taken.
@@ -27,6 +28,12 @@ const RETRY_MS: u64 = 250;
 /// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
 /// keeps it from being freed.
 const SPACE_RETRY_MS: u64 = 1_000;
+/// Up to this size, the datagrams around a response cost more than its batches.
+const SMALL_RESPONSE_BYTES: usize = 32 << 10;
+/// After a consumer's fetch, a follower wants each high watermark at once for so long, ms.
+const CONSUMER_MS: u64 = 60_000;
+/// The feature level from which followers let high watermarks wait.
+const DELAYED_WATERMARKS_SINCE: i16 = 4;
 
 /// A partition that is followed.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +72,8 @@ struct Session {
     watermarks: Vec<LeaderWatermark>,
     /// The first answer has found no room in this turn.
     lacks_space: bool,
+    /// Whether the last response with batches [`is_small`].
+    has_small_response: bool,
 }
 
 impl Session {
@@ -89,6 +98,77 @@ impl Session {
     fn restart(&mut self, turn: &Turn, numbers: &mut u64) {
         *self = Session::new(turn, numbers, std::mem::take(&mut self.partitions));
     }
+
+    /// Whether the next positions wait for the sync of the last response, so that one datagram carries them with their
+    /// progress. They do not wait behind a second journal block, and they delay no other progress.
+    fn awaits_sync(&self, storage: &Storage, followed: &BTreeMap<PartitionId, Followed>) -> bool {
+        let log = |id: &PartitionId| storage.replica(*id).map(Replica::log);
+        let is_unsynced = |id| log(id).is_some_and(|it| it.durable_end() < it.end());
+        let is_reported = |id| {
+            let reported = followed.get(id).map(|it| it.reported);
+            reported == log(id).map(|it| progress_of(storage, it))
+        };
+        self.has_small_response
+            && !storage.has_queued_block()
+            && !self.to_ask.is_empty()
+            && self.to_ask.iter().all(is_unsynced)
+            && self.to_report.iter().all(is_reported)
+    }
+
+    /// Adds the positions that are due, and the progress that has changed.
+    fn add_news(
+        &mut self,
+        pull: &mut Pull,
+        storage: &Storage,
+        leader: Address,
+        followed: &mut BTreeMap<PartitionId, Followed>,
+        counts: bool,
+    ) {
+        let to_ask = std::mem::take(&mut self.to_ask);
+        for &id in to_ask.union(&std::mem::take(&mut self.to_report)) {
+            let followed = followed.get_mut(&id).filter(|it| it.leader == leader);
+            let (Some(followed), Some(log)) = (followed, storage.replica(id).map(Replica::log))
+            else {
+                pull.positions.push(LogPosition {
+                    id,
+                    leader_epoch: -1,
+                    ..LogPosition::default()
+                });
+                continue;
+            };
+            let mut progress = progress_of(storage, log);
+            if !counts {
+                progress.end = 0;
+            }
+            let asks = to_ask.contains(&id);
+            pull.positions
+                .extend(asks.then(|| position_of(log, followed.epoch)));
+            pull.progress.extend(
+                (std::mem::replace(&mut followed.reported, progress) != progress || asks)
+                    .then_some(progress),
+            );
+        }
+    }
+}
+
+/// Whether it pays to save datagrams after this response. After a large one, the next batches must overlap the sync, and
+/// the high watermark must free the journal. Every broker waits to apply the metadata, so that never counts as small.
+fn is_small(response: &[Continuation]) -> bool {
+    let batches = response.iter().flat_map(|it| &it.batches);
+    response.iter().all(|it| it.position.id != METADATA)
+        && batches.map(|it| it.len()).sum::<usize>() <= SMALL_RESPONSE_BYTES
+}
+
+/// What is durable of this log.
+pub fn progress_of(storage: &Storage, log: &Log) -> Progress {
+    Progress {
+        id: log.id(),
+        start: log.start(),
+        end: planted!(log, ProgressBeforeSync => log.end(), else log.durable_end()),
+        is_unfit: storage.is_log_unhealthy(log),
+        is_faulty: storage.is_log_faulty(log),
+        cleaned_to: log.durable_cleaned_to(),
+    }
 }
 
 /// What is tried again.
@@ -110,9 +190,16 @@ pub struct Fetcher {
     /// Those that have learned their leader's from an answer, which may wait for room too.
     restarted: BTreeSet<PartitionId>,
     throttle: Throttle,
+    /// A consumer has recently read a replica that this shard follows, and may do so until then.
+    has_consumers_until: Instant,
 }
 
 impl Fetcher {
+    /// See [`super::Replication::consumer_fetched`].
+    pub fn consumer_fetched(&mut self, now: Instant) {
+        self.has_consumers_until = now.plus_millis(CONSUMER_MS);
+    }
+
     /// This replica follows that leader in that epoch, or nobody.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, wanted: Option<(Address, i32)>) {
         if self.partitions.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
@@ -163,6 +250,7 @@ impl Fetcher {
             (session.expected.max(pulled.sequence + 1), turn.now.mono);
         if !pulled.continuations.is_empty() {
             (session.has_asked, session.answered_at) = (false, turn.now.mono);
+            session.has_small_response = is_small(&pulled.continuations);
         }
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
@@ -297,13 +385,18 @@ impl Fetcher {
         turn: &Turn,
         storage: &Storage,
         id: PartitionId,
+        replica: Option<&Replica>,
     ) -> Option<ReplicaUpdate> {
-        self.session_of(id)?.to_report.insert(id);
-        let (followed, replica) = (self.partitions.get(&id)?, storage.replica(id)?);
+        let followed = self.partitions.get(&id)?;
+        self.sessions
+            .get_mut(&followed.leader)?
+            .to_report
+            .insert(id);
+        let replica = replica?;
         let own = replica.log().start().max(replica.log().pending_start());
         // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
         let start = match id != METADATA
-            && storage.is_unhealthy(id)
+            && storage.is_log_unhealthy(replica.log())
             && !planted!(turn, FullFollowerDeletesEarly)
         {
             true => followed.start.min(replica.high_watermark()),
@@ -324,54 +417,24 @@ impl Fetcher {
     /// Tell each leader what is new. A replica that `counts` for nothing says that nothing is durable.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
         let now = turn.now.mono;
+        let may_delay_watermarks =
+            self.has_consumers_until <= now && turn.image.level() >= DELAYED_WATERMARKS_SINCE;
         for (leader, session) in &mut self.sessions {
             let silence_ms = planted!(turn, SlowSessionRestart => 5_000, else SILENCE_MS);
             if session.heard_at.plus_millis(silence_ms) <= now {
                 session.restart(turn, &mut self.numbers);
             }
+            if now < session.keepalive_at() && session.awaits_sync(storage, &self.partitions) {
+                continue;
+            }
             let mut pull = Pull {
                 session: session.number,
                 sequence: session.sent,
                 wants_batches: !session.has_asked && session.answers.is_empty(),
+                may_delay_watermarks: session.has_small_response && may_delay_watermarks,
                 ..Pull::default()
             };
-            let (to_ask, to_report) = (
-                std::mem::take(&mut session.to_ask),
-                std::mem::take(&mut session.to_report),
-            );
-            for &id in to_ask.union(&to_report) {
-                let followed = self
-                    .partitions
-                    .get_mut(&id)
-                    .filter(|it| it.leader == *leader);
-                let (Some(followed), Some(log)) =
-                    (followed, storage.replica(id).map(|it| it.log()))
-                else {
-                    pull.positions.push(LogPosition {
-                        id,
-                        leader_epoch: -1,
-                        ..LogPosition::default()
-                    });
-                    continue;
-                };
-                let durable =
-                    planted!(turn, ProgressBeforeSync => log.end(), else log.durable_end());
-                let progress = Progress {
-                    id,
-                    start: log.start(),
-                    end: if counts { durable } else { 0 },
-                    is_unfit: storage.is_unhealthy(id),
-                    is_faulty: storage.is_faulty(id),
-                    cleaned_to: log.durable_cleaned_to(),
-                };
-                let asks = to_ask.contains(&id);
-                pull.positions
-                    .extend(asks.then(|| position_of(log, followed.epoch)));
-                pull.progress.extend(
-                    (std::mem::replace(&mut followed.reported, progress) != progress || asks)
-                        .then_some(progress),
-                );
-            }
+            session.add_news(&mut pull, storage, *leader, &mut self.partitions, counts);
             let has_news =
                 pull.wants_batches || !pull.positions.is_empty() || !pull.progress.is_empty();
             if has_news {

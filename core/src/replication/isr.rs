@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::fetcher::progress_of;
 use super::health;
 use super::server::Server;
 use super::throttle::is_throttled;
@@ -151,8 +152,8 @@ impl InSync {
         back.flat_map(|(_, ids)| std::mem::take(ids)).collect()
     }
 
-    fn await_fenced(&mut self, turn: &Turn, id: PartitionId) {
-        let Some(state) = turn.image.partition(id) else {
+    fn await_fenced(&mut self, turn: &Turn, id: PartitionId, state: Option<&PartitionState>) {
+        let Some(state) = state else {
             return self.fenced.values_mut().for_each(|ids| _ = ids.remove(&id));
         };
         for node in state.replicas.iter().filter(|it| !state.isr.contains(it)) {
@@ -177,11 +178,13 @@ impl InSync {
         storage: &Storage,
         server: &Server,
         id: PartitionId,
+        replica: Option<&Replica>,
     ) -> Option<NodeId> {
-        self.await_fenced(turn, id);
+        let state = turn.image.partition(id);
+        self.await_fenced(turn, id, state);
         let mut watch = self.watch(storage, id);
-        let led = storage.replica(id).filter(|it| it.leader_epoch() >= 0);
-        let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {
+        let led = replica.filter(|it| it.leader_epoch() >= 0);
+        let (Some(replica), Some(state)) = (led, state) else {
             let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));
             self.answers.extend(watch.deletes.into_iter().map(unknown));
             self.gave_way.remove(&id);
@@ -190,18 +193,16 @@ impl InSync {
         self.gave_way
             .extend(may_have_given_way(turn, id, state).map(|it| (id, it)));
         let (log, me) = (replica.log(), turn.config.node);
-        let start = log.start();
-        let own = |end| Progress {
-            id,
-            start,
-            end,
-            is_unfit: storage.is_unhealthy(id),
-            is_faulty: storage.is_faulty(id),
-            cleaned_to: 0,
-        };
-        let progress = |node| match node == me {
-            true => Some(own(log.counted_end())),
-            false => server.progress(turn, storage, node, id),
+        let durable = progress_of(storage, log);
+        let own = |end| Progress { end, ..durable };
+        // The rules below ask for each follower several times.
+        let followers = state.isr.iter().filter(|it| **it != me);
+        let in_sync =
+            Vec::from_iter(followers.map(|it| (*it, server.progress(turn, replica, *it))));
+        let progress = |node| match in_sync.iter().find(|it| it.0 == node) {
+            Some((_, progress)) => *progress,
+            None if node == me => Some(own(log.counted_end())),
+            None => server.progress(turn, replica, node),
         };
         let lacks = |wanted: Progress| {
             let mut counted = [me]
@@ -239,17 +240,14 @@ impl InSync {
             }
             self.to_send.extend(watch.proposal);
         }
-        self.keep(turn, replica, watch);
+        self.keep(turn, replica, state, watch);
         counts.filter(|_| !planted!(turn, ProposedReplicaNotCounted))
     }
 
     /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
-    fn keep(&mut self, turn: &Turn, replica: &Replica, mut watch: Watch) {
+    fn keep(&mut self, turn: &Turn, replica: &Replica, state: &PartitionState, mut watch: Watch) {
         let id = replica.log().id();
-        let state = turn
-            .image
-            .partition(id)
-            .filter(|it| is_in_the_way(turn, replica, it));
+        let state = Some(state).filter(|it| is_in_the_way(turn, replica, it));
         let since = watch.in_the_way_since.unwrap_or(self.sweeps);
         watch.in_the_way_since = state.map(|_| since);
         if watch.proposal.is_none() && self.sweeps > since + LAG_SWEEPS {

@@ -6,6 +6,10 @@
 //!
 //! A leader sends batches before it has synced them, and a follower asks for more before it has synced the last. Only
 //! durable ends count for a commit, and only as far as the leader has verified that the follower's log matches its own.
+//!
+//! A small commit costs two datagrams for each follower: the batches, and the follower's position with its progress.
+//! The new high watermark travels with the next batches, or with the response to the next keepalive.
+//!
 //! See "Replication rules" in `docs/architecture.md`.
 
 mod copies;
@@ -66,6 +70,12 @@ impl Replication {
         self.quorum = Some(quorum);
     }
 
+    /// The broker's leaderships are about to end. Followers get each high watermark at once from now on, because they
+    /// ignore one of an epoch that is over.
+    pub fn hand_over(&mut self) {
+        self.server.hand_over();
+    }
+
     /// The broker stops: nothing more is fetched or served.
     pub fn stop(&mut self) {
         (self.fetcher, self.server, self.is_stopped) =
@@ -80,7 +90,7 @@ impl Replication {
         node: NodeId,
         id: PartitionId,
     ) -> Option<i64> {
-        Some(self.server.progress(turn, storage, node, id)?.end)
+        Some(self.server.progress(turn, storage.replica(id)?, node)?.end)
     }
 
     /// This shard, once it takes part.
@@ -126,6 +136,11 @@ impl Replication {
             }
         }
         None
+    }
+
+    /// A consumer has fetched from a replica that this shard follows.
+    pub fn consumer_fetched(&mut self, now: Instant) {
+        self.fetcher.consumer_fetched(now);
     }
 
     /// The partition that this operation reads.
@@ -204,12 +219,13 @@ impl Replication {
 
     /// What follows for this replica, in order: one that is proposed counts before the high watermark can pass it.
     pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
-        let mut learned = self.server.poll(turn, storage, id);
+        let replica = storage.replica(id);
+        let mut learned = replica.map_or(Vec::new(), |it| self.server.poll(turn, it));
         if id != METADATA {
-            let proposed = self.in_sync.poll(turn, storage, &self.server, id);
+            let proposed = self.in_sync.poll(turn, storage, &self.server, id, replica);
             learned.splice(..0, proposed.map(ReplicaUpdate::Proposed));
         }
-        learned.extend(self.fetcher.poll(turn, storage, id));
+        learned.extend(self.fetcher.poll(turn, storage, id, replica));
         learned
     }
 

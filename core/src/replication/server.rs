@@ -112,9 +112,20 @@ struct Session {
     answers: Vec<Continuation>,
     response_bytes: usize,
     watermarks: Vec<LeaderWatermark>,
+    /// The follower needs some of `watermarks` now.
+    has_urgent_watermark: bool,
+    /// See [`Pull::may_delay_watermarks`].
+    may_delay_watermarks: bool,
 }
 
 impl Session {
+    /// Whether the watermarks need a datagram of their own. A follower that wants no batches may lack journal space.
+    fn owes_watermarks(&self, is_handing_over: bool) -> bool {
+        let may_wait =
+            self.may_delay_watermarks && self.wants_batches && !self.has_urgent_watermark;
+        !self.watermarks.is_empty() && (is_handing_over || !may_wait)
+    }
+
     fn push(&mut self, answer: Continuation) {
         self.response_bytes +=
             size_of::<Continuation>() + answer.batches.iter().map(|it| it.len()).sum::<usize>();
@@ -161,6 +172,7 @@ pub struct Server {
     reads: BTreeMap<OpId, Reading>,
     heard: Vec<PartitionId>,
     throttle: Throttle,
+    is_handing_over: bool,
 }
 
 /// The shard that has this partition in the registered process of a broker.
@@ -173,7 +185,28 @@ pub fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address>
     })
 }
 
+/// Whether a follower needs this watermark at once, even if it lets watermarks wait.
+fn is_urgent(
+    leader: &Replica,
+    follower: NodeId,
+    old: LeaderWatermark,
+    new: LeaderWatermark,
+) -> bool {
+    let others = leader.counted();
+    // A successor below the min ISR commits nothing, so consumers would see only what it has heard from this leader.
+    let is_at_min_isr = others.len() < leader.log().config().min_isr as usize;
+    // A follower that stops leaves the ISR first, and should keep no uncommitted tail.
+    let is_in_sync = others.iter().any(|it| it.0 == follower);
+    let offset = new.offset;
+    let differs_in_offset_only = LeaderWatermark { offset, ..old } == new;
+    is_at_min_isr || !is_in_sync || !differs_in_offset_only
+}
+
 impl Server {
+    pub fn hand_over(&mut self) {
+        self.is_handing_over = true;
+    }
+
     pub fn receive(&mut self, turn: &mut Turn, from: Address, me: Address, pull: Pull) {
         let session = self.sessions.entry(from).or_default();
         if pull.session > session.number {
@@ -197,6 +230,7 @@ impl Server {
         }
         session.expected += 1;
         session.wants_batches |= pull.wants_batches;
+        session.may_delay_watermarks = pull.may_delay_watermarks;
         for position in pull.positions {
             let state = session.partitions.entry(position.id).or_default();
             if state.position.leader_epoch != position.leader_epoch
@@ -227,13 +261,8 @@ impl Server {
     }
 
     /// What the registered process of a broker holds durably of a topic's partition, as it is led here.
-    pub fn progress(
-        &self,
-        turn: &Turn,
-        storage: &Storage,
-        node: NodeId,
-        id: PartitionId,
-    ) -> Option<Progress> {
+    pub fn progress(&self, turn: &Turn, replica: &Replica, node: NodeId) -> Option<Progress> {
+        let id = replica.log().id();
         let former = self
             .sessions
             .keys()
@@ -244,38 +273,37 @@ impl Server {
             .get(&former.copied().or(registered(turn, node, id))?)?
             .partitions
             .get(&id)?;
-        state.log(storage.replica(id)).and(state.verified())
+        state.log(Some(replica)).and(state.verified())
     }
 
     /// How far all replicas of a partition that is led here have compacted, if that is further than its log knows.
-    fn cleaned_by_all(&self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<i64> {
-        let log = storage
-            .replica(id)
-            .map(Replica::log)
-            .filter(|it| it.config().compacts)?;
+    fn cleaned_by_all(&self, turn: &Turn, replica: &Replica) -> Option<i64> {
+        let log = Some(replica.log()).filter(|it| it.config().compacts)?;
         let others = turn
             .image
-            .partition(id)?
+            .partition(log.id())?
             .replicas
             .iter()
             .filter(|it| **it != turn.config.node);
         let each = others.map(|node| {
-            self.progress(turn, storage, *node, id)
+            self.progress(turn, replica, *node)
                 .map_or(0, |it| it.cleaned_to)
         });
         Some(each.fold(log.durable_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
     }
 
     /// This replica has changed, or what is known of its followers.
-    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
-        let cleaned = self.cleaned_by_all(turn, storage, id);
+    pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
+        let (id, cleaned) = (replica.log().id(), self.cleaned_by_all(turn, replica));
         let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
+        if replica.leader_epoch() < 0 {
+            return learned;
+        }
         for (follower, session) in &mut self.sessions {
             let Some(state) = session.partitions.get_mut(&id) else {
                 continue;
             };
-            let (Some(log), Some(replica)) = (state.log(storage.replica(id)), storage.replica(id))
-            else {
+            let Some(log) = state.log(Some(replica)) else {
                 continue;
             };
             state.has_matched = state.has_matched || is_match(&judge(log, state.position, false));
@@ -309,19 +337,16 @@ impl Server {
                     .min(log.cleaned_to()),
                 offset,
             };
-            session.watermarks.extend(
-                (std::mem::replace(&mut state.reported, watermark) != watermark)
-                    .then_some(watermark),
-            );
+            let reported = std::mem::replace(&mut state.reported, watermark);
+            session
+                .watermarks
+                .extend((reported != watermark).then_some(watermark));
+            session.has_urgent_watermark |= is_urgent(replica, follower.node, reported, watermark);
+            let counted = replica.counted().iter().find(|it| it.0 == follower.node);
             // What a former process has said may be of a folder that is gone.
             let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
             let offset = progress.end.min(log.end());
-            if counts
-                && replica
-                    .counted()
-                    .iter()
-                    .any(|(node, end)| *node == follower.node && *end < offset)
-            {
+            if counts && counted.is_some_and(|(_, end)| *end < offset) {
                 learned.push(ReplicaUpdate::Watermark(
                     follower.node,
                     Watermark { epoch, offset },
@@ -379,8 +404,7 @@ impl Server {
             let mut pulled = Pulled {
                 session: session.number,
                 sequence: session.sent,
-                continuations: Vec::new(),
-                watermarks: std::mem::take(&mut session.watermarks),
+                ..Pulled::default()
             };
             if session.wants_batches && !session.answers.is_empty() {
                 self.throttle.charge(turn, follower.node, &session.answers);
@@ -390,10 +414,11 @@ impl Server {
                 }
                 (session.wants_batches, session.response_bytes) = (false, 0);
             }
-            let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at;
-            if !session.is_broken
-                && (is_owed || !pulled.continuations.is_empty() || !pulled.watermarks.is_empty())
-            {
+            let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at
+                || session.owes_watermarks(self.is_handing_over);
+            if !session.is_broken && (is_owed || !pulled.continuations.is_empty()) {
+                pulled.watermarks = std::mem::take(&mut session.watermarks);
+                session.has_urgent_watermark = false;
                 (session.sent, session.sent_at) = (session.sent + 1, now);
                 turn.send(me, *follower, PeerMessage::Pulled(pulled));
             }

@@ -59,7 +59,10 @@ impl Shard {
             }
             Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
             Input::HandOver => match &mut self.member {
-                Some(member) => member.hand_over(turn),
+                Some(member) => {
+                    turn.broadcast(&ShardMessage::HandingOver);
+                    member.hand_over(turn)
+                }
                 None => out.notes.push(ShardEvent::HandedOver),
             },
             Input::Shutdown => {
@@ -187,6 +190,7 @@ impl Shard {
             ShardMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
             ShardMessage::QuotaUsed(used) => self.gateway.quota_used(turn, from, used),
             ShardMessage::QuotaLevel(bucket, full_at) => self.gateway.quota_level(bucket, full_at),
+            ShardMessage::HandingOver => self.replication.hand_over(),
             ShardMessage::BeginJournal => self.storage.begin_journal(),
             ShardMessage::Published {
                 first,

@@ -2,15 +2,34 @@
 
 use super::{turn, Shard};
 use crate::api::{Request, Response};
+use crate::batch::HEADER_LEN;
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
+use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requests};
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
+
+/// The partitions whose commits must wake a fetch that waits for `enough` bytes. If one batch is enough and is there,
+/// this round ends the wait, and watching hundreds of partitions would cost more than reading them.
+fn watched_partitions(
+    storage: &Storage,
+    parts: &[(u32, PartitionId, PartitionRequest)],
+    enough: u64,
+) -> Vec<PartitionId> {
+    let has_batch = |(_, id, what): &(u32, PartitionId, PartitionRequest)| {
+        let end = storage.replica(*id).map(Replica::high_watermark);
+        matches!(what, PartitionRequest::Fetch(it) if Some(it.fetch_offset) < end)
+    };
+    match enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
+        true => Vec::new(),
+        false => parts.iter().map(|(_, id, _)| *id).collect(),
+    }
+}
 
 impl Shard {
     /// Takes a request from a gateway. It waits if it was routed by newer metadata than this shard has.
@@ -53,8 +72,8 @@ impl Shard {
                 interest,
             } => {
                 if let Some(enough) = interest {
-                    let ids = parts.iter().map(|(_, id, _)| *id).collect();
                     let storage = &self.storage;
+                    let ids = watched_partitions(storage, &parts, enough);
                     let hidden = |id| {
                         storage
                             .replica(id)
@@ -123,7 +142,12 @@ impl Shard {
             PartitionRequest::Delete(offset) => {
                 self.run_or_block(now, Blocked::DeleteRecords { at, id, offset }, out)
             }
-            PartitionRequest::Fetch(fetch) => self.requests.fetch(turn, at, fetch, replica),
+            PartitionRequest::Fetch(fetch) => {
+                if replica.is_follower() {
+                    self.replication.consumer_fetched(now.mono);
+                }
+                self.requests.fetch(turn, at, fetch, replica)
+            }
             PartitionRequest::Offset(query) => self.requests.list_offset(turn, at, replica, query),
             PartitionRequest::Standing => {
                 self.requests

@@ -291,7 +291,7 @@ fn a_pull_is_written_as_it_was_read() {
     let pull: peer::Pull = read_ours(bytes.clone(), 0, Form::Flexible);
     assert_eq!(
         (bytes.len(), pull.positions.len(), pull.progress.len()),
-        (110, 1, 1)
+        (113, 1, 1)
     );
     assert_eq!(
         Writer::new(0, Form::Flexible).apart(|writer| pull.write(writer)),

@@ -5,6 +5,7 @@
 //! `heal`; half a second passes after each, and six after `wait`.
 
 mod blocked_leaders;
+mod commit_cost;
 mod forwarding;
 mod full_disks;
 mod leaving;
@@ -78,10 +79,11 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
             names_itself: true,
             ..Default::default()
         }),
-        "fetch-after-one" => {
+        "fetch" | "fetch-after-one" => {
             let mut request = fetch_request((0, 0), 1, 0);
             request.topics[0].topic.name = TOPIC.into();
-            request.topics[0].partitions[0].last_fetched_epoch = 1;
+            request.topics[0].partitions[0].last_fetched_epoch =
+                if verb == "fetch" { -1 } else { 1 };
             Request::Fetch(request)
         }
         "list-groups" => Request::ListGroups(Default::default()),

@@ -24,6 +24,11 @@ impl Storage {
             .stage(PartitionId::default(), [], Change::Founded);
     }
 
+    /// Whether staged frames wait behind the block in flight.
+    pub fn has_queued_block(&self) -> bool {
+        self.journal.is_writing() && self.journal.has_staged()
+    }
+
     /// Writes the staged frames as one block, unless a block is in flight. This is the group commit: frames gather
     /// during the previous sync, so no linger timer is needed.
     pub(in crate::storage) fn write_block(&mut self, turn: &mut Turn) {

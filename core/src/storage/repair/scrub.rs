@@ -6,7 +6,7 @@ use crate::contract::peer::{Copied, CopyWanted};
 use crate::contract::ShardEvent;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
-use crate::log::{OffsetRange, Verified};
+use crate::log::{Log, OffsetRange, Verified};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::disk_ops::DiskTask;
@@ -19,12 +19,16 @@ const FULL_FOR_MS: u64 = 3_000;
 impl Storage {
     /// Whether another replica should lead, because this one cannot read all its records or will soon refuse batches.
     pub fn is_unhealthy(&self, id: PartitionId) -> bool {
-        let is_damaged = self.replicas.log(&id).is_some_and(|it| {
-            (!it.faulty().is_empty() && !planted!(it, DamagedReplicaKeepsLeading))
-                || (self.write_behind.is_failing(id)
-                    && !planted!(it, UnwritableReplicaKeepsLeading))
-        });
-        is_damaged || self.scrubber.full_until.is_some()
+        let log = self.replicas.log(&id);
+        log.map_or(self.is_out_of_space(), |it| self.is_log_unhealthy(it))
+    }
+
+    /// [`Storage::is_unhealthy`] for a log that the caller has found already.
+    pub(crate) fn is_log_unhealthy(&self, log: &Log) -> bool {
+        let is_failing = self.write_behind.is_failing(log.id());
+        (!log.faulty().is_empty() && !planted!(log, DamagedReplicaKeepsLeading))
+            || (is_failing && !planted!(log, UnwritableReplicaKeepsLeading))
+            || self.is_out_of_space()
     }
 
     /// Whether the disk is full, or was a moment ago. Unlike the events, this does not flap while the shard retries.
@@ -39,11 +43,15 @@ impl Storage {
 
     /// Whether this replica is known to have unreadable records.
     pub fn is_faulty(&self, id: PartitionId) -> bool {
-        self.scrubber.unmarked.contains(&id)
-            || self
-                .replicas
-                .log(&id)
-                .is_some_and(|it| !it.faulty().is_empty())
+        match self.replicas.log(&id) {
+            Some(log) => self.is_log_faulty(log),
+            None => self.scrubber.unmarked.contains(&id),
+        }
+    }
+
+    /// [`Storage::is_faulty`] for a log that the caller has found already.
+    pub(crate) fn is_log_faulty(&self, log: &Log) -> bool {
+        !log.faulty().is_empty() || self.scrubber.unmarked.contains(&log.id())
     }
 
     /// Whether the scrubber is handling a failed read of this log, so that the reader should retry.
