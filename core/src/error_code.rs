@@ -111,10 +111,22 @@ error_codes! {
     DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER";
     /// The producer's epoch is older than the latest.
     InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH";
-    /// Transactional ids are not available here.
+    /// The request does not fit the state of its transaction.
+    InvalidTxnState = 48, "INVALID_TXN_STATE";
+    /// The transactional id is unknown, or has another producer id.
+    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING";
+    /// The timeout is not between 1 and `transaction.max.timeout.ms`.
+    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT";
+    /// The producer's last transaction is still ending.
+    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS";
+    /// The marker comes from a coordinator that has been replaced.
+    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED";
+    /// The client lacks a right on this transactional id, or sends a transactional batch without an id.
     TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED";
     /// There is no authorizer, and so there are no ACLs.
     SecurityDisabled = 54, "SECURITY_DISABLED";
+    /// Another part of the request has failed, so this one was not tried.
+    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED";
     /// A disk error reached this partition.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     /// The broker has no data folder of that path.
@@ -159,8 +171,12 @@ error_codes! {
     GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC";
     /// A record failed validation.
     InvalidRecord = 87, "INVALID_RECORD";
+    /// An open transaction has committed an offset for this partition (KIP-447).
+    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT";
     /// So many changes at once are too many: try again.
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED";
+    /// A newer producer has this transactional id, or the transaction has timed out.
+    ProducerFenced = 90, "PRODUCER_FENCED";
     /// There is no such user.
     ResourceNotFound = 91, "RESOURCE_NOT_FOUND";
     /// A user is named twice.
@@ -177,6 +193,8 @@ error_codes! {
     InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID";
     /// The request is meant for another cluster.
     InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID";
+    /// There is no such transactional id.
+    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND";
     /// A fetch session names topics by id and by name in turn.
     FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR";
     /// The member must give up its partitions and join again (KIP-848).
@@ -191,6 +209,8 @@ error_codes! {
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     /// There are no endpoints of this type.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
+    /// The producer must abort its transaction, and may then go on (KIP-890).
+    TransactionAbortable = 120, "TRANSACTION_ABORTABLE";
     /// It is a voter already.
     DuplicateVoter = 126, "DUPLICATE_VOTER";
     /// It is no voter.

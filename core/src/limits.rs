@@ -84,6 +84,9 @@ pub struct Limits {
     pub through_bytes: u64,
     /// The bytes of groups, members and offsets, beyond which nothing is added. The default holds 2.5 million offsets.
     pub group_bytes: u64,
+    /// The bytes of transactional ids and their partitions at the coordinators. Beyond this, the oldest ids without an
+    /// open transaction expire early.
+    pub transaction_bytes: u64,
     /// The partitions in all fetch sessions, at about 100 bytes each. Beyond this, a new session must evict an unused
     /// one. Kafka counts sessions instead, whatever their size.
     pub session_partitions: u64,
@@ -116,8 +119,10 @@ pub struct Limits {
     /// clock starts after its write, which waits for no sync.
     pub timeout_min_ms: u64,
     /// The producer ids that a shard takes at once, as in Kafka (`ProducerIdsBlock.java`). It is not in
-    /// [`Limits::list`].
+    /// [`Limits::all`].
     pub producer_id_block: i64,
+    /// The producer epoch that no client gets: it gets a new producer id instead. It is not in [`Limits::all`].
+    pub producer_epoch_max: i16,
 }
 
 impl Default for Limits {
@@ -151,6 +156,7 @@ impl Limits {
         tail_bytes: 48 << 20,
         through_bytes: 512 << 10,
         group_bytes: 512 << 20,
+        transaction_bytes: 128 << 20,
         session_partitions: 400_000,
         key_bytes: 256 << 20,
         jobs_per_shard: 8,
@@ -163,6 +169,7 @@ impl Limits {
         pressed_pace_bytes: 16 << 10,
         timeout_min_ms: 5_000,
         producer_id_block: 1_000,
+        producer_epoch_max: i16::MAX,
     };
 
     /// [`Limits::items_per_request`] for this API. `kafka-topics --describe` names every topic and a config or partition
@@ -177,6 +184,13 @@ impl Limits {
     }
 
     /// Every bound with its value, under the name that the manual uses. That is Kafka's name where Kafka has one.
+    pub fn all(&self) -> Vec<(&'static str, u64)> {
+        let mut all = self.list().to_vec();
+        all.push(("max.transaction.bytes", self.transaction_bytes));
+        all
+    }
+
+    /// The first 34 of [`Limits::all`]. The length is part of the type, so a new bound is not added here.
     pub fn list(&self) -> [(&'static str, u64); 34] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
@@ -243,6 +257,7 @@ impl Limits {
             // Less than a few blocks would hold up a shard that has all of the load.
             tail_bytes: self.tail_bytes / shards.min(4),
             group_bytes: self.group_bytes / shards,
+            transaction_bytes: self.transaction_bytes / shards,
             session_partitions: self.session_partitions / shards,
             key_bytes: self.key_bytes / shards,
             ..self

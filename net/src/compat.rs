@@ -147,6 +147,13 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
                 part.error = ErrorCode::LeaderNotAvailable;
             }
         }
+        // Clients of that age take this error for a final one (KAFKA-7296).
+        (Response::TxnOffsetCommit(response), ..=1) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::CoordinatorLoadInProgress) {
+                part.error = ErrorCode::CoordinatorNotAvailable;
+            }
+        }
         (Response::FindCoordinator(response), _) => {
             address.fill(
                 response

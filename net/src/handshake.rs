@@ -4,7 +4,7 @@ use seedlog_core::api::table::{Api, ApiRequest, APIS};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::image::{FEATURE, LEVEL};
+use seedlog_core::image::{FEATURE, LEVEL, TRANSACTIONS_SINCE, TRANSACTION_FEATURE};
 
 /// In a cluster: its level of [`FEATURE`], and the offset of the metadata that says so.
 pub type Finalized = Option<(i16, i64)>;
@@ -48,16 +48,18 @@ fn ranges(error: ErrorCode, apis: &[Api]) -> ApiVersionsResponse {
     }
 }
 
-/// `group.version` 1 is the consumer protocol. Clients before version 4 cannot read a range that begins at 0 (KAFKA-17011).
+/// `group.version` 1 is the consumer protocol, and `transaction.version` 2 that of KIP-890. Clients before version 4
+/// cannot read a range that begins at 0 (KAFKA-17011).
 fn with_features(
     mut response: ApiVersionsResponse,
     version: i16,
     level: Finalized,
 ) -> ApiVersionsResponse {
     let own = level.map(|(level, _)| (FEATURE, 1, LEVEL, level));
-    for (name, min_version, max_version, level) in
-        [("group.version", 0, 1, 1)].into_iter().chain(own)
-    {
+    let has_transactions = level.is_some_and(|(level, _)| level >= TRANSACTIONS_SINCE);
+    let transactions = has_transactions.then_some((TRANSACTION_FEATURE, 0, 2, 2));
+    let features = [Some(("group.version", 0, 1, 1)), own, transactions];
+    for (name, min_version, max_version, level) in features.into_iter().flatten() {
         let supported = SupportedFeature {
             name: name.into(),
             min_version,

@@ -73,17 +73,6 @@ impl Guarded for FindCoordinatorRequest {
     }
 }
 
-fn outcomes(
-    topic: TopicRef,
-    indexes: impl Iterator<Item = i32>,
-    error: ErrorCode,
-) -> TopicOutcomes {
-    let partitions = indexes
-        .map(|index| PartitionOutcome { index, error })
-        .collect();
-    TopicOutcomes { topic, partitions }
-}
-
 impl Guarded for OffsetCommitRequest {
     type Kept = Vec<TopicOutcomes>;
 
@@ -93,7 +82,7 @@ impl Guarded for OffsetCommitRequest {
         }
         Verdict::each(&mut self.topics, |it| {
             let error = rights.require_on_topic(Read, &it.topic, self.by_id).err()?;
-            Some(outcomes(
+            Some(TopicOutcomes::alike(
                 it.topic.clone(),
                 it.partitions.iter().map(|it| it.index),
                 error,
@@ -120,7 +109,7 @@ impl Guarded for OffsetDeleteRequest {
                 name: it.name.clone(),
                 ..TopicRef::default()
             };
-            Some(outcomes(
+            Some(TopicOutcomes::alike(
                 topic,
                 it.partitions.iter().map(|it| it.index),
                 error,

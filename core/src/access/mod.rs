@@ -10,6 +10,7 @@ mod groups;
 mod partitions;
 mod rights;
 mod topics;
+mod transactions;
 
 pub use granted::Granted;
 pub use rights::Rights;

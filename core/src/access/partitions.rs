@@ -49,9 +49,13 @@ impl Guarded for ProduceRequest {
             base_offset: -1,
             ..PartitionProduced::default()
         };
-        // There are no transactions. As in Kafka, that refusal goes before those of topics.
-        if self.has_transactional_batch() {
-            let error = ErrorCode::TransactionalIdAuthorizationFailed;
+        let of_transaction = match &self.transactional_id {
+            _ if !self.has_transactional_batch() => Ok(()),
+            Some(id) => rights.require(Write, AclResourceType::TransactionalId, id),
+            None => Err(ErrorCode::TransactionalIdAuthorizationFailed),
+        };
+        // As in Kafka, this refusal goes before those of topics.
+        if let Err(error) = of_transaction {
             return Verdict::Run(remove(&mut self.topics, |it| {
                 Some(refusal(it, error, failed))
             }));

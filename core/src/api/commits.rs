@@ -198,3 +198,17 @@ schema! {
         topics: Vec<TopicOutcomes>;
     }
 }
+
+impl TopicOutcomes {
+    /// The same outcome for each of these partitions.
+    pub(crate) fn alike(
+        topic: TopicRef,
+        indexes: impl Iterator<Item = i32>,
+        error: ErrorCode,
+    ) -> TopicOutcomes {
+        let partitions = indexes
+            .map(|index| PartitionOutcome { index, error })
+            .collect();
+        TopicOutcomes { topic, partitions }
+    }
+}

@@ -25,7 +25,7 @@ schema! {
         keys: Vec<String>, since(4), kafka("coordinator_keys");
     }
 
-    /// Answer to FindCoordinator. Transactions have no coordinator yet: COORDINATOR_NOT_AVAILABLE.
+    /// Answer to FindCoordinator.
     pub struct FindCoordinatorResponse {
         unused throttle_time_ms: i32, since(1);
         /// The one outcome of older versions. `net` takes it from `coordinators`, and puts it back.

@@ -10,22 +10,26 @@ impl Response {
     }
 }
 
+/// `it.error.topics.error` calls `$found` with the response's own code, and then with that of each topic.
+macro_rules! walk {
+    ($found:ident, $it:ident . error $($rest:tt)*) => {{
+        if $it.error != ErrorCode::None {
+            $found($it.error);
+        }
+        walk!($found, $it $($rest)*)
+    }};
+    ($found:ident, $it:ident . $list:ident $($rest:tt)*) => {
+        for item in &$it.$list {
+            walk!($found, item $($rest)*)
+        }
+    };
+    ($found:ident, $it:ident) => { () };
+}
+
 fn visit_errors(response: &Response, found: &mut impl FnMut(ErrorCode)) {
     macro_rules! visit {
-        ($it:ident . error $($rest:tt)*) => {{
-            if $it.error != ErrorCode::None {
-                found($it.error);
-            }
-            visit!($it $($rest)*)
-        }};
-        ($it:ident . $list:ident $($rest:tt)*) => {
-            for item in &$it.$list {
-                visit!(item $($rest)*)
-            }
-        };
-        ($it:ident) => { () };
+        ($($path:tt)*) => { walk!(found, $($path)*) };
     }
-    // `it.error.topics.error` visits the response's own code, and then that of each topic.
     match response {
         Response::Nothing => {}
         Response::Produce(it) => visit!(it.topics.partitions.error),
@@ -46,6 +50,13 @@ fn visit_errors(response: &Response, found: &mut impl FnMut(ErrorCode)) {
         Response::DeleteRecords(it) => visit!(it.topics.partitions.error),
         Response::InitProducerId(it) => visit!(it.error),
         Response::OffsetForLeaderEpoch(it) => visit!(it.topics.partitions.error),
+        Response::AddPartitionsToTxn(it) => visit!(it.topics.partitions.error),
+        Response::AddOffsetsToTxn(it) => visit!(it.error),
+        Response::EndTxn(it) => visit!(it.error),
+        Response::WriteTxnMarkers(it) => visit!(it.markers.topics.partitions.error),
+        Response::TxnOffsetCommit(it) => visit!(it.topics.partitions.error),
+        Response::DescribeTransactions(it) => visit!(it.transactions.error),
+        Response::ListTransactions(it) => visit!(it.error),
         Response::DescribeAcls(it) => visit!(it.error),
         Response::DescribeConfigs(it) => visit!(it.results.error),
         Response::AlterConfigs(it) => visit!(it.results.error),

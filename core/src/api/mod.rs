@@ -41,6 +41,7 @@ mod replicas;
 pub mod table;
 mod topic_ref;
 mod topics;
+mod transactions;
 
 #[doc(hidden)]
 pub use crate::legacy::api::*;
@@ -66,3 +67,4 @@ pub use replicas::*;
 pub use table::{Request, Response};
 pub use topic_ref::{PerTopic, TopicRef};
 pub use topics::*;
+pub use transactions::*;

@@ -12,7 +12,7 @@ use crate::schema;
 schema! {
     /// Produce.
     pub struct ProduceRequest {
-        /// Transactional id, if any: batches of a transaction are refused with it and without.
+        /// The transactional id. A transactional batch without one is refused.
         transactional_id: Option<String>;
         /// 0, 1 or -1 (all). Others are answered INVALID_REQUIRED_ACKS.
         acks: i16;
@@ -20,6 +20,10 @@ schema! {
         timeout_ms: i32;
         /// Batches may be compressed with zstd (KIP-110).
         zstd_allowed: bool, implied_since(7);
+        /// The client knows TRANSACTION_ABORTABLE.
+        knows_abortable: bool, implied_since(11);
+        /// A transactional batch adds its partition to the transaction (KIP-890).
+        adds_partitions: bool, implied_since(12);
         /// True if a topic id, not a name, is how the client addresses topics.
         by_id: bool, implied_since(13);
         /// Per topic.
@@ -96,8 +100,8 @@ schema! {
 }
 
 impl ProduceRequest {
-    /// Whether a partition's first batch is transactional. Kafka then refuses all partitions
-    /// (`RequestUtils.hasTransactionalRecords`). A transactional id alone refuses nothing.
+    /// Whether a partition's first batch is transactional. The whole request then needs a transactional id and the
+    /// right to it, as in Kafka (`RequestUtils.hasTransactionalRecords`).
     pub(crate) fn has_transactional_batch(&self) -> bool {
         let mut parts = self.topics.iter().flat_map(|topic| &topic.partitions);
         parts.any(|part| {
@@ -122,15 +126,18 @@ per_topic!(TopicProduce: PartitionProduce, TopicProduced: PartitionProduced);
 schema! {
     /// InitProducerId.
     pub struct InitProducerIdRequest {
-        /// Transactional id; transactions are not served yet. An empty one is answered INVALID_REQUEST.
+        /// The transactional id; null for a producer that is only idempotent. An empty one is answered INVALID_REQUEST.
         transactional_id: Option<String>;
-        unused transaction_timeout_ms: i32 = i32::MAX;
+        /// The coordinator aborts a transaction that stays open for so long, in ms. Ignored without an id.
+        transaction_timeout_ms: i32 = i32::MAX;
         /// The producer's current id, -1 for none (KIP-360). With an id that has no epoch, or the reverse, the
         /// answer is INVALID_REQUEST. With both, a producer that is not transactional gets a new id all the
         /// same: librdkafka sends those it had.
         producer_id: i64 = -1, since(3);
         /// The producer's current epoch, -1 for none.
         producer_epoch: i16 = -1, since(3);
+        /// The client knows PRODUCER_FENCED.
+        knows_fenced: bool, implied_since(4);
     }
 
     /// Answer to InitProducerId.

@@ -1,4 +1,4 @@
-//! Builds the response to an admin request that fails as a whole, for a timeout or a missing right.
+//! Builds the response to an admin or transaction request that fails as a whole, for a timeout or a missing right.
 
 use super::acls::*;
 use super::commits::PartitionOutcome;
@@ -9,6 +9,7 @@ use super::quotas::*;
 use super::replicas::*;
 use super::table::{Request, Response};
 use super::topics::*;
+use super::transactions::*;
 use crate::error_code::ErrorCode;
 
 impl Request {
@@ -131,6 +132,42 @@ impl Request {
                 let results = results.collect();
                 Response::AlterUserScramCredentials(AlterUserScramCredentialsResponse { results })
             }
+            _ => self.transaction_refusal(error, why),
+        }
+    }
+
+    /// [`Request::refusal`] for the APIs of transactions.
+    fn transaction_refusal(&self, error: ErrorCode, why: &str) -> Response {
+        match self {
+            Request::AddPartitionsToTxn(request) => {
+                let topics = request.topics.iter().map(|it| it.outcome(error)).collect();
+                Response::AddPartitionsToTxn(AddPartitionsToTxnResponse { topics })
+            }
+            Request::AddOffsetsToTxn(_) => {
+                Response::AddOffsetsToTxn(AddOffsetsToTxnResponse { error })
+            }
+            Request::EndTxn(_) => Response::EndTxn(EndTxnResponse {
+                error,
+                ..EndTxnResponse::default()
+            }),
+            Request::WriteTxnMarkers(request) => {
+                let markers = request.markers.iter().map(|it| it.outcome(error)).collect();
+                Response::WriteTxnMarkers(WriteTxnMarkersResponse { markers })
+            }
+            Request::TxnOffsetCommit(request) => {
+                let topics = request.topics.iter().map(|it| it.outcome(error)).collect();
+                Response::TxnOffsetCommit(TxnOffsetCommitResponse { topics })
+            }
+            Request::DescribeTransactions(request) => {
+                let ids = request.transactional_ids.iter();
+                let transactions = ids.map(|id| DescribedTransaction::failed(id, error));
+                let transactions = transactions.collect();
+                Response::DescribeTransactions(DescribeTransactionsResponse { transactions })
+            }
+            Request::ListTransactions(_) => Response::ListTransactions(ListTransactionsResponse {
+                error,
+                ..ListTransactionsResponse::default()
+            }),
             _ => self.outcome(error, why),
         }
     }

@@ -32,6 +32,16 @@ macro_rules! with_apis {
                 InitProducerId = 22, InitProducerIdRequest -> InitProducerIdResponse, versions(0, 5), flexible_since(2);
                 OffsetForLeaderEpoch = 23, OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse,
                     versions(2, 4), flexible_since(4);
+                // Only Kafka's brokers send the versions from 4 on.
+                AddPartitionsToTxn = 24, AddPartitionsToTxnRequest -> AddPartitionsToTxnResponse,
+                    versions(0, 3), flexible_since(3);
+                AddOffsetsToTxn = 25, AddOffsetsToTxnRequest -> AddOffsetsToTxnResponse,
+                    versions(0, 4), flexible_since(3);
+                EndTxn = 26, EndTxnRequest -> EndTxnResponse, versions(0, 5), flexible_since(3);
+                WriteTxnMarkers = 27, WriteTxnMarkersRequest -> WriteTxnMarkersResponse,
+                    versions(1, 2), flexible_since(1);
+                TxnOffsetCommit = 28, TxnOffsetCommitRequest -> TxnOffsetCommitResponse,
+                    versions(0, 5), flexible_since(3);
                 DescribeAcls = 29, DescribeAclsRequest -> DescribeAclsResponse, versions(1, 3), flexible_since(2);
                 CreateAcls = 30, CreateAclsRequest -> CreateAclsResponse, versions(1, 3), flexible_since(2);
                 DeleteAcls = 31, DeleteAclsRequest -> DeleteAclsResponse, versions(1, 3), flexible_since(2);
@@ -77,6 +87,10 @@ macro_rules! with_apis {
                     versions(0, 0), flexible_since(0);
                 UnregisterBroker = 64, UnregisterBrokerRequest -> UnregisterBrokerResponse,
                     versions(0, 0), flexible_since(0);
+                DescribeTransactions = 65, DescribeTransactionsRequest -> DescribeTransactionsResponse,
+                    versions(0, 0), flexible_since(0);
+                ListTransactions = 66, ListTransactionsRequest -> ListTransactionsResponse,
+                    versions(0, 2), flexible_since(0);
                 ConsumerGroupHeartbeat = 68, ConsumerGroupHeartbeatRequest -> ConsumerGroupHeartbeatResponse,
                     versions(0, 1), flexible_since(0);
                 ConsumerGroupDescribe = 69, ConsumerGroupDescribeRequest -> ConsumerGroupDescribeResponse,

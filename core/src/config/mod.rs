@@ -8,5 +8,5 @@ mod topic_defaults;
 pub use crate::planted::Knobs;
 pub use broker::{check_batch_size, Config};
 pub use listeners::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
-pub use settings::{number, Setting, Settings};
+pub use settings::{boolean, number, Setting, Settings, TRANSACTION_CONNECTION_CHECK};
 pub use topic_defaults::TopicDefaults;

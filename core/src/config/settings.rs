@@ -18,15 +18,24 @@ pub struct Setting {
     pub documentation: &'static str,
 }
 
+/// The name and the meaning of [`Settings::checks_transaction_connections`].
+pub const TRANSACTION_CONNECTION_CHECK: (&str, &str) = (
+    "transaction.connection.check",
+    "Refuse an EndTxn below version 5 if a newer connection has added to the open transaction. Kafka has no such check.",
+);
+
 const INT: u64 = i32::MAX as u64;
 const LONG: u64 = i64::MAX as u64;
 
 macro_rules! settings {
     ($(#[doc = $doc:literal] $field:ident = $name:literal, $default:expr, $range:expr;)*) => {
-        /// The settings of groups, connections, the scrubber and topics.
+        /// The settings of groups, transactions, connections, the scrubber and topics.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct Settings {
             $(#[doc = concat!("`", $name, "`.", $doc)] pub $field: u64,)*
+            /// `transaction.connection.check`. The coordinator refuses an EndTxn below version 5 if a connection that
+            /// was accepted later has added to the open transaction (KAFKA-17754).
+            pub checks_transaction_connections: bool,
             /// The defaults for topics.
             pub topic_defaults: TopicDefaults,
             /// The node has a peer port that asks for no cluster key. Whoever reaches it can act as a broker, so the
@@ -38,6 +47,7 @@ macro_rules! settings {
             /// Kafka's defaults.
             pub const DEFAULT: Settings = Settings {
                 $($field: $default,)*
+                checks_transaction_connections: true,
                 topic_defaults: TopicDefaults::NONE,
                 has_keyless_peer_port: false,
             };
@@ -60,6 +70,9 @@ macro_rules! settings {
             pub fn with(self, name: &str, value: &str) -> Result<Settings, String> {
                 match name {
                     $($name => Ok(Settings { $field: number(name, value, $range)?, ..self }),)*
+                    _ if name == TRANSACTION_CONNECTION_CHECK.0 => {
+                        Ok(Settings { checks_transaction_connections: boolean(name, value)?, ..self })
+                    }
                     _ => Ok(Settings { topic_defaults: self.topic_defaults.with(name, value)?, ..self }),
                 }
             }
@@ -100,6 +113,14 @@ settings! {
     offsets_partitions = "offsets.topic.num.partitions", 50, 1..=10_000;
     /// The segment.bytes of __consumer_offsets when it is created. A start reads about so much of each partition.
     offsets_segment_bytes = "offsets.topic.segment.bytes", 100 << 20, 1_024..=INT;
+    /// The longest transaction.timeout.ms that a producer may ask for.
+    transaction_max_timeout_ms = "transaction.max.timeout.ms", 900_000, 1..=INT;
+    /// How long the coordinator remembers a transactional id that has no open transaction, ms.
+    transactional_id_expiration_ms = "transactional.id.expiration.ms", 604_800_000, 1..=INT;
+    /// Partitions of __transaction_state when it is created. They never change.
+    transaction_partitions = "transaction.state.log.num.partitions", 50, 1..=10_000;
+    /// The segment.bytes of __transaction_state when it is created. A start reads about so much of each partition.
+    transaction_segment_bytes = "transaction.state.log.segment.bytes", 100 << 20, 1_024..=INT;
     /// Bytes of segments that a broker reads in a second at most, to find damage. Kafka has no scrubber.
     scrub_bytes = "log.scrubber.bytes.per.second", 8 << 20, 1..=LONG;
     /// How long it pauses once it has read them all, ms.
@@ -133,6 +154,20 @@ pub fn number(
     let (low, high) = range.into_inner();
     let value = value.escape_debug();
     number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
+}
+
+/// The value of the setting `name`. Kafka reads booleans in any case.
+///
+/// # Errors
+/// A text for the operator that names the setting.
+pub fn boolean(name: &str, value: &str) -> Result<bool, String> {
+    let parsed = value.trim().to_ascii_lowercase().parse();
+    parsed.map_err(|_| {
+        format!(
+            "{name} must be true or false, not '{}'",
+            value.escape_debug()
+        )
+    })
 }
 
 impl Default for Settings {

@@ -7,6 +7,7 @@ pub(crate) mod acls;
 pub mod balancing;
 pub(crate) mod config_keys;
 pub(crate) mod group_config;
+mod internal_topics;
 pub(crate) mod quotas;
 pub(crate) mod quote;
 pub(crate) mod record;
@@ -18,12 +19,14 @@ pub(crate) mod topic_config;
 
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};
 pub use group_config::GroupConfig;
+pub(crate) use internal_topics::is_internal;
+pub use internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 pub use quotas::{QuotaBucket, QuotaKind};
 pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
     DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    UnregisterRecord, FEATURE, LEVEL,
+    TransactionsRecord, UnregisterRecord, FEATURE, LEVEL, TRANSACTIONS_SINCE, TRANSACTION_FEATURE,
 };
 pub use security::{AuthorizerMode, Security, AUTHORIZER_MODE, SUPER_USERS};
 pub use security_records::{
@@ -32,4 +35,4 @@ pub use security_records::{
 };
 pub use state::{fold_name, Image, Topic};
 pub use throttles::ThrottleKeys;
-pub use topic_config::{TopicConfig, OFFSETS_TOPIC};
+pub use topic_config::TopicConfig;

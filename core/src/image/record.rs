@@ -18,11 +18,15 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
-pub const LEVEL: i16 = 4;
+pub const LEVEL: i16 = 5;
+/// The level from which the cluster serves transactions.
+pub const TRANSACTIONS_SINCE: i16 = 5;
 /// The level from which the metadata remembers the leader epochs of deleted topics.
 pub(crate) const DELETED_EPOCH_SINCE: i16 = 4;
 /// The name of the feature whose levels these are.
 pub const FEATURE: &str = "seedlog.version";
+/// Kafka's feature for the protocol of transactions (KIP-890). It follows [`FEATURE`], and cannot be set.
+pub const TRANSACTION_FEATURE: &str = "transaction.version";
 
 schema! {
     /// A broker has started.
@@ -168,6 +172,13 @@ schema! {
     pub struct DeletedEpochRecord {
         /// The highest leader epoch that a partition of a deleted topic had.
         leader_epoch: i32;
+    }
+
+    /// The transaction coordinators have their topic. From now on any log may hold transactions, which older builds
+    /// would misread. They cannot read this record, and so refuse the directory.
+    pub struct TransactionsRecord {
+        /// The topic's id.
+        topic: Uuid;
     }
 
     /// A topic was deleted.
@@ -326,6 +337,7 @@ records! {
     RemoveAcl(AclBinding) = 16, version(1);
     Quota(QuotaRecord) = 17, version(1);
     Authorizer(AuthorizerRecord) = 18, version(1);
+    Transactions(TransactionsRecord) = 19, version(1);
 }
 
 impl Record {
@@ -336,6 +348,7 @@ impl Record {
             Record::Configs(it) => &it.configs,
             Record::Member(it) if !it.listeners.is_empty() => return LISTENERS_SINCE,
             Record::DeletedEpoch(_) => return DELETED_EPOCH_SINCE,
+            Record::Transactions(_) => return TRANSACTIONS_SINCE,
             Record::Credential(_)
             | Record::RemoveCredential(_)
             | Record::SaltKey(_)

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::balancing::{self, is_on};
-use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
+use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use super::record::{DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE};
 use super::security::Security;
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
@@ -37,6 +38,7 @@ pub struct Image {
     level: Option<LevelRecord>,
     next_producer_id: i64,
     deleted_epoch: i32,
+    transactions: Option<TransactionsRecord>,
     topics: BTreeMap<Uuid, Topic>,
     names: BTreeMap<String, Uuid>,
     folded: BTreeMap<String, String>,
@@ -148,6 +150,7 @@ impl Image {
         level: None,
         next_producer_id: 0,
         deleted_epoch: 0,
+        transactions: None,
         topics: BTreeMap::new(),
         names: BTreeMap::new(),
         folded: BTreeMap::new(),
@@ -250,7 +253,7 @@ impl Image {
         topics.find(|it| it.ranges.iter().any(has_replica))
     }
 
-    /// Replicas of `__consumer_offsets`, and of other topics unless `default.replication.factor` is set. Where three
+    /// Replicas of the coordinators' topics, and of other topics unless `default.replication.factor` is set. Where three
     /// controllers wait for their brokers, topics wait too.
     pub fn default_replicas(&self, config: &Config) -> usize {
         self.broker_ids(config)
@@ -293,6 +296,18 @@ impl Image {
     pub fn named(&self, name: &str) -> Option<(Uuid, &Topic)> {
         let id = self.names.get(name)?;
         Some((*id, self.topics.get(id)?))
+    }
+
+    /// The topic of the transaction coordinators, and its id. It is never a user's older topic of the same name.
+    pub fn transactions_topic(&self) -> Option<(Uuid, &Topic)> {
+        let id = self.transactions.as_ref()?.topic;
+        Some((id, self.topics.get(&id)?))
+    }
+
+    /// Whether coordinators keep their state in the topic of this name, or will once it exists.
+    pub(crate) fn is_coordinator_topic(&self, name: &str) -> bool {
+        let is_of_user = || self.transactions.is_none() && self.names.contains_key(name);
+        name == OFFSETS_TOPIC || (name == TRANSACTIONS_TOPIC && !is_of_user())
     }
 
     /// The topic that a request names, and its id: by that id where the request goes `by_id` or has one.
@@ -390,6 +405,7 @@ impl Image {
                     );
                 }
                 Record::DeletedEpoch(record) => self.raise_deleted_epoch(record.leader_epoch),
+                Record::Transactions(record) => self.transactions = Some(record.clone()),
                 Record::Configs(record) => self.set_configs(record),
                 Record::Member(member) => drop(self.members.insert(member.node, member.clone())),
                 Record::Controller(record) => self.controller = Some(record.clone()),
@@ -571,6 +587,7 @@ impl Image {
         records.extend(
             (leader_epoch > 0).then_some(Record::DeletedEpoch(DeletedEpochRecord { leader_epoch })),
         );
+        records.extend(self.transactions.clone().map(Record::Transactions));
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
         let of_groups = self

@@ -1,12 +1,11 @@
 //! Parses and validates a topic's configs, with Kafka's names, defaults and bounds (`TopicConfig.java`).
 
 use super::config_keys::Key;
+use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use super::quote::Quote;
 use super::record::{ConfigEntry, TopicRecord};
 use crate::batch::Compression;
 
-/// The topic that groups are kept in.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The values of `compression.type` but for `producer`, by the number of their codec.
 const CODECS: [&str; 5] = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
 
@@ -99,6 +98,10 @@ impl TopicConfig {
         // Whatever the defaults are, and whatever an older build has let a client make of this name.
         if topic.name == OFFSETS_TOPIC {
             (config.compacts, config.keeps_all, config.flush_messages) = (true, true, 1);
+        }
+        // The coordinators' topic has its own `cleanup.policy`. A user's older topic of this name must not be compacted.
+        if topic.name == TRANSACTIONS_TOPIC {
+            config.flush_messages = 1;
         }
         if config.compacts {
             config.segment_ms = config.segment_ms.min(config.max_lag_ms);

@@ -21,7 +21,7 @@ use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
-use crate::image::topic_config::{TopicConfig, OFFSETS_TOPIC};
+use crate::image::topic_config::TopicConfig;
 use crate::principal::Principal;
 
 /// What is set, by name.
@@ -43,9 +43,14 @@ pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
         .collect()
 }
 
-/// Check all that is to be set on a topic. The topic of groups gets the policy that it cannot do without.
-pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<(), Refusal> {
-    if name == OFFSETS_TOPIC {
+/// Check all that is to be set on a topic. A coordinator's topic gets the policy that it cannot do without.
+pub(super) fn check_topic(
+    image: &Image,
+    config: &Config,
+    name: &str,
+    set: &mut Set,
+) -> Result<(), Refusal> {
+    if image.is_coordinator_topic(name) {
         let policy = *set.entry("cleanup.policy").or_insert("compact");
         if policy.trim() != "compact" || set.contains_key("flush.messages") {
             return Err(invalid(format!(
@@ -97,7 +102,7 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 }
 
 /// Check all that is to be set for all brokers.
-fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
+fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
     let of_topics = set
         .iter()
         .filter(|it| !is_rate(it.0) && !balancing::is_of_cluster(it.0))
@@ -112,7 +117,7 @@ fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
                 format!("{} cannot be changed while the broker runs", Quote(name)),
             )),
         });
-    check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
+    check_topic(image, config, "", &mut of_topics.collect::<Result<_, _>>()?)
 }
 
 /// Check all that is to be set for one broker.
@@ -231,7 +236,7 @@ fn alter_one(
         .map(|(key, value)| (&key[..], &value[..]))
         .collect();
     match asked.resource_type {
-        RESOURCE_TOPIC => check_topic(config, name, &mut set)?,
+        RESOURCE_TOPIC => check_topic(image, config, name, &mut set)?,
         RESOURCE_BROKER if !name.is_empty() => {
             check_broker(image, config, NodeId(name.parse().unwrap_or(-1)), &set)?
         }
@@ -240,7 +245,7 @@ fn alter_one(
                 "the cluster's {MIN_ISR} can be changed, but not deleted"
             )))
         }
-        RESOURCE_BROKER => check_cluster(config, &set)?,
+        RESOURCE_BROKER => check_cluster(image, config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
     }
     check_level(image, &set)?;

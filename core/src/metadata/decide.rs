@@ -12,9 +12,9 @@ use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
 use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
-use crate::image::topic_config::OFFSETS_TOPIC;
 use crate::image::{
     fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
+    TransactionsRecord, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
 };
 
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
@@ -23,6 +23,10 @@ pub const ADDED_MAX: u64 = 10_000;
 
 /// Ends the text for a name that collides with another topic's, which may be hidden from the client.
 pub(crate) const COLLIDES: &str = "('.' and '_' look alike)";
+
+/// Why a cluster below [`TRANSACTIONS_SINCE`] has no transaction coordinators.
+pub(crate) const TRANSACTIONS_NEED_UPGRADE: &str =
+    "transactions need a higher feature level: run `seedlog cluster upgrade` first";
 
 const ALL_FENCED: &str = "all brokers that are assigned to a partition are fenced";
 
@@ -137,6 +141,9 @@ fn create_topics(
                 let id = ids();
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
+                    if topic.name == TRANSACTIONS_TOPIC {
+                        records.push(Record::Transactions(TransactionsRecord { topic: id }));
+                    }
                     records.push(topic_record(config, topic, id, configs.clone()));
                     records.extend(new_partitions(image, config, topic, id, partitions));
                 }
@@ -165,8 +172,8 @@ fn topic_record(
 /// Replicas that each partition of a topic is to have, if that is valid.
 fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
     let set = config.settings.topic_defaults.replication_factor();
-    // As in Kafka, a low default for topics must not cost groups their replicas.
-    let default = set.filter(|_| topic.name != OFFSETS_TOPIC);
+    // As in Kafka, a low default for topics must not cost coordinators their replicas.
+    let default = set.filter(|_| !image.is_coordinator_topic(&topic.name));
     let named = usize::try_from(topic.replication_factor).ok().or(default);
     let named = named.unwrap_or(image.default_replicas(config));
     topic
@@ -277,6 +284,9 @@ fn check_new_topic(
         let text = format!("topic '{}' already exists", topic.name);
         return Err((ErrorCode::TopicAlreadyExists, text));
     }
+    if topic.name == TRANSACTIONS_TOPIC && image.level() < TRANSACTIONS_SINCE {
+        return Err((ErrorCode::InvalidRequest, TRANSACTIONS_NEED_UPGRADE.into()));
+    }
     let folded = fold_name(&topic.name);
     let twin = image.folded().get(&folded);
     if twin.is_some() || taken.contains(&folded) {
@@ -311,7 +321,7 @@ fn check_configs(
         .iter()
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
-    check_topic(config, &topic.name, &mut set)?;
+    check_topic(image, config, &topic.name, &mut set)?;
     check_level(image, &set)?;
     Ok(entries(&set))
 }
@@ -468,6 +478,12 @@ fn delete_topics(image: &Image, request: &DeleteTopicsRequest) -> Decision {
     for wanted in &request.topics {
         topics.push(match deletions.judge(wanted) {
             Deletion::Told => continue,
+            // A commit whose markers are half written would stay torn, and open transactions would never end.
+            Deletion::Topic(id) if image.transactions_topic().is_some_and(|it| it.0 == id) => {
+                let why =
+                    "this topic cannot be deleted, because it holds the outcomes of transactions";
+                wanted.refused(ErrorCode::InvalidRequest, why)
+            }
             Deletion::Topic(id) => {
                 records.push(Record::RemoveTopic(RemoveTopicRecord { id }));
                 let known = image.topics().get(&id);
@@ -562,10 +578,14 @@ fn check_growth(
         return Err((ErrorCode::UnknownTopicOrPartition, text));
     };
     // Kafka lets it grow, and finds no offsets after its next start.
-    if name == OFFSETS_TOPIC {
-        let text =
-            "this topic cannot grow, because its partition count assigns groups to coordinators"
-                .to_string();
+    if image.is_coordinator_topic(name) {
+        let keys = match name {
+            TRANSACTIONS_TOPIC => "transactional ids",
+            _ => "groups",
+        };
+        let text = format!(
+            "this topic cannot grow, because its partition count assigns {keys} to coordinators"
+        );
         return Err((ErrorCode::InvalidPartitions, text));
     }
     let now = topic.partitions();

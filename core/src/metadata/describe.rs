@@ -8,7 +8,7 @@ use super::defaults::MIN_ISR;
 use super::space::{check_name, Refusal};
 use crate::api::*;
 use crate::codec::Wire;
-use crate::config::{ClientListener, Config, DEFAULT_LISTENER};
+use crate::config::{ClientListener, Config, DEFAULT_LISTENER, TRANSACTION_CONNECTION_CHECK};
 use crate::error_code::ErrorCode;
 use crate::image::balancing;
 use crate::image::config_keys::{Key, Kind, KEYS};
@@ -391,6 +391,31 @@ fn of_place(config: &Config, listeners: &[ClientListener]) -> [DescribedConfig; 
     })
 }
 
+/// The configs of transactions that are not among the numeric settings.
+fn of_transactions(image: &Image, config: &Config) -> [Fixed; 3] {
+    let (check, meaning) = TRANSACTION_CONNECTION_CHECK;
+    [
+        (
+            check,
+            Kind::Boolean,
+            from(&config.settings.checks_transaction_connections, "true"),
+            meaning,
+        ),
+        (
+            "transaction.partition.verification.enable",
+            Kind::Boolean,
+            from(&true, "true"),
+            "A partition always asks the coordinator before it opens a transaction.",
+        ),
+        (
+            "transaction.state.log.replication.factor",
+            Kind::Int,
+            from(&image.default_replicas(config), "3"),
+            "Replicas of __transaction_state.",
+        ),
+    ]
+}
+
 fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Vec<DescribedConfig> {
     let settings = config.settings.list().into_iter().map(|it| {
         let kind = if it.is_long { Kind::Long } else { Kind::Int };
@@ -405,6 +430,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .into_iter()
         .chain(of_start(config))
         .chain(settings)
+        .chain(of_transactions(image, config))
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));

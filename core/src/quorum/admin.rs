@@ -7,7 +7,10 @@ use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{is_balancing, BALANCING_SINCE};
-use crate::image::{LevelRecord, MemberRecord, Record, Security, UnregisterRecord, FEATURE, LEVEL};
+use crate::image::{
+    LevelRecord, MemberRecord, Record, Security, UnregisterRecord, FEATURE, LEVEL,
+    TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
+};
 use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
@@ -131,17 +134,26 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
     }
 }
 
+/// The one update that a request may have, or why it is refused.
+fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String> {
+    match &request.updates[..] {
+        [it] if it.feature == FEATURE && (1..=LEVEL).contains(&it.level) => Ok(it),
+        all if all.iter().any(|it| it.feature == TRANSACTION_FEATURE) => Err(format!(
+            "{TRANSACTION_FEATURE} cannot be set: it is 2 from {FEATURE} {TRANSACTIONS_SINCE} on, and clients of the older protocol are always served"
+        )),
+        _ => Err(format!(
+            "only {FEATURE} can be set, to a level from 1 to {LEVEL}"
+        )),
+    }
+}
+
 fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
     let (image, refuse) = (view.image, |why| {
         Err((ErrorCode::InvalidUpdateVersion, why))
     });
-    let update = match &request.updates[..] {
-        [it] if it.feature == FEATURE && (1..=LEVEL).contains(&it.level) => it,
-        _ => {
-            return refuse(format!(
-                "only {FEATURE} can be set, to a level from 1 to {LEVEL}"
-            ))
-        }
+    let update = match only_update(request) {
+        Ok(update) => update,
+        Err(why) => return refuse(why),
     };
     let level = update.level;
     if level < image.level() && !update.may_lower() {
@@ -167,6 +179,9 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         ));
     }
     let lost = match level {
+        ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
+            "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
+        )),
         1 => needs_level_2(view, next_voters).map(String::from),
         _ => None,
     };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::api::table::{find, Api, ApiRequest};
 use crate::api::*;
-use crate::codec::{Reader, Writer};
+use crate::codec::{Reader, Wire, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};
 use crate::ids::Caller;
 use crate::image::{Image, Record, SECURITY_SINCE};
@@ -57,7 +57,15 @@ fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
         .iter()
         .filter(|it| it.0 == api.key && it.1 <= level);
     let version = forwards.map(|it| it.2).max()?;
-    let message = body(api, version, |writer| request.write(writer));
+    let message = body(api, version, |writer| match request {
+        // The controller only hands out a block of ids, so it is not told the client's timeout.
+        Request::InitProducerId(it) => InitProducerIdRequest {
+            transaction_timeout_ms: i32::MAX,
+            ..it.clone()
+        }
+        .write(writer),
+        _ => request.write(writer),
+    });
     match request {
         _ if message.body.len() <= REQUEST_BYTES => Some(message),
         // `kafka-topics --describe` names every partition. [`narrow`] drops what was not asked for.

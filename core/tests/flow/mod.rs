@@ -187,6 +187,7 @@ fn produce(topic: &str, index: i32, acks: i16, records: Bytes) -> Request {
                 records: Some(records),
             }],
         }],
+        ..Default::default()
     })
 }
 

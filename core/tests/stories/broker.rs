@@ -186,6 +186,7 @@ fn produce_of(at: &str, records: Bytes, zstd_allowed: bool) -> Request {
         zstd_allowed,
         topics,
         by_id: false,
+        ..Default::default()
     })
 }
 

@@ -114,6 +114,7 @@ impl Broker {
                 zstd_allowed: true,
                 by_id: false,
                 topics,
+                ..Default::default()
             };
             last = match self.call(Request::Produce(request)) {
                 Response::Produce(response) => {

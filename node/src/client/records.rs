@@ -24,6 +24,7 @@ pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
         transactional_id: None,
         producer_id: -1,
         producer_epoch: -1,
+        ..Default::default()
     };
     let request = Request::InitProducerId(request);
     with_retries(|| match client.call(&request)? {
@@ -51,6 +52,7 @@ pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
             topic: topic_ref(topic),
             partitions,
         }],
+        ..Default::default()
     })
 }
 

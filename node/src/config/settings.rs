@@ -4,7 +4,10 @@
 
 use std::ops::RangeInclusive;
 
-use seedlog_core::config::{check_batch_size, number, Config, Settings, TopicDefaults};
+use seedlog_core::config::{
+    boolean, check_batch_size, number, Config, Settings, TopicDefaults,
+    TRANSACTION_CONNECTION_CHECK,
+};
 use seedlog_core::image::broker_name_of;
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
@@ -12,7 +15,6 @@ use seedlog_core::metadata::ADDED_MAX;
 use crate::config::principal_rules::PrincipalRules;
 use crate::config::suggest::closest;
 use crate::config::units::{name_and_value, NotNameValue};
-use crate::logging::escape;
 
 const AUTO_CREATE: &str = "auto.create.topics.enable";
 const PARTITIONS: &str = "num.partitions";
@@ -110,18 +112,6 @@ fn suggestion(name: &str) -> String {
     }
 }
 
-/// Kafka reads booleans in any case.
-fn boolean(name: &str, value: &str) -> Result<bool, SettingError> {
-    let parsed = value.trim().to_ascii_lowercase().parse();
-    let reason = || {
-        format!(
-            "{name} must be true or false, not '{}'",
-            escape::line(value)
-        )
-    };
-    parsed.map_err(|_| SettingError::invalid(name, reason()))
-}
-
 impl BrokerSettings {
     /// Parses and validates a list of `name=value` strings.
     pub fn parse(texts: &[String]) -> Result<BrokerSettings, SettingError> {
@@ -150,7 +140,7 @@ impl BrokerSettings {
         let invalid = |reason: String| SettingError::invalid(name, reason);
         let within = |range| number(name, value, range).map_err(invalid);
         match name {
-            AUTO_CREATE => self.auto_create_topics = boolean(name, value)?,
+            AUTO_CREATE => self.auto_create_topics = boolean(name, value).map_err(invalid)?,
             PARTITIONS => self.default_partitions = within(1..=ADDED_MAX)? as u32,
             FETCH_MAX => self.fetch_max_bytes = Some(within(FETCH_MAX_RANGE)? as usize),
             REQUEST_MAX => self.limits.request_max_bytes = within(1..=i32::MAX as u64)? as usize,
@@ -251,6 +241,11 @@ impl BrokerSettings {
                 PRINCIPAL_RULES,
                 "DEFAULT".into(),
                 "Rules that turn the subject of a client's certificate into a user's name. DEFAULT keeps the subject.",
+            ),
+            (
+                TRANSACTION_CONNECTION_CHECK.0,
+                Settings::DEFAULT.checks_transaction_connections.to_string(),
+                TRANSACTION_CONNECTION_CHECK.1,
             ),
         ];
         let settings = Settings::DEFAULT

@@ -159,6 +159,7 @@ impl Churn {
                         records: Some(batch(*value, *size)),
                     }],
                 }],
+                ..Default::default()
             }),
             Step::Read(index) => {
                 let mut request = fetch_request((0, *index as i32), 0, 0);

@@ -170,6 +170,7 @@ impl Op {
                     transactional_id: None,
                     producer_id,
                     producer_epoch,
+                    ..Default::default()
                 };
                 (Request::InitProducerId(request), None)
             }
@@ -289,6 +290,7 @@ fn produce(known: Known, acks: i16, by_id: bool, sent: &[Sent]) -> Request {
         zstd_allowed: true,
         by_id,
         topics,
+        ..Default::default()
     })
 }
 

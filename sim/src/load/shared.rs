@@ -94,6 +94,7 @@ pub fn used(shared: &mut Shared, value: u64, how: Use) -> Request {
                 records: Some(batch),
             }],
         }],
+        ..Default::default()
     })
 }
 

@@ -1,14 +1,12 @@
 //! Splits a request into one part per partition. This is the only place that resolves topic names to partition ids.
 
 use super::partial::{PartialResponse, PartitionApi, Parts};
-use super::validation::{
-    deduplicated, is_internal, time_refused, Deduplicated, RequestOptions, Topics,
-};
+use super::validation::{deduplicated, time_refused, Deduplicated, RequestOptions, Topics};
 use crate::api::*;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::image::Image;
+use crate::image::{is_internal, Image};
 
 fn resolve(
     image: &Image,

@@ -28,17 +28,6 @@ pub struct RequestOptions {
     no_internal: bool,
 }
 
-/// Topics that only the broker writes (Kafka's `Topic.INTERNAL_TOPICS`). Clients hide them from listings.
-const INTERNAL_TOPICS: [&str; 3] = [
-    crate::image::OFFSETS_TOPIC,
-    "__transaction_state",
-    "__share_group_state",
-];
-
-pub fn is_internal(name: &str) -> bool {
-    INTERNAL_TOPICS.contains(&name)
-}
-
 impl RequestOptions {
     pub fn of(request: &Request) -> RequestOptions {
         match request {

@@ -6,11 +6,14 @@ use super::metadata::{Cluster, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
 use crate::api::*;
 use crate::config::ClientListener;
 use crate::error_code::ErrorCode;
-use crate::gateway::fanout::validation::is_internal;
 use crate::group::partition_of;
 use crate::ids::{NodeId, PartitionId};
-use crate::image::{PartitionState, OFFSETS_TOPIC};
-use crate::metadata::{decide_name, describe_configs, list_config_resources, security};
+use crate::image::{
+    is_internal, PartitionState, OFFSETS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+};
+use crate::metadata::{
+    decide_name, describe_configs, list_config_resources, security, TRANSACTIONS_NEED_UPGRADE,
+};
 
 impl Cluster<'_> {
     /// Answers a request that needs only the image and the broker's settings.
@@ -34,66 +37,76 @@ impl Cluster<'_> {
         }
     }
 
-    /// Answers FindCoordinator with the leader of each group's partition.
+    /// Answers FindCoordinator with the leader of each key's partition.
     pub fn coordinators(&self, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
-        let leader = |key: &str| {
-            let (topic, known) = self.image.named(OFFSETS_TOPIC)?;
-            Some(
-                self.image
-                    .partition(PartitionId {
-                        topic,
-                        index: partition_of(key, known.partitions()),
-                    })?
-                    .leader,
-            )
-        };
         let each = request.keys.iter().cloned().map(|key| {
-            let found = leader(&key)
-                .filter(|_| request.key_type == 0)
-                .map(|it| self.endpoint(it));
-            if let Some(Some(Endpoint {
-                node, host, port, ..
-            })) = found
-            {
-                return Coordinator {
+            match self.coordinator(request.key_type, &key) {
+                Ok(Endpoint {
+                    node, host, port, ..
+                }) => Coordinator {
                     key,
                     node,
                     host,
                     port,
                     ..Default::default()
-                };
-            }
-            let (error, why) = match request.key_type {
-                0 if found.is_some() => (
-                    ErrorCode::CoordinatorNotAvailable,
-                    "the group's partition has no leader",
-                ),
-                0 => (
-                    ErrorCode::CoordinatorNotAvailable,
-                    "__consumer_offsets does not exist yet",
-                ),
-                // Clients retry most other errors until they time out.
-                1 => (
-                    ErrorCode::TransactionalIdAuthorizationFailed,
-                    "this broker does not support transactions",
-                ),
-                _ => (
-                    ErrorCode::InvalidRequest,
-                    "there are no coordinators of this type",
-                ),
-            };
-            Coordinator {
-                key,
-                node: NodeId(-1),
-                port: -1,
-                error,
-                error_message: Some(why.into()),
-                ..Default::default()
+                },
+                Err((error, why)) => Coordinator {
+                    key,
+                    node: NodeId(-1),
+                    port: -1,
+                    error,
+                    error_message: Some(why.into()),
+                    ..Default::default()
+                },
             }
         });
         FindCoordinatorResponse {
             coordinators: each.collect(),
             ..FindCoordinatorResponse::default()
+        }
+    }
+
+    /// The coordinator of a group (type 0) or a transactional id (type 1), or why there is none.
+    fn coordinator(&self, key_type: i8, key: &str) -> Result<Endpoint, (ErrorCode, &'static str)> {
+        let image = self.image;
+        let (topic, leaderless) = match key_type {
+            0 => (
+                image
+                    .named(OFFSETS_TOPIC)
+                    .ok_or("__consumer_offsets does not exist yet"),
+                "the group's partition has no leader",
+            ),
+            1 => (
+                image
+                    .transactions_topic()
+                    .ok_or_else(|| self.why_no_transactions()),
+                "the transactional id's partition has no leader",
+            ),
+            _ => {
+                return Err((
+                    ErrorCode::InvalidRequest,
+                    "there are no coordinators of this type",
+                ))
+            }
+        };
+        let found = topic.and_then(|(topic, known)| {
+            let index = partition_of(key, known.partitions());
+            let state = image.partition(PartitionId { topic, index });
+            state
+                .and_then(|it| self.endpoint(it.leader))
+                .ok_or(leaderless)
+        });
+        found.map_err(|why| (ErrorCode::CoordinatorNotAvailable, why))
+    }
+
+    /// Why the transaction coordinators have no topic.
+    fn why_no_transactions(&self) -> &'static str {
+        if self.image.level() < TRANSACTIONS_SINCE {
+            TRANSACTIONS_NEED_UPGRADE
+        } else if self.image.folded().contains_key(TRANSACTIONS_TOPIC) {
+            "a user's topic has taken the name __transaction_state, or one that looks alike: delete that topic first"
+        } else {
+            "__transaction_state does not exist yet"
         }
     }
 

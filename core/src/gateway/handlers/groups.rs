@@ -32,7 +32,7 @@ impl GroupRequest {
 }
 
 impl Gateway {
-    /// Answers FindCoordinator. The first one creates `__consumer_offsets`.
+    /// Answers FindCoordinator. The first one of each key type creates its coordinators' topic.
     pub fn find_coordinator(
         &mut self,
         turn: &mut Turn,
@@ -40,15 +40,15 @@ impl Gateway {
         request: FindCoordinatorRequest,
     ) {
         let cluster = Cluster::of(turn);
-        if !cluster.needs_offsets_topic(&request) {
+        let Some(missing) = cluster.missing_coordinator_topic(&request) else {
             return self.finish(
                 turn,
                 in_flight,
                 Response::FindCoordinator(cluster.coordinators(&request)),
             );
-        }
+        };
         let in_flight = in_flight.of(Awaited::Coordinators(request), self.timeout(turn, 0));
-        self.send_to_controller(turn, in_flight, cluster.creation([OFFSETS_TOPIC.into()]));
+        self.send_to_controller(turn, in_flight, cluster.creation([missing.into()]));
     }
 
     /// Splits a group request by coordinator partition, and sends the parts.

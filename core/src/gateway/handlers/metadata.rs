@@ -6,9 +6,10 @@ use crate::api::*;
 use crate::codec::Wire;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
-use crate::gateway::fanout::validation::is_internal;
 use crate::ids::NodeId;
-use crate::image::{Image, LISTED_CONFIGS, OFFSETS_TOPIC};
+use crate::image::{
+    is_internal, Image, LISTED_CONFIGS, OFFSETS_TOPIC, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
+};
 use crate::metadata::{decide_name, ADDED_MAX, DESCRIBED_BYTES};
 use crate::turn::Turn;
 
@@ -75,11 +76,17 @@ impl<'a> Cluster<'a> {
         names
     }
 
-    /// Whether the request asks for a group's coordinator before `__consumer_offsets` exists.
-    pub fn needs_offsets_topic(&self, request: &FindCoordinatorRequest) -> bool {
-        request.key_type == 0
-            && !request.keys.is_empty()
-            && !self.image.names().contains_key(OFFSETS_TOPIC)
+    /// The topic that must be created before the request can be told a coordinator.
+    pub fn missing_coordinator_topic(
+        &self,
+        request: &FindCoordinatorRequest,
+    ) -> Option<&'static str> {
+        let name = match request.key_type {
+            0 => OFFSETS_TOPIC,
+            1 if self.image.level() >= TRANSACTIONS_SINCE => TRANSACTIONS_TOPIC,
+            _ => return None,
+        };
+        (!request.keys.is_empty() && !self.image.names().contains_key(name)).then_some(name)
     }
 
     /// The request that creates these topics with the broker's defaults.
@@ -92,14 +99,23 @@ impl<'a> Cluster<'a> {
                 replication_factor: -1,
                 ..NewTopic::default()
             };
-            if topic.name == OFFSETS_TOPIC {
-                let bytes = settings.offsets_segment_bytes;
+            let layout = match &topic.name[..] {
+                OFFSETS_TOPIC => {
+                    Some((settings.offsets_partitions, settings.offsets_segment_bytes))
+                }
+                TRANSACTIONS_TOPIC => Some((
+                    settings.transaction_partitions,
+                    settings.transaction_segment_bytes,
+                )),
+                _ => None,
+            };
+            if let Some((partitions, bytes)) = layout {
                 let size = if bytes < 1 << 20 {
                     "internal.segment.bytes"
                 } else {
                     "segment.bytes"
                 };
-                topic.partitions = settings.offsets_partitions as i32;
+                topic.partitions = partitions as i32;
                 topic.configs = vec![NewConfig::new(size, &bytes.to_string())];
             }
             topic
@@ -313,6 +329,9 @@ impl<'a> Cluster<'a> {
             Request::OffsetFetch(request) => self.offsets_bytes(request),
             Request::DescribeGroups(request) => UNKNOWN_BYTES * request.groups.len() as u64,
             Request::ConsumerGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::DescribeTransactions(request) => {
+                UNKNOWN_BYTES * request.transactional_ids.len() as u64
+            }
             Request::DescribeAcls(_) | Request::DescribeClientQuotas(_) => {
                 2 * self.image.security().bytes()
             }
@@ -320,6 +339,7 @@ impl<'a> Cluster<'a> {
                 4 * it.heap_bytes() + self.image.security().bytes()
             }
             Request::ListGroups(_)
+            | Request::ListTransactions(_)
             | Request::DeleteAcls(_)
             | Request::DescribeLogDirs(_)
             | Request::DescribeProducers(_)

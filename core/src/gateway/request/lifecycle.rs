@@ -85,6 +85,16 @@ impl Gateway {
             | Request::ConsumerGroupDescribe(_)
             | Request::ListGroups(_)
             | Request::DeleteGroups(_) => self.send_to_coordinators(turn, in_flight, request),
+            Request::AddPartitionsToTxn(_)
+            | Request::AddOffsetsToTxn(_)
+            | Request::EndTxn(_)
+            | Request::WriteTxnMarkers(_)
+            | Request::TxnOffsetCommit(_)
+            | Request::DescribeTransactions(_)
+            | Request::ListTransactions(_) => {
+                let response = request.refusal(ErrorCode::CoordinatorNotAvailable, "");
+                self.finish(turn, in_flight, response)
+            }
             Request::DescribeConfigs(_)
             | Request::ListConfigResources(_)
             | Request::DescribeCluster(_)
@@ -265,7 +275,7 @@ impl Gateway {
             _ => Cluster::of(turn).response_bytes(&request),
         };
         self.reserve_response(response_reserved);
-        // Producer ids and `__consumer_offsets` are the broker's own concern.
+        // Producer ids and the coordinators' topics are the broker's own concern.
         let is_own = matches!(
             in_flight.awaits,
             Awaited::ProducerIds | Awaited::Coordinators(_)

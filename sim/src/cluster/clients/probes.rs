@@ -1,5 +1,6 @@
 //! A request of each API with which a tenant tests its rights. An allowed one disturbs no other client.
 
+use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records::{self, Record};
@@ -98,6 +99,13 @@ pub fn fetch(topic: TopicRef, fetch_offset: i64, max_wait_ms: i32) -> FetchReque
         topics: vec![TopicFetch::new(topic, vec![partition])],
         ..FetchRequest::default()
     }
+}
+
+/// The APIs that tenants probe. Those of transactions are left out, because tenants have no transactional ids.
+/// `core/tests/security/transactions.rs` tests their rights.
+pub fn probed_keys() -> impl Iterator<Item = i16> {
+    let keys = CORE_APIS.iter().map(|it| it.key);
+    keys.filter(|key| !matches!(key, 24..=28 | 65 | 66))
 }
 
 /// A request of this API about this topic, as far as the API names one. `None` for the APIs of the login.

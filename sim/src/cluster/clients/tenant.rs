@@ -4,12 +4,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use seedlog_core::api::table::{ApiRequest, CORE_APIS};
+use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::probes::{fetch, probe, produce};
+use super::probes::{fetch, probe, probed_keys, produce};
 use super::sasl::{errs, Sasl};
 use super::scene::{Call, Routes, Scene, Script};
 use crate::cluster::findings::Violation;
@@ -99,7 +99,7 @@ impl Tenant {
         let count = scene.draw.between(2, 10) as usize;
         let leader = leader_of(scene.history.troubles.partition(topic, 0), scene);
         let coordinator = leader_of(scene.home_of(group), scene);
-        let any_api = |scene: &mut Scene| scene.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
+        let any_api = |scene: &mut Scene| scene.any_of(probed_keys()).unwrap_or(0);
         let steps;
         (self.node, steps) = match scene.draw.below(18) {
             0..=2 => (leader, vec![Step::Produce(topic); count]),

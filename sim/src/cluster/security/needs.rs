@@ -3,7 +3,7 @@
 //! It covers the requests of the simulated clients, which name one topic or group each.
 
 use seedlog_core::api::AclOperation::{self, *};
-use seedlog_core::api::AclResourceType::{Cluster, Group, Topic};
+use seedlog_core::api::AclResourceType::{Cluster, Group, Topic, TransactionalId};
 use seedlog_core::api::{Request, Response, TopicRef, CLUSTER_RESOURCE, RESOURCE_TOPIC};
 use seedlog_core::error_code::ErrorCode;
 
@@ -20,6 +20,10 @@ pub fn group(operation: AclOperation, id: &str) -> Right {
     Right::On(operation, Group, id.into())
 }
 
+fn transaction(operation: AclOperation, id: &str) -> Right {
+    Right::On(operation, TransactionalId, id.into())
+}
+
 pub fn cluster(operation: AclOperation) -> Right {
     Right::On(operation, Cluster, CLUSTER_RESOURCE.into())
 }
@@ -28,6 +32,7 @@ pub fn error_for(need: &Need) -> ErrorCode {
     match need.last() {
         Some(Right::On(_, Topic, _)) => ErrorCode::TopicAuthorizationFailed,
         Some(Right::On(_, Group, _)) => ErrorCode::GroupAuthorizationFailed,
+        Some(Right::On(_, TransactionalId, _)) => ErrorCode::TransactionalIdAuthorizationFailed,
         _ => ErrorCode::ClusterAuthorizationFailed,
     }
 }
@@ -96,7 +101,15 @@ pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
         | Request::RemoveRaftVoter(_) => one(cluster(Alter)),
         Request::DescribeClientQuotas(_) | Request::ListConfigResources(_) => one(cluster(DescribeConfigs)),
         Request::AlterClientQuotas(_) => one(cluster(AlterConfigs)),
-        Request::ListGroups(_) | Request::DescribeCluster(_) | Request::SaslHandshake(_)
+        Request::AddPartitionsToTxn(it) => each(vec![transaction(Write, &it.transactional_id), topic(Write, &it.topics[0].name)]),
+        Request::AddOffsetsToTxn(it) => each(vec![transaction(Write, &it.transactional_id), group(Read, &it.group_id)]),
+        Request::TxnOffsetCommit(it) => {
+            each(vec![transaction(Write, &it.transactional_id), group(Read, &it.group_id), topic(Read, &it.topics[0].name)])
+        }
+        Request::EndTxn(it) => one(transaction(Write, &it.transactional_id)),
+        Request::DescribeTransactions(it) => one(transaction(Describe, &it.transactional_ids[0])),
+        Request::WriteTxnMarkers(_) => vec![vec![cluster(ClusterAction), cluster(Alter)]],
+        Request::ListGroups(_) | Request::ListTransactions(_) | Request::DescribeCluster(_) | Request::SaslHandshake(_)
         | Request::SaslAuthenticate(_) => Vec::new(),
     }
 }

@@ -141,6 +141,7 @@ impl Writer {
                 transactional_id: None,
                 producer_id: -1,
                 producer_epoch: -1,
+                ..Default::default()
             };
             return Next::Send(Request::InitProducerId(request), None);
         };
