@@ -16,6 +16,8 @@ use crate::work::PLAIN_BATCH_MAX;
 /// other producers in between, or at the broker's bound as many as a partition then keeps: seven with 100,000
 /// partitions.
 pub const PRODUCERS_MAX: usize = 5_000;
+/// The most transactions that are open in one partition. Every manifest of the partition lists them all.
+pub const OPEN_TRANSACTIONS_MAX: usize = 5_000;
 
 /// The broker knows a client by so many characters of its client id, which may have 32 KiB.
 pub const CLIENT_ID_CHARS: usize = 128;

@@ -19,7 +19,7 @@ schema! {
         min_bytes: i32;
         /// At most this many bytes, first batch excepted (KIP-74).
         max_bytes: i32;
-        /// 0 read uncommitted, 1 read committed, which see the same without transactions. For any other all
+        /// 0 read uncommitted, 1 read committed, which reads only below the last stable offset. For any other all
         /// partitions, and from v7 on the whole, are answered INVALID_REQUEST. Kafka 4.3 answers
         /// UNKNOWN_SERVER_ERROR there, which a client takes for a broken broker.
         isolation: i8, kafka("isolation_level");
@@ -138,7 +138,7 @@ schema! {
         last_stable_offset: i64;
         /// First offset of the log; -1 on error.
         log_start_offset: i64 = -1, since(5);
-        /// Empty or null: no transaction is served.
+        /// Under read_committed: the aborted transactions that have a batch in `records`, by first offset.
         aborted: Option<Vec<AbortedTransaction>>, kafka("aborted_transactions");
         /// The follower that the consumer is to ask instead (KIP-392); -1 for none.
         preferred_read_replica: NodeId = NodeId::NONE, since(11);

@@ -9,6 +9,8 @@ use super::topics::TopicCreated;
 /// Memory that an element of an answer takes beside its texts and records, in bytes: about its size on
 /// the wire and in memory.
 pub(crate) const ELEMENT_BYTES: u64 = 64;
+/// The size of an aborted transaction on the wire and in memory, together.
+const ABORTED_BYTES: usize = 33;
 
 /// Bytes of topics with something about each of some partitions: their names, and [`ELEMENT_BYTES`] for
 /// every element.
@@ -45,8 +47,10 @@ impl Response {
             }
             Response::Fetch(response) => {
                 let parts = response.topics.iter().flat_map(|topic| &topic.partitions);
-                let records: usize = parts.map(PartitionFetched::bytes).sum();
-                elements(&response.topics) + records as u64
+                let bytes = |part: &PartitionFetched| {
+                    part.bytes() + ABORTED_BYTES * part.aborted.as_ref().map_or(0, Vec::len)
+                };
+                elements(&response.topics) + parts.map(bytes).sum::<usize>() as u64
             }
             Response::ListOffsets(response) => elements(&response.topics),
             Response::OffsetForLeaderEpoch(response) => elements(&response.topics),

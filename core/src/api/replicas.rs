@@ -154,9 +154,9 @@ schema! {
         last_sequence: i32 = -1;
         /// When that was appended, ms since 1970. Kafka tells the record's own timestamp.
         last_timestamp: i64 = -1;
-        /// -1 without transactions.
+        /// That of its last marker, or -1.
         coordinator_epoch: i32 = -1;
-        /// -1 without transactions.
+        /// The first offset of its open transaction, or -1.
         current_txn_start_offset: i64 = -1;
     }
 }

@@ -7,6 +7,7 @@
 mod attributes;
 mod build;
 mod crc;
+mod marker;
 mod records;
 
 #[doc(hidden)]
@@ -14,6 +15,8 @@ pub use crate::legacy::batch::*;
 pub(crate) use attributes::{attributes_of, CODEC_ZSTD};
 pub use attributes::{is_compressed, is_transactional, is_zstd};
 pub use build::{build_batch, build_nullable, BatchSpec};
+pub use marker::{into_transactional, AbortedRange, Marker};
+pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN, MARKER_LEN};
 pub use records::{
     check_records, get_varint, narrow, put_varint, take_record, Checked, Compression, Headers,
     RawRecord, RecordRules, Tally, NAMED_MAX,
@@ -87,12 +90,22 @@ impl BatchHeader {
         self.producer_id >= 0
     }
 
-    /// The largest timestamp of its records, or -1 if it has none. A batch that compaction has emptied keeps its old
-    /// `max_timestamp`, which no lookup may aim at.
+    /// Whether it belongs to a transaction. A marker does too.
+    pub fn is_transactional(&self) -> bool {
+        self.attributes & ATTRIBUTE_TRANSACTIONAL != 0
+    }
+
+    /// Whether it is a control batch, such as a [`Marker`].
+    pub fn is_control(&self) -> bool {
+        self.attributes & ATTRIBUTE_CONTROL != 0
+    }
+
+    /// The largest timestamp of the records that a consumer gets from it, or -1 if there are none. A marker, and a
+    /// batch that compaction has emptied, have a `max_timestamp` that no lookup may aim at.
     pub(crate) fn max_record_timestamp(&self) -> i64 {
-        match self.record_count {
-            0 => -1,
-            _ => self.max_timestamp,
+        match self.record_count == 0 || self.is_control() {
+            true => -1,
+            false => self.max_timestamp,
         }
     }
 }
@@ -139,6 +152,18 @@ pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
     let head = parse_header(batch).ok()?;
     head.has_producer().then_some(head.producer_id)
+}
+
+/// The headers of consecutive whole batches, each of which begins a piece.
+pub(crate) fn headers_in(pieces: &[Bytes]) -> impl Iterator<Item = BatchHeader> + '_ {
+    let mut left = 0;
+    pieces.iter().filter_map(move |piece| {
+        let header = (left == 0).then(|| parse_bare_header(piece).ok()).flatten();
+        left = header
+            .map_or(left, |it| it.size)
+            .saturating_sub(piece.len());
+        header
+    })
 }
 
 /// Read a head whose records are kept elsewhere.

@@ -166,6 +166,15 @@ pub enum ShardRequest {
     Groups(PartitionId, Arc<Request>),
     /// An admin request of this client, for the controller.
     ClientAdmin(Box<Identity>, Box<Request>),
+    /// [`ShardRequest::Partitions`] for a Fetch or a ListOffsets with read_committed.
+    ReadCommitted {
+        /// As in `Partitions`.
+        parts: Vec<(u32, PartitionId, PartitionRequest)>,
+        /// As in `Partitions`.
+        max_bytes: usize,
+        /// As in `Partitions`.
+        interest: Option<u64>,
+    },
 }
 
 /// An operation on one partition.
@@ -179,7 +188,7 @@ pub enum PartitionRequest {
     Offset(PartitionOffsetQuery),
     /// Finds the end of an epoch: the client's current leader epoch, and the epoch that it asks about.
     Epoch(i32, i32),
-    /// Moves the log start to this offset, or to the high watermark for -1 (DeleteRecords).
+    /// Moves the log start to this offset, or to the last stable offset for -1 (DeleteRecords).
     Delete(i64),
     /// Reports the size of the log.
     Size,

@@ -4,7 +4,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::codec::{Form, Reader};
-use crate::format::batch_index::{decode_entries, Owner, ENTRY_LEN, ENTRY_VERSION};
+use crate::format::batch_index::{
+    decode_aborted, decode_entries, Owner, ABORT_ENTRY_VERSION, ENTRY_LEN, ENTRY_VERSION,
+};
 use crate::format::frame::Frame;
 use crate::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 use crate::ids::{PartitionId, Uuid};
@@ -65,7 +67,7 @@ pub fn rows(input: &[u8]) {
     let owner = Owner::of(Uuid([1; 16]), partition);
     if complete {
         for row in bytes.chunks_exact_mut(ENTRY_LEN) {
-            row[0] = ENTRY_VERSION;
+            row[0] = [ABORT_ENTRY_VERSION, ENTRY_VERSION][usize::from(row[0] % 2)];
             let crc = owner.crc(&row[..ENTRY_LEN - 4]);
             row[ENTRY_LEN - 4..].copy_from_slice(&crc.to_be_bytes());
         }
@@ -78,7 +80,7 @@ pub fn rows(input: &[u8]) {
             continue;
         };
         let mut again = BytesMut::new();
-        row.encode(owner, &mut again);
+        row.encode_with(decode_aborted(stored), owner, &mut again);
         assert_eq!(again, stored);
     }
 }

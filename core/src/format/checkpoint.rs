@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::frame::{is_log_dir, OFFSET_MAX};
-use super::producer::Producer;
+use super::producer::{OpenTransaction, Producer, TRANSACTIONS_VERSION};
 use super::ring::PAGE;
 use super::segment::{OffsetRange, Segment, SegmentName};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
@@ -22,7 +22,7 @@ use crate::schema;
 
 /// The magic number and the version of the file.
 pub const CHECKPOINT_HEADER: &[u8] = b"SEEDLOGC\0\0\0\x01";
-/// The entry version that this build writes. It reads all from 1 on.
+/// The version of all entries but the manifests of logs that have seen a transaction. This build reads all from 1 on.
 const VERSION: u8 = 2;
 
 schema! {
@@ -69,6 +69,10 @@ schema! {
         cleanings: u32, since(2);
         /// See [`crate::log::Log::cleaned_to`].
         cleaned_to: i64, since(2);
+        /// The log has seen a transaction. Only then is the manifest written in version 3.
+        has_transactions: bool, implied_since(3);
+        /// All transactions that are open at `end`.
+        transactions: Vec<OpenTransaction>, since(3);
     }
 
     /// A partition was dropped from this shard, and its removal is not complete.
@@ -115,6 +119,10 @@ impl Manifest {
         offsets.all(|offset| (0..=OFFSET_MAX).contains(&offset))
             && self.segments.iter().all(Segment::is_valid)
             && self.cleaned_to <= self.end
+            && self
+                .transactions
+                .iter()
+                .all(|it| (0..self.end).contains(&it.first_offset))
             && self.since > 0
             && is_log_dir(&self.dir)
     }
@@ -123,13 +131,17 @@ impl Manifest {
 impl Entry {
     /// Encodes the kind, the version, the partition and the fields.
     pub fn encode(&self, partition: PartitionId) -> Bytes {
-        let mut writer = Writer::new(VERSION.into(), Form::Stored);
+        let version = match self {
+            Entry::Manifest(manifest) if manifest.has_transactions => TRANSACTIONS_VERSION,
+            Entry::Manifest(_) | Entry::Tombstone(_) | Entry::Removed => VERSION,
+        };
+        let mut writer = Writer::new(version.into(), Form::Stored);
         let kind = match self {
             Entry::Manifest(_) => 1,
             Entry::Tombstone(_) => 2,
             Entry::Removed => 3,
         };
-        writer.raw(&[kind, VERSION]);
+        writer.raw(&[kind, version]);
         partition.topic.write(&mut writer);
         partition.index.write(&mut writer);
         match self {
@@ -158,7 +170,7 @@ impl Entry {
         reader.switch(version.into(), Form::Stored);
         let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
         let entry = match (kind, version) {
-            (1, 1..=VERSION) => {
+            (1, 1..=TRANSACTIONS_VERSION) => {
                 let mut manifest: Box<Manifest> = Wire::read(reader)?;
                 let bases = std::mem::take(&mut manifest.dropped_bases);
                 manifest

@@ -5,7 +5,7 @@
 
 use super::batch_index::BatchEntry;
 use super::frame::OFFSET_MAX;
-use crate::batch::HEADER_LEN;
+use crate::batch::{AbortedRange, HEADER_LEN};
 use crate::schema;
 
 schema! {
@@ -32,6 +32,17 @@ schema! {
         cleaning: u32, since(2);
         /// The earliest delete horizon of its tombstones, in ms since 1970, or -1.
         horizon_ms: i64 = -1, since(2);
+        /// The pages of its batch index that hold aborted ranges, in order.
+        abort_pages: Vec<AbortPage>, since(3);
+    }
+
+    /// A page of the batch index that holds aborted ranges.
+    #[derive(Copy)]
+    pub struct AbortPage {
+        /// The first offset of the page.
+        base: i64;
+        /// The lowest first offset of those ranges. A reader that stops before it does not need the page.
+        first_offset: i64;
     }
 
     /// The name of a segment's files: `BASE.log` and `BASE.seal`, or `BASE.CLEANING.log` and `BASE.CLEANING.seal`.
@@ -221,6 +232,30 @@ impl Segment {
         self.max_timestamp = self.max_timestamp.max(entry.max_timestamp);
     }
 
+    /// Records the range that the batch added last aborts, if it has one.
+    pub(crate) fn add_aborted(&mut self, aborted: Option<AbortedRange>) {
+        let (Some(AbortedRange { first_offset, .. }), Some(page)) = (aborted, self.index.last())
+        else {
+            return;
+        };
+        match self.abort_pages.last_mut() {
+            Some(last) if last.base == page.base => {
+                last.first_offset = last.first_offset.min(first_offset)
+            }
+            _ => self.abort_pages.push(AbortPage {
+                base: page.base,
+                first_offset,
+            }),
+        }
+    }
+
+    /// Its index pages that hold an aborted range which begins below this offset.
+    pub(crate) fn pages_aborting_below(&self, offset: i64) -> impl Iterator<Item = Page> + '_ {
+        let pages = self.abort_pages.iter();
+        let pages = pages.filter(move |it| it.first_offset < offset);
+        pages.filter_map(|it| self.pages_from(it.base).next())
+    }
+
     fn page(&self, at: usize) -> Page {
         let to = self.index.get(at + 1).copied();
         Page {
@@ -246,10 +281,16 @@ impl Segment {
         let rises = |Page { from, to, .. }| {
             from.base < to.base && from.position < to.position && from.row < to.row
         };
+        let is_page = |page: &AbortPage| {
+            let found = self.index.binary_search_by_key(&page.base, |it| it.base);
+            found.is_ok()
+        };
         self.index
             .first()
             .is_some_and(|it| (it.base, it.position, it.row) == (self.base, 0, 0))
             && (0..self.index.len()).map(|at| self.page(at)).all(rises)
             && self.row_count <= self.size / HEADER_LEN as u64
+            && self.abort_pages.is_sorted_by(|a, b| a.base < b.base)
+            && self.abort_pages.iter().all(is_page)
     }
 }

@@ -51,6 +51,7 @@ impl Log {
                 })
             }
         }
+        self.check_transaction(validated.header())?;
         let stamp = self.stamp(validated, now_ms);
         let (header, front, rest) = place(records, self.log_end, leader_epoch, stamp);
         if only {
@@ -112,12 +113,21 @@ impl Log {
     }
 
     pub(super) fn check_sequence(&self, validated: &ValidatedBatch) -> SequenceCheck {
+        self.check_sequence_of(validated.header())
+    }
+
+    /// Whether the batch has the next epoch and sequence of its producer, so that it is neither a duplicate nor refused
+    /// for them.
+    pub fn accepts_sequence(&self, header: &BatchHeader) -> bool {
+        self.check_sequence_of(header) == SequenceCheck::Next
+    }
+
+    fn check_sequence_of(&self, header: &BatchHeader) -> SequenceCheck {
         let kept = OffsetRange {
             from: self.log_start.max(self.pending_start),
             to: self.log_end,
         };
-        self.producers
-            .check_sequence(validated.header(), kept, &self.knobs)
+        self.producers.check_sequence(header, kept, &self.knobs)
     }
 
     /// Records a refusal with a retriable error, so that no later batch of the producer overtakes the retry.
@@ -140,8 +150,14 @@ impl Log {
 
     /// Forgets the oldest producers, because all logs together have too many.
     pub(crate) fn forget_producers(&mut self) {
-        let table = self.producers.table_mut();
-        table.forget_beyond(table.stored().saturating_sub(1));
+        let max = self.evictable_producers().saturating_sub(1);
+        let is_open = |id| self.transactions.is_open(id);
+        self.producers.table_mut().forget_beyond(max, is_open);
+    }
+
+    /// The number of producers that count towards the limit of all logs. Those in a transaction do not.
+    pub(crate) fn evictable_producers(&self) -> usize {
+        self.producers().evictable(self.transactions.count())
     }
 
     /// Whether this batch is a retry of one that is already in the log.
@@ -186,7 +202,12 @@ impl Log {
     ) -> [Bytes; 2] {
         let identity = identity_checksum(self.cluster, self.id, self.generation, header);
         self.push_tail(header, self.generation, identity, [front, rest], 0);
-        self.producers.appended(header, now_ms);
+        if !(planted!(self, DuplicateOfAbortedBatch) && header.aborts_transaction()) {
+            self.producers.appended(header, now_ms);
+        }
+        if header.is_transactional() && header.has_producer() {
+            self.record_transactional(self.tail.len() - 1, header, now_ms);
+        }
         self.frame_of(&self.tail[self.tail.len() - 1])
     }
 
@@ -294,7 +315,10 @@ mod tests {
             (InvalidRecord, set(21, &ATTRIBUTE_CONTROL.to_be_bytes())),
             (
                 InvalidRecord,
-                set(21, &ATTRIBUTE_TRANSACTIONAL.to_be_bytes()),
+                batch(|batch| {
+                    batch[22] = ATTRIBUTE_TRANSACTIONAL as u8;
+                    batch[43..57].fill(0xff);
+                }),
             ),
             (InvalidRecord, set(51, &(-1i16).to_be_bytes())),
             (InvalidRecord, set(53, &(-1i32).to_be_bytes())),

@@ -7,6 +7,7 @@
 //! results.
 //!
 //! - `validate.rs`, `append.rs`, `producer/`, `epochs.rs`: what enters the log, after Kafka's `LogValidator`
+//! - `transactions/`: open transactions, the last stable offset, and aborted ranges
 //! - `read.rs`, `max_timestamp.rs`, `empty_batches.rs`: reads by offset and by time
 //! - `truncate.rs`, `retention.rs`, `compaction/`: what leaves it at the end, at the start, and by key
 //! - `tail.rs`, `append_times.rs`, `state.rs`: the tail, when its batches were appended, and read-only accessors
@@ -27,6 +28,7 @@ mod retention;
 mod segment;
 mod state;
 mod tail;
+mod transactions;
 mod truncate;
 mod validate;
 
@@ -35,14 +37,15 @@ pub use crate::legacy::log::*;
 pub use append::Appended;
 pub use compaction::CompactionDue;
 pub use persist::Position;
-pub use producer::{Producer, Producers, Refused, SequenceCheck, PRODUCER_WINDOW};
+pub use producer::{OpenTransaction, Producer, Producers, Refused, SequenceCheck, PRODUCER_WINDOW};
 pub use read::{ColdRead, Prefix, ReadPlan, TimeLookup};
 pub use retention::{Ages, Retention};
 pub use segment::{
-    Job, OffsetRange, OrphanScanStep, Page, PageStart, Segment, SegmentName, SegmentVerifier,
-    Verified, SET_ASIDE,
+    AbortPage, Job, OffsetRange, OrphanScanStep, Page, PageStart, Segment, SegmentName,
+    SegmentVerifier, Verified, SET_ASIDE,
 };
 pub use tail::TailBatch;
+pub(crate) use transactions::AbortSearch;
 pub use truncate::Committed;
 pub use validate::{precheck_batch, validate_checked, AppendError, ValidatedBatch};
 
@@ -51,6 +54,7 @@ use persist::Persisted;
 use producer::ProducerState;
 use segment::{Damage, DroppedSegments, IndexCache, SegmentWriter};
 use tail::Tail;
+use transactions::Transactions;
 
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
@@ -93,6 +97,7 @@ pub struct Log {
     /// Each leader epoch with its first offset, oldest first.
     epochs: Vec<(i32, i64)>,
     producers: ProducerState,
+    transactions: Transactions,
     persisted: Persisted,
     writer: SegmentWriter,
     index_cache: IndexCache,
@@ -147,9 +152,12 @@ impl Log {
         format!("{}/{name}.seal", self.dir).into()
     }
 
-    /// Whether batches up to `end` must be synced before they are acknowledged.
+    /// Whether batches up to `end` must be synced before they are acknowledged. Transactional batches and markers
+    /// always must: a lost batch would tear a commit, and a lost marker would leave its transaction open.
     pub fn must_sync(&self, end: i64) -> bool {
-        !self.config.opts_out_of_syncing() || end - self.durable_end >= self.config.flush_messages
+        !self.config.opts_out_of_syncing()
+            || end - self.durable_end >= self.config.flush_messages
+            || self.transactions.end() > self.durable_end
     }
 
     /// Frees the cached index pages.

@@ -5,11 +5,12 @@
 
 use bytes::Bytes;
 
+use super::segment::CachedPage;
 use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
 use crate::batch::{parse_bare_header, verify, BatchHeader, HEADER_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
-use crate::format::batch_index::{decode_entries, BatchEntry, Owner, ENTRY_LEN};
+use crate::format::batch_index::{decode_aborted, decode_entries, BatchEntry, Owner, ENTRY_LEN};
 use crate::format::frame::identity_checksum;
 use crate::format::planted::decode_unchecked;
 use crate::time::Instant;
@@ -228,7 +229,19 @@ impl Log {
         else {
             return false;
         };
-        self.index_cache.keep_read(entries, now);
+        let mut aborted = Vec::new();
+        if self.has_transactions() {
+            let is_kept = |entry: &BatchEntry| {
+                let at = entries.binary_search_by_key(&entry.base, |it| it.base);
+                at.is_ok_and(|at| entries[at] == *entry)
+            };
+            let stored = read.iter().zip(bytes.chunks_exact(ENTRY_LEN));
+            aborted.extend(stored.filter_map(|(entry, bytes)| {
+                decode_aborted(bytes).filter(|_| entry.as_ref().is_some_and(is_kept))
+            }));
+        }
+        self.index_cache
+            .keep_read(CachedPage { entries, aborted }, now);
         true
     }
 
@@ -285,6 +298,11 @@ impl Log {
 }
 
 impl Prefix<'_> {
+    /// The offset at which the prefix ends.
+    pub fn end(&self) -> i64 {
+        self.end
+    }
+
     /// Plans a read of up to `max_bytes`, from the batch that holds `offset`. With `whole`, the first batch is returned
     /// even if it is larger (KIP-74).
     pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {

@@ -50,7 +50,7 @@ impl Footprint {
 }
 
 impl Log {
-    /// Applies the topic's retention. Whole segments go, oldest first, and nothing above the high watermark. The active
+    /// Applies the topic's retention. Whole segments go, oldest first, and nothing above `last_stable`. The active
     /// segment can go too, together with the tail, so that a quiet topic expires. The log then starts at its end.
     ///
     /// A segment's age counts from its max timestamp, clamped between the append times of its first and last batch, and
@@ -58,13 +58,17 @@ impl Log {
     /// therefore neither has them deleted at once nor keeps them for ever. Kafka only bounds the timestamps that it
     /// accepts (KIP-937). If a topic lifts that bound, one timestamp far in the future keeps its segment and all later
     /// ones. Here records go at the latest `retention.ms` after the segment's last append.
-    pub fn retention(&self, ages: &Ages, high_watermark: i64) -> Retention {
+    pub fn retention(&self, ages: &Ages, last_stable: i64) -> Retention {
         let mut due = Retention::default();
         let closed = self.closed_segments(ages.written);
         let sizes = self.segments.iter().map(|segment| segment.size);
         let mut bytes: u64 = sizes.sum::<u64>() + self.unwritten_bytes();
         let mut all = true;
         for segment in &self.segments[..closed] {
+            if segment.end > last_stable {
+                all = false;
+                break;
+            }
             let footprint = Footprint::of(segment);
             if !self.is_due(&footprint, bytes, ages) {
                 all = false;
@@ -75,10 +79,10 @@ impl Log {
             due.start = Some(segment.end);
         }
         if self.job().is_none() && !planted!(self, RetentionSkipsActiveSegment) {
-            let may_go = all && self.log_end <= high_watermark;
+            let may_go = all && self.log_end <= last_stable;
             self.check_active_segment(closed, bytes, may_go, ages, &mut due);
         }
-        let moves = |start: &i64| *start > self.log_start && *start <= high_watermark;
+        let moves = |start: &i64| *start > self.log_start && *start <= last_stable;
         let newest = self.segments.iter().map(|it| it.last_ms.max(it.begun_ms));
         let mut newest = newest.chain(self.tail.back().map(|it| (ages.written)(it.seq)));
         // Times in the future are corrected once the clock is trusted.
@@ -212,9 +216,11 @@ impl Log {
         changed
     }
 
-    /// Ages the refusals, and calls [`Producers::expire`](super::Producers::expire).
+    /// Ages the refusals, and calls [`Producers::expire`](super::Producers::expire) for the producers that have no
+    /// open transaction.
     pub(crate) fn expire_producers(&mut self, before_ms: i64) -> Option<i64> {
-        self.producers.expire(before_ms)
+        let is_open = |id| self.transactions.is_open(id);
+        self.producers.expire(before_ms, is_open)
     }
 
     fn unwritten_bytes(&self) -> u64 {
@@ -230,6 +236,7 @@ impl Log {
         let dropped = self.drop_segments_below_start();
         self.trim_epochs();
         self.damage.forget_below(self.log_start);
+        self.forget_deleted_transactions();
         dropped
     }
 

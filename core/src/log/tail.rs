@@ -5,7 +5,10 @@ use std::ops::{Deref, RangeBounds};
 
 use bytes::Bytes;
 
-use crate::batch::{parse_bare_header, BatchHeader};
+use crate::batch::{
+    attributes_of, parse_bare_header, AbortedRange, BatchHeader, ABORTING_MARKER_LEN,
+    ATTRIBUTE_CONTROL,
+};
 use crate::format::batch_index::BatchEntry;
 
 /// A batch that the journal holds, whole or as an extent, and that no segment lists yet.
@@ -16,7 +19,8 @@ pub struct TailBatch {
 
     /// The journal block that holds it, or 0 while it is only staged.
     pub seq: u64,
-    /// The patched header and the untouched records. The records are absent if [`Log::is_cold`](super::Log::is_cold).
+    /// The patched header and the untouched records. The records are absent if [`Log::is_cold`](super::Log::is_cold),
+    /// unless the batch is a marker.
     pub pieces: [Bytes; 2],
 }
 
@@ -26,6 +30,18 @@ impl TailBatch {
         parse_bare_header(&self.pieces[0])
             .ok()
             .filter(BatchHeader::has_producer)
+    }
+
+    pub(super) fn is_marker(&self) -> bool {
+        attributes_of(&self.pieces[0]) & ATTRIBUTE_CONTROL != 0
+    }
+
+    /// What it aborts, if it is a marker.
+    pub(super) fn aborted(&self) -> Option<AbortedRange> {
+        if self.row.size as usize != ABORTING_MARKER_LEN {
+            return None;
+        }
+        AbortedRange::of(&self.producer_header()?, &self.pieces[1])
     }
 }
 

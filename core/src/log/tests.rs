@@ -407,7 +407,10 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
             seal: 0,
             generation: 0,
         };
-        log.index_cache.keep(vec![entry; page.count() as usize]);
+        log.index_cache.keep(segment::CachedPage {
+            entries: vec![entry; page.count() as usize],
+            aborted: Vec::new(),
+        });
     }
     let loaded: usize = log.cached_index_pages().map(size_of_val).sum();
     let bytes = 100 * log.manifest_bytes() as usize + loaded;
@@ -566,7 +569,7 @@ fn a_manifest_that_no_broker_wrote_is_refused() {
         .encode(PartitionId::default())
         .to_vec();
     assert!((1..bytes.len()).all(|cut| Entry::read(&mut reader(bytes[..cut].to_vec())).is_err()));
-    bytes[1] += 1;
+    bytes[1] = 4;
     assert!(Entry::read(&mut reader(bytes)).is_err(), "a newer version");
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Uncommitted batches stay in the tail, in memory and in the journal, so a truncation changes no segment file. That
 //! avoids reading segments, and cutting files in crash-safe steps. A large batch that was synced directly in its
-//! segment leaves dead bytes there, which no manifest will list. Epochs and producers are rebuilt from the last
-//! checkpoint and the remaining tail.
+//! segment leaves dead bytes there, which no manifest will list. Epochs, producers and transactions are rebuilt
+//! from the last checkpoint and the remaining tail.
 
 use super::{Log, OffsetRange};
 use crate::format::frame::JournalRecord;
@@ -74,11 +74,17 @@ impl Log {
         self.cut_through();
     }
 
-    /// Rebuilds the producer table from the last checkpoint and the tail. Producers in the tail count as seen now.
+    /// Rebuilds the producer table and the transactions from the last checkpoint and the tail. Producers in the tail
+    /// count as seen now.
     pub(super) fn rebuild_producers(&mut self, now_ms: i64) {
         self.producers.table_mut().rewind();
+        let mut has_transactions = self.has_transactions();
         for header in self.tail.iter().filter_map(|it| it.producer_header()) {
             self.producers.table_mut().record(&header, now_ms);
+            has_transactions |= header.is_transactional();
+        }
+        if has_transactions {
+            self.rebuild_transactions(now_ms);
         }
     }
 }

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::Log;
 use crate::batch::{
     attributes_of, check_records, crc_holds, parse_header, BatchError, BatchHeader, Checked,
-    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
-    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CODEC_ZSTD, HEADER_LEN,
+    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_LOG_APPEND_TIME, CODEC_ZSTD,
+    HEADER_LEN,
 };
 use crate::error_code::ErrorCode;
 
@@ -143,10 +143,16 @@ impl Log {
         if codec > CODEC_ZSTD || (codec == 1 && planted!(self, RefuseGzip)) {
             return refused_by_log(ErrorCode::InvalidRecord, "the compression type is unknown");
         }
-        if header.attributes & (ATTRIBUTE_CONTROL | ATTRIBUTE_TRANSACTIONAL) != 0 {
+        if header.is_control() {
             return refused_by_log(
                 ErrorCode::InvalidRecord,
-                "this broker does not support transactions",
+                "a client may not write a control batch",
+            );
+        }
+        if header.is_transactional() && !header.has_producer() {
+            return refused_by_log(
+                ErrorCode::InvalidRecord,
+                "a transactional batch needs a producer id",
             );
         }
         if header.has_producer() && (header.base_sequence < 0 || header.producer_epoch < 0) {

@@ -40,7 +40,17 @@ impl Replica {
         &mut self.log
     }
 
-    /// The part of the log that consumers may see.
+    /// The part of the log that a read_committed consumer may see.
+    pub fn stable(&self) -> Prefix<'_> {
+        self.log.below(self.last_stable_offset())
+    }
+
+    /// Every transaction that begins below this offset has a committed marker. It is at most the high watermark.
+    pub fn last_stable_offset(&self) -> i64 {
+        self.log.last_stable_offset(self.high_watermark())
+    }
+
+    /// The part of the log that a read_uncommitted consumer may see.
     pub fn committed(&self) -> Prefix<'_> {
         self.log.below(self.high_watermark())
     }
@@ -216,7 +226,7 @@ impl Replica {
     pub(crate) fn retention(&self, ages: &Ages) -> Retention {
         match self.is_quarantined() {
             true => Retention::default(),
-            false => self.log.retention(ages, self.high_watermark()),
+            false => self.log.retention(ages, self.last_stable_offset()),
         }
     }
 

@@ -376,4 +376,10 @@ bugs! {
     EnforcedFetchWithoutLease = 910, [ClusterSeeds], "A broker that enforces ACLs serves fetches after its lease has ended.";
     QuotaOfEachShard = 911, [ClusterSeeds], "The shards of a broker do not tell each other of a quota's use.";
     GrantOutlivesAcls = 912, [ClusterSeeds], "A connection keeps the rights that it has been given when the ACLs change.";
+    DuplicateOfAbortedBatch = 928, [Test("a_retry_is_never_acknowledged_with_an_aborted_offset")], "A retry of an aborted batch is acknowledged with the aborted offset.";
+    ColdReadEndsAtWatermark = 929, [Test("a_cold_read_ends_at_the_last_stable_offset")], "A read_committed fetch that had to load an index page reads up to the high watermark.";
+    AbortsFromTailOnly = 930, [Test("a_fetch_lists_the_aborts_of_later_segments")], "Aborted transactions are found only while their marker is in the tail.";
+    MarkerKeyLookedUp = 931, [Test("a_record_with_a_markers_key_does_not_replace_the_marker")], "Compaction removes a marker because a later record has the same key.";
+    CompactionPassesStableOffset = 932, [Test("compaction_ends_at_the_last_stable_offset")], "Compaction takes the batches of an open transaction for committed.";
+    MarkerGoesBeforeAllCleaned = 933, [Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
 }

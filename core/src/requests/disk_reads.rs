@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::isolation::Isolation;
 use super::query::lookups::Lookup;
+use crate::api::PartitionFetched;
 use crate::ids::{OpId, PartId, PartitionId};
-use crate::log::ColdRead;
+use crate::log::{AbortSearch, ColdRead};
 use crate::turn::Turn;
 
 /// The limit that ends the read of a partition.
@@ -16,19 +18,35 @@ pub enum Limit {
     Partition(usize),
 }
 
+/// What a fetch wants of one partition: the records from `offset` on.
+#[derive(Clone, Copy, Debug)]
+pub struct FetchRead {
+    pub at: PartId,
+    pub offset: i64,
+    pub limit: usize,
+    /// Return the first batch even if it exceeds `limit`.
+    pub whole: bool,
+    /// The origin of `limit`.
+    pub by: Limit,
+    pub isolation: Isolation,
+}
+
+/// The result of a read_committed fetch, while its aborted transactions are searched.
+#[derive(Clone, Debug)]
+pub struct AwaitsAborted {
+    pub part: PartitionFetched,
+    pub search: AbortSearch,
+    /// [`Log::swaps`](crate::log::Log::swaps) when its records were known to be the log's.
+    pub swaps: u64,
+}
+
 /// What a read is for.
 #[derive(Clone, Debug)]
 pub enum ReadFor {
-    /// A fetch of records from `offset` on.
-    Fetch {
-        at: PartId,
-        offset: i64,
-        limit: usize,
-        /// Return the first batch even if it exceeds `limit`.
-        whole: bool,
-        /// The origin of `limit`.
-        by: Limit,
-    },
+    /// The records of a fetch, or an index page that leads to them.
+    Fetch(FetchRead),
+    /// An index page with aborted ranges, for a fetch that has its records.
+    Aborted(FetchRead, Box<AwaitsAborted>),
     /// The batch that a timestamp lookup searches next.
     Time(Lookup),
 }

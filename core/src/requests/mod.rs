@@ -8,11 +8,13 @@ mod disk_reads;
 mod fair_queue;
 mod fetch;
 mod group_events;
+mod isolation;
 mod pending;
 mod produce;
 mod query;
 
 pub use group_events::send_group_event;
+pub(crate) use isolation::Isolation;
 pub(crate) use pending::{AwaitsMetadata, Batch, Blocked};
 pub(crate) use produce::validation::shed_error;
 pub(crate) use query::lookups::Lookup;
@@ -27,13 +29,13 @@ use produce::blocked::BlockedBatches;
 use produce::validation::Validator;
 use query::lookups::{Lookups, SearchJob};
 
-use crate::batch::NAMED_MAX;
+use crate::batch::{MARKER_LEN, NAMED_MAX};
 use crate::contract::{
     PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
 };
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
-use crate::partition::{Outcome, Waiters, Watermark};
+use crate::partition::{Outcome, Replica, Waiters, Watermark};
 use crate::turn::Turn;
 
 /// The requests for the partitions of one shard.
@@ -74,6 +76,7 @@ impl Requests {
         parts: Vec<(u32, PartitionId, PartitionRequest)>,
         max_bytes: usize,
         interest: Option<u64>,
+        isolation: Isolation,
     ) {
         let request = self.next;
         self.next += 1;
@@ -84,6 +87,7 @@ impl Requests {
             large: bytes.sum::<usize>() > QUANTUM_BYTES,
             remaining: parts.len(),
             parts: Vec::new(),
+            isolation,
             budget: max_bytes,
             served: false,
             interest,
@@ -96,6 +100,12 @@ impl Requests {
         let parts = parts.into_iter();
         let parts = parts.map(|(slot, id, what)| (PartId { request, slot }, id, what));
         self.queue.push(conn, parts);
+    }
+
+    /// The isolation level of a part's request.
+    fn isolation(&self, at: PartId) -> Isolation {
+        let pending = self.pending.get(&at.request);
+        pending.map_or(Isolation::ReadUncommitted, |it| it.isolation)
     }
 
     /// Takes the next part from the fair queue.
@@ -169,7 +179,9 @@ impl Requests {
     /// Forgets a fetch that has ended, even if it still waits for metadata.
     pub fn cancelled(&mut self, caller: Caller) {
         for awaiting_metadata in &mut self.awaiting_metadata {
-            if let ShardRequest::Partitions { interest, .. } = &mut awaiting_metadata.request {
+            if let ShardRequest::Partitions { interest, .. }
+            | ShardRequest::ReadCommitted { interest, .. } = &mut awaiting_metadata.request
+            {
                 interest.take_if(|_| awaiting_metadata.caller == caller);
             }
         }
@@ -303,21 +315,39 @@ impl Requests {
         }
     }
 
-    /// Makes a fetch wait for `enough` bytes in these partitions. `hidden` returns a partition's uncommitted bytes.
-    pub fn register_fetch(
+    /// Makes a fetch wait for `enough` bytes in these partitions.
+    pub fn register_fetch<'a>(
         &mut self,
         turn: &Turn,
         caller: Caller,
         mut ids: Vec<PartitionId>,
         enough: u64,
-        hidden: impl Fn(PartitionId) -> u64,
+        isolation: Isolation,
+        replica: impl Fn(PartitionId) -> Option<&'a Replica>,
     ) {
         if planted!(turn, FetchIgnoresFirstPartition) && ids.len() > 1 {
             ids.remove(0);
         }
-        let hidden = ids.iter().map(|id| hidden(*id)).sum();
+        let (mut hidden, mut held) = (0u64, Vec::new());
+        for replica in ids.iter().filter_map(|id| replica(*id)) {
+            let (log, high_watermark) = (replica.log(), replica.high_watermark());
+            if isolation.visible(replica).end() == high_watermark {
+                hidden = hidden.saturating_add(replica.committed().hidden_bytes());
+                continue;
+            }
+            // The next marker may release any number of bytes.
+            hidden = u64::MAX;
+            held.extend((!log.has_marker_from(high_watermark)).then(|| log.id()));
+        }
         let hidden = planted!(turn, InFlightBatchDoesNotWakeFetch => 0, else hidden);
-        self.fetch_waiters.register(caller, ids, enough, hidden);
+        self.fetch_waiters
+            .register(caller, ids, enough, hidden, isolation);
+        self.fetch_waiters.hold(&held);
+    }
+
+    /// Records that this broker has appended a marker, so that its commit wakes the fetches that wait for it.
+    pub fn marker_appended(&mut self, id: PartitionId) {
+        self.fetch_waiters.marker_appended(id, MARKER_LEN as u64);
     }
 
     /// Wakes a fetch right after its round if it may already have enough.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::isolation::Isolation;
 use crate::api::Request;
 use crate::contract::PartitionResult;
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
@@ -18,6 +19,7 @@ pub struct PendingRequest {
     pub large: bool,
     pub remaining: usize,
     pub parts: Vec<(u32, PartitionResult)>,
+    pub isolation: Isolation,
     /// Bytes a fetch may still take.
     pub budget: usize,
     /// A partition has returned records, so the others return only batches that fit.

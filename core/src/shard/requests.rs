@@ -6,10 +6,9 @@ use crate::batch::HEADER_LEN;
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
-use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::lease;
-use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requests};
+use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requests};
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
@@ -20,9 +19,10 @@ fn watched_partitions(
     storage: &Storage,
     parts: &[(u32, PartitionId, PartitionRequest)],
     enough: u64,
+    isolation: Isolation,
 ) -> Vec<PartitionId> {
     let has_batch = |(_, id, what): &(u32, PartitionId, PartitionRequest)| {
-        let end = storage.replica(*id).map(Replica::high_watermark);
+        let end = storage.replica(*id).map(|it| isolation.visible(it).end());
         matches!(what, PartitionRequest::Fetch(it) if Some(it.fetch_offset) < end)
     };
     match enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
@@ -52,6 +52,10 @@ impl Shard {
                 request: ask,
             });
         }
+        let isolation = match ask {
+            ShardRequest::ReadCommitted { .. } => Isolation::ReadCommitted,
+            _ => Isolation::ReadUncommitted,
+        };
         match ask {
             ShardRequest::Admin(request) => {
                 self.receive_admin(now, caller, Identity::BROKER.into(), *request, out)
@@ -70,21 +74,22 @@ impl Shard {
                 parts,
                 max_bytes,
                 interest,
+            }
+            | ShardRequest::ReadCommitted {
+                parts,
+                max_bytes,
+                interest,
             } => {
                 if let Some(enough) = interest {
                     let storage = &self.storage;
-                    let ids = watched_partitions(storage, &parts, enough);
-                    let hidden = |id| {
-                        storage
-                            .replica(id)
-                            .map_or(0, |it| it.committed().hidden_bytes())
-                    };
+                    let ids = watched_partitions(storage, &parts, enough, isolation);
+                    let replica = |id| storage.replica(id);
                     let turn = turn!(self, now, out);
                     self.requests
-                        .register_fetch(turn, caller, ids, enough, hidden);
+                        .register_fetch(turn, caller, ids, enough, isolation, replica);
                 }
                 self.requests
-                    .begin(caller, conn, parts, max_bytes, interest);
+                    .begin(caller, conn, parts, max_bytes, interest, isolation);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Appends a producer's or a ledger's batch to its log and queues it for the next journal block, or refuses it.
+//! Appends a producer's batch, a ledger's batch or a marker to its log and queues it for the next journal block, or
+//! refuses it.
 //!
 //! It also decides when a batch must wait for journal space or for followers, and probes whether a partition's
 //! directory is still writable.
@@ -7,7 +8,7 @@ use bytes::Bytes;
 
 use super::journal::Change;
 use super::Storage;
-use crate::batch::{parse_header, producer_of};
+use crate::batch::{headers_in, parse_header, producer_of, Marker};
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
@@ -108,7 +109,49 @@ impl Storage {
         self.append(turn, id, records, &validated)
     }
 
-    /// Appends a batch that only its producer's sequence can still refuse.
+    /// Appends a marker, also if its producer has no open transaction here. It may use the journal's reserve, because an
+    /// open transaction holds back retention.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS, or KAFKA_STORAGE_ERROR without space. Nothing is appended then.
+    pub fn append_marker(
+        &mut self,
+        turn: &mut Turn,
+        id: PartitionId,
+        marker: Marker,
+    ) -> Result<Appended, ErrorCode> {
+        let replica = self.replica(id).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        if let Some(error) = cannot_commit(replica) {
+            return Err(error.code);
+        }
+        let batch = replica.log().marker_batch(marker, turn.now.wall_ms);
+        if !self.has_space_for_batch(&batch) || self.is_too_much_to_take(turn, id, &batch) {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let validated = ValidatedBatch::own(&batch).map_err(|error| error.code)?;
+        match self.append(turn, id, &batch, &validated) {
+            Some(AppendOutcome::Appended(appended)) => Ok(appended),
+            Some(AppendOutcome::Refused(error, _)) => Err(error.code),
+            None => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    /// Whether the journal has space for a batch that a broker has built or accepted. A marker may use the reserve.
+    pub(super) fn has_space_for_batch(&self, batch: &[u8]) -> bool {
+        self.has_space_for(batch.len(), false)
+            || (Marker::parse(batch).is_some() && self.admin_space(false).is_some())
+    }
+
+    /// [`Storage::is_too_much_to_carry`], except for a marker that ends a transaction. The number of those is bounded.
+    pub(super) fn is_too_much_to_take(&self, turn: &Turn, id: PartitionId, batch: &[u8]) -> bool {
+        let ended = || {
+            let log = self.replicas.log(&id)?;
+            log.open_transaction(Marker::parse(batch)?.producer_id)
+        };
+        self.is_too_much_to_carry(turn, id, batch.len()) && ended().is_none()
+    }
+
+    /// Appends a batch that only its producer's sequence or transaction can still refuse.
     fn append(
         &mut self,
         turn: &mut Turn,
@@ -179,7 +222,8 @@ impl Storage {
     /// Appends the batches of a ledger's decision under the limits of a client's batch, outside the journal's reserve.
     ///
     /// # Errors
-    /// COORDINATOR_NOT_AVAILABLE without space or enough replicas, or NOT_COORDINATOR. Nothing is appended then.
+    /// COORDINATOR_NOT_AVAILABLE without space or enough replicas or with too many open transactions, or
+    /// NOT_COORDINATOR. Nothing is appended then.
     pub fn append_decided(
         &mut self,
         turn: &mut Turn,
@@ -192,8 +236,12 @@ impl Storage {
         }
         let fits =
             bytes as u64 <= turn.config.batch_bytes_max() && self.has_space_for(bytes, false);
-        let lacks_replicas = self.replica(id).is_some_and(Replica::is_under_min_isr);
-        if !fits || lacks_replicas || self.is_too_much_to_carry(turn, id, bytes) {
+        // The batches of one decision belong to at most one transaction.
+        let is_refused = self.replica(id).is_some_and(|replica| {
+            let opens_too_many = |it| replica.log().opens_too_many(&it);
+            replica.is_under_min_isr() || headers_in(batches).any(opens_too_many)
+        });
+        if !fits || is_refused || self.is_too_much_to_carry(turn, id, bytes) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         self.append_own(turn, id, batches, false)

@@ -156,9 +156,7 @@ impl Storage {
         after: i64,
         batch: &Bytes,
     ) -> Result<(), ErrorCode> {
-        if !self.has_space_for(batch.len(), false)
-            || self.is_too_much_to_carry(turn, id, batch.len())
-        {
+        if !self.has_space_for_batch(batch) || self.is_too_much_to_take(turn, id, batch) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());

@@ -69,12 +69,21 @@ impl Filter {
         let read: usize = self.batches.iter().map(|(batch, _)| batch.len()).sum();
         let mut room = read.saturating_mul(GROWTH_MAX.0) + GROWTH_MAX.1;
         for (batch, keeps_head) in &self.batches {
-            let (head, records) = unpack(batch)?;
+            let (mut head, records) = unpack(batch)?;
+            if head.is_control() {
+                batches.push(batch.clone());
+                continue;
+            }
+            let was_transactional = head.is_transactional();
+            head.attributes &= !ATTRIBUTE_TRANSACTIONAL;
             let (kept, horizon) = self.sift(&head, &records).ok()?;
             horizon_ms = horizon_ms.into_iter().chain(horizon).min();
             let is_same = kept.len() == head.record_count as usize && horizon == horizon_of(&head);
             match kept.is_empty() && !keeps_head {
                 true => {}
+                false if is_same && was_transactional => {
+                    batches.push(with_records(batch, &head, &batch[HEADER_LEN..]))
+                }
                 false if is_same => batches.push(batch.clone()),
                 false => {
                     let rebuilt = self.rebuild(&batch[..HEADER_LEN], &head, &kept, horizon)?;

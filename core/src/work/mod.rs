@@ -140,7 +140,8 @@ pub enum WorkRequest {
 /// See [`WorkRequest::Filter`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Filter {
-    /// Whole, verified batches, and whether the head of each stays where none of its records does.
+    /// Whole, verified batches, and whether the head of each stays where none of its records does. Markers stay as
+    /// they are. Any other transactional batch must be committed, and comes back as a plain one.
     pub batches: Vec<(Bytes, bool)>,
     /// What replaces records.
     pub map: KeyMap,

@@ -30,7 +30,7 @@ pub struct PartialResponse {
     pub(in crate::gateway) slots: Vec<(i32, Option<PartitionResult>)>,
     /// The top-level error of a Fetch.
     pub(in crate::gateway) error: ErrorCode,
-    /// The Fetch is `read_committed`.
+    /// The Fetch or ListOffsets is `read_committed`.
     pub(in crate::gateway) committed: bool,
 }
 
@@ -134,7 +134,8 @@ impl PartialResponse {
                 let committed = self.committed;
                 let topics = self.gather(|part| match part {
                     PartitionResult::Fetched(part) => Some(PartitionFetched {
-                        aborted: lists_aborted(part.error, committed).then(Vec::new),
+                        aborted: lists_aborted(part.error, committed)
+                            .then(|| part.aborted.unwrap_or_default()),
                         ..part
                     }),
                     _ => None,

@@ -94,7 +94,11 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
         topics: Vec::new(),
         slots: Vec::new(),
         error: ErrorCode::None,
-        committed: matches!(&request, Request::Fetch(fetch) if fetch.isolation == 1),
+        committed: matches!(
+            &request,
+            Request::Fetch(FetchRequest { isolation: 1, .. })
+                | Request::ListOffsets(ListOffsetsRequest { isolation: 1, .. })
+        ),
     };
     let mut routed = Parts::new();
     let Some((api, topics)) = partition_requests(request) else {

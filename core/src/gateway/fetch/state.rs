@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::api::PartitionFetched;
+use crate::batch::headers_in;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
@@ -80,7 +82,11 @@ impl PartialResponse {
             let left = max_bytes.saturating_sub(total).min(of_partition);
             total += match size <= left || total == 0 {
                 true => size,
-                false => cut_at_batch(&mut fetched.records, left),
+                false => {
+                    let kept = cut_at_batch(&mut fetched.records, left);
+                    cut_aborted(fetched);
+                    kept
+                }
             };
         }
     }
@@ -90,6 +96,7 @@ impl PartialResponse {
         for part in self.parts_mut() {
             if let PartitionResult::Fetched(fetched) = part {
                 fetched.records.clear();
+                fetched.aborted = None;
             }
         }
     }
@@ -110,6 +117,15 @@ impl PartialResponse {
 
     pub fn any_error(&self) -> bool {
         self.parts().any(|part| part.error() != ErrorCode::None)
+    }
+}
+
+/// Drops the aborted transactions that begin after the records that are left.
+fn cut_aborted(fetched: &mut PartitionFetched) {
+    if let Some(aborted) = &mut fetched.aborted {
+        let last = headers_in(&fetched.records).last();
+        aborted.retain(|it| last.is_some_and(|last| it.first_offset <= last.base_offset));
+        aborted.shrink_to_fit();
     }
 }
 

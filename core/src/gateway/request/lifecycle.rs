@@ -353,18 +353,31 @@ impl Gateway {
             let parts = by_shard.entry(shard_of(part.1, turn.config.shards));
             parts.or_default().push(part);
         }
+        let mut is_read_committed = false;
         if let Some(in_flight) = self.in_flight.get_mut(&token) {
             in_flight.pending = by_shard.len();
+            is_read_committed = match &in_flight.awaits {
+                Awaited::Partitions { partial, .. } => partial.committed,
+                Awaited::Fetch(fetch) => fetch.partial.committed,
+                _ => false,
+            };
         }
         if by_shard.is_empty() {
             return self.joined(turn, token);
         }
         for (shard, parts) in by_shard {
             let (max_bytes, interest) = budget(shard, &parts);
-            let part = ShardRequest::Partitions {
-                max_bytes,
-                parts,
-                interest,
+            let part = match is_read_committed {
+                true => ShardRequest::ReadCommitted {
+                    parts,
+                    max_bytes,
+                    interest,
+                },
+                false => ShardRequest::Partitions {
+                    parts,
+                    max_bytes,
+                    interest,
+                },
             };
             self.send_request(turn, ShardId(shard), token, part);
         }

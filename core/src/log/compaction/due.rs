@@ -16,7 +16,7 @@ pub struct CompactionDue {
 
 impl Log {
     /// A pass is due if the dirty ratio is reached, if a dirty segment has waited for `max.compaction.lag.ms`, or if a
-    /// tombstone has expired.
+    /// tombstone has expired. It ends at or below the last stable offset.
     pub fn compaction_due(&self, now_ms: i64) -> CompactionDue {
         let config = &self.config;
         if !config.compacts || self.job().is_some() {
@@ -35,6 +35,12 @@ impl Log {
             - usize::from(self.segments.last().is_some_and(|it| !is_closed(it)));
         let is_ripe =
             |it: &&Segment| ripe_ms(it) <= now_ms || planted!(self, IgnoreMinCompactionLag);
+        let stable = match self.has_transactions() && !planted!(self, CompactionPassesStableOffset)
+        {
+            true => self.last_stable_offset(self.stable_end()),
+            false => i64::MAX,
+        };
+        let closed = self.segments[..closed].partition_point(|it| it.end <= stable);
         let ripe = &self.segments[..self.segments[..closed].iter().take_while(is_ripe).count()];
         let dirty: u64 = ripe.iter().filter(is_dirty).map(|it| it.size).sum();
         let all: u64 = ripe.iter().map(|it| it.size).sum();

@@ -6,7 +6,10 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::batch::{build_batch, parse_bare_header, place, with_records, BatchHeader, BatchSpec};
+use crate::batch::{
+    build_batch, parse_bare_header, place, with_records, AbortedRange, BatchHeader, BatchSpec,
+    HEADER_LEN,
+};
 use crate::disk::{DiskRequest, Path};
 use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::format::frame::identity_checksum;
@@ -78,12 +81,7 @@ impl Log {
         let (name, at, first_entry) = (segment.name(), segment.size, segment.row_count);
         let mut index = BytesMut::new();
         for batch in &batches {
-            self.add_compacted(
-                segment,
-                &parse_bare_header(batch).ok()?,
-                &mut index,
-                rows_per_page,
-            );
+            self.add_compacted(segment, batch, &mut index, rows_per_page)?;
         }
         let write = |file, offset, pieces| DiskRequest::Write {
             file,
@@ -114,13 +112,15 @@ impl Log {
     }
 
     /// Adds a batch to a replacement segment, and encodes its entry into `index`.
-    pub(crate) fn add_compacted(
+    fn add_compacted(
         &self,
         segment: &mut Segment,
-        header: &BatchHeader,
+        batch: &[u8],
         index: &mut BytesMut,
         rows_per_page: u64,
-    ) {
+    ) -> Option<()> {
+        let header = &parse_bare_header(batch).ok()?;
+        let aborted = AbortedRange::of(header, &batch[HEADER_LEN..]);
         let entry = BatchEntry {
             base: segment.end,
             next: header.next_offset(),
@@ -130,8 +130,10 @@ impl Log {
             seal: identity_checksum(self.cluster, self.id, self.end_generation, header),
             generation: self.end_generation,
         };
-        entry.encode(Owner::of(self.cluster, self.id), index);
+        entry.encode_with(aborted, Owner::of(self.cluster, self.id), index);
         segment.add(&entry, segment.last_ms, rows_per_page);
+        segment.add_aborted(aborted);
+        Some(())
     }
 
     /// Replaces the `old` segments by a durable new one, whose pass has mapped the keys below `keys_to`. Returns false
@@ -240,6 +242,11 @@ impl Log {
     pub(crate) fn swap_repaired(&mut self, new: Segment, old: &[SegmentName]) -> bool {
         self.cleaner.cleaned_to = self.cleaner.cleaned_to.min(new.base);
         self.swap(new, old, 0)
+    }
+
+    /// Records that a repair has brought a transactional batch, which a log that was sent compacted has never seen.
+    pub(crate) fn repaired_with_transactions(&mut self) {
+        self.transactions.set_seen();
     }
 
     /// Whether recovery might still list a replaced segment.

@@ -40,11 +40,12 @@ impl Log {
         .encode()
     }
 
-    /// The frame of a tail batch: an extent if it was written through, and otherwise the whole batch.
+    /// The frame of a tail batch: an extent if it was written through, and otherwise the whole batch. A marker is
+    /// always whole, because recovery reads no segment and its header does not tell the outcome.
     pub(in crate::log) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
         let committed = self.committed.min(batch.row.next);
         let committed = planted!(self, RecoveredTailIsCommitted => batch.row.next, else committed);
-        if batch.row.next > self.through_end() {
+        if batch.row.next > self.through_end() || batch.is_marker() {
             return batch_pieces(self.id, &batch.row, committed, &batch.pieces);
         }
         let extent = Frame {
@@ -64,8 +65,10 @@ impl Log {
     pub(crate) fn extent_of(&self, then: Position) -> Option<[Bytes; 2]> {
         let at = self.tail.binary_search_by_key(&then.end, |it| it.row.next);
         let batch = &self.tail[at.ok()?];
-        (batch.row.generation == then.generation && then.end <= self.through_end())
-            .then(|| self.frame_of(batch))
+        (batch.row.generation == then.generation
+            && then.end <= self.through_end()
+            && !batch.is_marker())
+        .then(|| self.frame_of(batch))
     }
 
     /// The frames that copy the tail to the journal's head.

@@ -5,6 +5,7 @@
 //! truncation reaches into it.
 
 use crate::format::checkpoint::Manifest;
+use crate::log::transactions::Transactions;
 use crate::log::{Log, OffsetRange};
 
 impl Log {
@@ -45,6 +46,8 @@ impl Log {
             faulty: self.faulty().to_vec(),
             forgotten,
             producers,
+            has_transactions: self.has_transactions(),
+            transactions: self.transactions.open_at(end),
         };
         planted!(self, ManifestWrongGeneration => manifest.end_generation = self.generation);
         planted!(self, ManifestOmitsLogStart => manifest.log_start = from.min(self.log_start));
@@ -93,6 +96,9 @@ impl Log {
         self.producers
             .table_mut()
             .adopt(&manifest.forgotten, manifest.producers);
+        if manifest.has_transactions {
+            self.transactions = Transactions::with_open(manifest.transactions);
+        }
         self.checkpointed_in(file);
     }
 
@@ -101,8 +107,9 @@ impl Log {
         let segments = self
             .segments
             .iter()
-            .map(|it| 72 + size_of_val(&it.index[..]));
-        (160 + self.dir.len() + segments.sum::<usize>() + self.producers().stored() * 100) as u64
+            .map(|it| 72 + size_of_val(&it.index[..]) + size_of_val(&it.abort_pages[..]));
+        let producers = self.producers().stored() * 100 + self.transactions.count() * 26;
+        (160 + self.dir.len() + segments.sum::<usize>() + producers) as u64
     }
 
     /// Whether this whole manifest lists exactly the records of this log.

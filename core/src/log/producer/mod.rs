@@ -5,7 +5,7 @@ mod planted;
 mod refused;
 mod table;
 
-pub use crate::format::producer::{Producer, PRODUCER_WINDOW};
+pub use crate::format::producer::{OpenTransaction, Producer, PRODUCER_WINDOW};
 pub use refused::Refused;
 pub use table::{Producers, SequenceCheck};
 
@@ -33,6 +33,10 @@ impl ProducerState {
         &mut self.table
     }
 
+    pub fn epoch(&self, producer_id: i64) -> Option<i16> {
+        self.table.get(producer_id).map(Producer::epoch)
+    }
+
     /// The number of producers that must resend a refused batch.
     pub fn refusals(&self) -> usize {
         self.refused.count()
@@ -55,14 +59,15 @@ impl ProducerState {
         kept: OffsetRange,
         knobs: &Knobs,
     ) -> SequenceCheck {
-        if !header.has_producer() {
+        // Only the broker's own batches have a producer and no sequence.
+        if !header.has_producer() || header.base_sequence < 0 {
             return SequenceCheck::Next;
         }
         let out_of_order = SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
         let overtakes = self.refused.has_before(header);
         // For a known producer the table detects the gap.
         if overtakes
-            && !self.table.knows(header.producer_id)
+            && !self.table.knows_sequence(header.producer_id)
             && !planted!(knobs, AcceptBatchAfterRefusedOne)
         {
             return out_of_order;
@@ -85,7 +90,7 @@ impl ProducerState {
     /// Whether nothing here shows that the producer's earlier batches have arrived.
     pub fn is_unverifiable(&self, header: &BatchHeader) -> bool {
         let follows = || {
-            self.table.knows(header.producer_id)
+            self.table.knows_sequence(header.producer_id)
                 && self.table.check_sequence(header) == SequenceCheck::Next
         };
         header.has_producer()
@@ -98,7 +103,10 @@ impl ProducerState {
     pub fn appended(&mut self, header: &BatchHeader, now_ms: i64) {
         if header.has_producer() {
             self.table.record(header, now_ms);
-            self.refused.forget(header.producer_id);
+            // A marker does not replace the batch that the producer must send again.
+            if !header.is_control() {
+                self.refused.forget(header.producer_id);
+            }
         }
     }
 
@@ -117,9 +125,9 @@ impl ProducerState {
         self.refused.forget_oldest();
     }
 
-    /// Ages the refusals, and expires producers as [`Producers::expire`] does.
-    pub fn expire(&mut self, before_ms: i64) -> Option<i64> {
+    /// Ages the refusals, and expires producers as [`Producers::expire_unless`] does.
+    pub fn expire(&mut self, before_ms: i64, is_open: impl Fn(i64) -> bool) -> Option<i64> {
         self.refused.tick();
-        self.table.expire(before_ms)
+        self.table.expire_unless(before_ms, is_open)
     }
 }

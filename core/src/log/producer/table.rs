@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::ActiveProducer;
-use crate::batch::{sequence_after, BatchHeader};
+use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::format::producer::{Producer, RememberedBatch};
 use crate::limits::PRODUCERS_MAX;
@@ -29,6 +29,8 @@ pub struct Producers {
     table: BTreeMap<i64, Producer>,
     /// The state at the log end, for the producers that have a batch in the tail.
     recent: BTreeMap<i64, Producer>,
+    /// The offset after the last marker of each producer that has one in the tail.
+    marked: BTreeMap<i64, i64>,
     /// The producers that have changed in `table`, or left it, since the last manifest.
     changed: BTreeSet<i64>,
     /// A lower bound of all last-seen times, if known. It lets `expire` skip its scan.
@@ -54,8 +56,7 @@ impl Producers {
                 if let Some(batch) = producer.window().iter().find(same) {
                     return SequenceCheck::Duplicate(batch.base_offset, batch.next_offset());
                 }
-                let last = producer.window().last();
-                last.is_none_or(|batch| sequence_after(batch.last_sequence(), 1) == first)
+                producer.next_sequence().is_none_or(|next| next == first)
             }
         };
         // The batch leaves a gap, repeats a forgotten batch, or is partly new. A client would take a partly new
@@ -80,6 +81,19 @@ impl Producers {
         self.get(producer_id).is_some()
     }
 
+    /// Whether the table can check this producer's next sequence. It cannot if it has seen only a marker.
+    pub(super) fn knows_sequence(&self, producer_id: i64) -> bool {
+        self.get(producer_id)
+            .is_some_and(|it| it.next_sequence().is_some())
+    }
+
+    /// Whether no batch of its producer follows this marker before the tail.
+    pub(crate) fn ends_with_marker(&self, marker: &BatchHeader) -> bool {
+        self.table
+            .get(&marker.producer_id)
+            .is_some_and(|it| it.end() <= marker.next_offset())
+    }
+
     /// Whether this is its producer's last batch before the tail.
     pub(crate) fn last_is(&self, header: &BatchHeader) -> bool {
         self.table
@@ -100,8 +114,9 @@ impl Producers {
                 last_sequence: it
                     .window()
                     .last()
-                    .map_or(-1, RememberedBatch::last_sequence),
+                    .map_or(-1, |batch| batch.last_sequence().max(-1)),
                 last_timestamp: it.last_seen_ms(),
+                coordinator_epoch: it.coordinator_epoch(),
                 ..ActiveProducer::default()
             }
         }));
@@ -126,19 +141,37 @@ impl Producers {
             .entry(header.producer_id)
             .or_insert_with(before)
             .record(header, now_ms);
+        if header.is_control() {
+            self.marked.insert(header.producer_id, header.next_offset());
+        }
+    }
+
+    /// Records the coordinator epoch of a marker, after [`Producers::record`].
+    pub(crate) fn record_coordinator(&mut self, producer_id: i64, epoch: i32) {
+        if let Some(producer) = self.recent.get_mut(&producer_id) {
+            producer.set_coordinator_epoch(epoch);
+        }
     }
 
     /// Forgets the state that comes from the tail.
     pub(crate) fn rewind(&mut self) {
         self.recent.clear();
+        self.marked.clear();
     }
 
     /// Moves the batches that leave the tail into `table`. The tail begins at `end` from now on.
-    pub(crate) fn advance(&mut self, headers: impl Iterator<Item = BatchHeader>, end: i64) {
+    /// `is_open` says whether a producer has an open transaction.
+    pub(crate) fn advance(
+        &mut self,
+        headers: impl Iterator<Item = BatchHeader>,
+        end: i64,
+        is_open: impl Fn(i64) -> bool,
+    ) {
         let stored = self.table.len();
+        self.marked.retain(|_, marker_end| *marker_end > end);
         // A producer with no batch left in the tail moves as a whole.
         for (id, producer) in std::mem::take(&mut self.recent) {
-            if producer.end() > end {
+            if producer.end() > end || self.marked.contains_key(&id) {
                 self.recent.insert(id, producer);
             } else {
                 self.changed.insert(id);
@@ -148,17 +181,18 @@ impl Producers {
         for header in headers.take_while(|_| !self.recent.is_empty()) {
             if let Some(recent) = self.recent.get(&header.producer_id) {
                 self.changed.insert(header.producer_id);
-                self.table
-                    .entry(header.producer_id)
-                    .or_default()
-                    .record(&header, recent.last_seen_ms());
+                let older = self.table.entry(header.producer_id).or_default();
+                older.record(&header, recent.last_seen_ms());
+                if header.is_control() {
+                    older.set_coordinator_epoch(recent.coordinator_epoch());
+                }
             }
         }
         // Ascending ids leave the B-tree's nodes half empty. A rebuild fills them.
         if self.table.len() > stored + stored / 8 {
             self.table = std::mem::take(&mut self.table).into_iter().collect();
         }
-        self.forget_beyond(PRODUCERS_MAX);
+        self.forget_beyond(PRODUCERS_MAX, is_open);
     }
 
     /// The number of producers at the start of the tail.
@@ -166,41 +200,62 @@ impl Producers {
         self.table.len()
     }
 
-    /// If there are more than `max` of those, keeps the nine tenths of `max` that appended last.
-    pub(crate) fn forget_beyond(&mut self, max: usize) {
+    /// A lower bound of the producers that [`Producers::forget_beyond`] may forget, with so many `open` transactions.
+    pub(crate) fn evictable(&self, open: usize) -> usize {
+        self.table.len().saturating_sub(open + self.marked.len())
+    }
+
+    /// If more than `max` producers at the start of the tail are outside a transaction, keeps the nine tenths of `max`
+    /// that appended last. A marker in the tail counts as a transaction, because a truncation may reopen it.
+    pub(crate) fn forget_beyond(&mut self, max: usize, is_open: impl Fn(i64) -> bool) {
         if self.table.len() <= max {
             return;
         }
-        let mut ends: Vec<i64> = self.table.values().map(Producer::end).collect();
-        let surplus = ends.len() - (max - max / 10);
-        let newest_to_go = *ends.select_nth_unstable(surplus - 1).1;
-        self.keep(|producer| producer.end() > newest_to_go);
+        let marked = std::mem::take(&mut self.marked);
+        let is_pinned = |id: i64| is_open(id) || marked.contains_key(&id);
+        let others = self.table.iter().filter(|(id, _)| !is_pinned(**id));
+        let mut ends = Vec::from_iter(others.map(|(_, producer)| producer.end()));
+        if ends.len() > max {
+            let surplus = ends.len() - (max - max / 10);
+            let newest_to_go = *ends.select_nth_unstable(surplus - 1).1;
+            self.keep(|id, producer| producer.end() > newest_to_go || is_pinned(id));
+        }
+        self.marked = marked;
     }
 
-    fn keep(&mut self, stays: impl Fn(&Producer) -> bool) {
+    fn keep(&mut self, stays: impl Fn(i64, &Producer) -> bool) {
         self.table.retain(|id, producer| {
-            self.changed.extend((!stays(producer)).then_some(*id));
-            stays(producer)
+            self.changed.extend((!stays(*id, producer)).then_some(*id));
+            stays(*id, producer)
         });
     }
 
     /// Forgets the producers last seen before `before_ms` (`producer.id.expiration.ms`). Returns a lower bound of the
     /// remaining last-seen times.
     pub fn expire(&mut self, before_ms: i64) -> Option<i64> {
+        self.expire_unless(before_ms, |_| false)
+    }
+
+    /// Like [`Producers::expire`], but a producer with an open transaction stays, and counts as seen at `before_ms`.
+    pub(crate) fn expire_unless(
+        &mut self,
+        before_ms: i64,
+        is_open: impl Fn(i64) -> bool,
+    ) -> Option<i64> {
         if self.oldest_ms.is_some_and(|oldest| oldest >= before_ms) {
             return self.oldest_ms;
         }
-        let stays = |producer: &Producer| producer.last_seen_ms() >= before_ms;
+        let stays = |id, producer: &Producer| producer.last_seen_ms() >= before_ms || is_open(id);
         // Both parts of a producer's state expire together.
         for (id, recent) in &self.recent {
             if let Some(older) = self.table.get_mut(id) {
                 older.set_last_seen_ms(recent.last_seen_ms());
             }
         }
-        self.recent.retain(|_, producer| stays(producer));
+        self.recent.retain(|id, producer| stays(*id, producer));
         self.keep(stays);
         let all = self.table.values().chain(self.recent.values());
-        self.oldest_ms = all.map(|it| it.last_seen_ms()).min();
+        self.oldest_ms = all.map(|it| it.last_seen_ms().max(before_ms)).min();
         self.oldest_ms
     }
 
@@ -387,8 +442,8 @@ mod tests {
                 }
             });
             headers.iter().for_each(|header| live.record(header, 7));
-            live.advance(headers.into_iter(), offset);
-            live.forget_beyond(20);
+            live.advance(headers.into_iter(), offset, |_| false);
+            live.forget_beyond(20, |_| false);
             let (forgotten, changed) = live.changes(false);
             assert!(changed.len() == 3 && live.stored() <= 20);
             live.checkpointed();
@@ -423,7 +478,7 @@ mod tests {
     fn a_producer_expires_as_a_whole() {
         let mut producers = Producers::default();
         producers.record(&header(3, 0, 0), 1_000);
-        producers.advance([header(3, 0, 0)].into_iter(), 2);
+        producers.advance([header(3, 0, 0)].into_iter(), 2, |_| false);
         producers.record(&header(3, 2, 2), 2_000);
         assert_eq!(
             (producers.expire(2_000), producers.stored()),

@@ -14,10 +14,10 @@ mod writer;
 
 pub(super) use damage::Damage;
 pub(super) use dropped::DroppedSegments;
-pub(super) use index_cache::IndexCache;
+pub(super) use index_cache::{CachedPage, IndexCache};
 pub use orphans::{OrphanScanStep, SET_ASIDE};
 pub use verify::{SegmentVerifier, Verified};
 pub use writer::Job;
 pub(super) use writer::SegmentWriter;
 
-pub use crate::format::segment::{OffsetRange, Page, PageStart, Segment, SegmentName};
+pub use crate::format::segment::{AbortPage, OffsetRange, Page, PageStart, Segment, SegmentName};

@@ -163,7 +163,7 @@ impl Known<'_> {
                     position,
                     ..batch.row
                 };
-                entry.encode(self.owner, &mut out);
+                entry.encode_with(batch.aborted(), self.owner, &mut out);
                 cursor.taken = size;
             } else {
                 let mut skipped = cursor.taken;

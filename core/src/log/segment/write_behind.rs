@@ -78,9 +78,11 @@ impl Log {
             }
             entry.position = segment.size;
             self.tail.range_mut(at..=at).for_each(|it| it.row = entry);
-            entry.encode(owner, &mut gathered.index);
+            let aborted = self.tail[at].aborted();
+            entry.encode_with(aborted, owner, &mut gathered.index);
             gathered.data.extend(self.tail[at].pieces.iter().cloned());
             segment.add(&entry, at_ms, rows_per_page);
+            segment.add_aborted(aborted);
             planted!(self.knobs, SegmentMaxTimestampFromLastBatch => segment.max_timestamp = entry.max_timestamp);
             end = entry.next;
         }
@@ -227,18 +229,18 @@ impl Log {
             let before = self
                 .page_at(self.tail_start() - 1)
                 .map(|page| self.index_cache.take(page.from.base));
-            let mut entries = before
+            let mut page = before
                 .filter(|_| base < self.tail_start())
                 .unwrap_or_default();
-            if entries.last().map_or(base, |entry| entry.next) >= self.tail_start() {
-                entries.extend(
-                    self.tail
-                        .range(..count)
-                        .map(|it| it.row)
-                        .filter(|entry| entry.base >= base),
-                );
+            if page.entries.last().map_or(base, |entry| entry.next) >= self.tail_start() {
+                let entries = self.tail.range(..count).map(|it| it.row);
+                page.entries
+                    .extend(entries.filter(|entry| entry.base >= base));
+                let aborted = self.transactions.aborted_from(base);
+                page.aborted
+                    .extend(aborted.take_while(|it| it.marker_offset < end));
             }
-            self.index_cache.keep(entries);
+            self.index_cache.keep(page);
         }
         self.leave_tail(count);
         // The log start may have passed the segment that was being written.
@@ -259,7 +261,9 @@ impl Log {
             .filter_map(TailBatch::producer_header);
         let end = last.next;
         let end = planted!(self, ManifestProducersAtLogEnd => self.log_end, else end);
-        self.producers.table_mut().advance(headers, end);
+        let is_open = |id| self.transactions.is_open(id);
+        self.producers.table_mut().advance(headers, end, is_open);
+        self.transactions.advance(last.next);
         self.end_generation = last.generation;
         self.tail.remove_front(count);
     }

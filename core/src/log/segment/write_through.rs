@@ -166,7 +166,7 @@ impl Log {
         let (mut pieces, mut index, mut end) = (Vec::new(), BytesMut::new(), None);
         for batch in self.tail.range_mut(batches) {
             batch.row.position = position;
-            batch.row.encode(owner, &mut index);
+            batch.row.encode_with(batch.aborted(), owner, &mut index);
             pieces.extend(batch.pieces.iter().cloned());
             position += u64::from(batch.row.size);
             end = Some(batch.row.next);
@@ -228,7 +228,9 @@ impl Log {
         let mut position = self.segments.last().map_or(0, |it| it.size);
         let count = self.through_count();
         for batch in self.tail.range_mut(..count) {
-            batch.pieces = [Bytes::copy_from_slice(&batch.pieces[0]), Bytes::new()];
+            if !batch.is_marker() {
+                batch.pieces = [Bytes::copy_from_slice(&batch.pieces[0]), Bytes::new()];
+            }
             batch.row.position = position;
             position += u64::from(batch.row.size);
         }
@@ -269,6 +271,7 @@ impl Log {
         for batch in self.tail.range(..count) {
             let at_ms = self.tail.appended_ms(batch, written(batch.seq));
             segment.add(&batch.row, at_ms, rows_per_page);
+            segment.add_aborted(batch.aborted());
         }
         let end = segment.end;
         self.segments.push(segment);

@@ -2,6 +2,7 @@
 //!
 //! A batch that fails verification is reported as a storage error. It is never skipped.
 
+use super::aborted::transactional_range;
 use super::records::fetched;
 use crate::api::PartitionFetched;
 use crate::contract::{PartitionResult, ShardEvent};
@@ -11,7 +12,7 @@ use crate::ids::{OpId, PartitionId};
 use crate::log::planted::batches_ignoring_identity;
 use crate::log::{ColdRead, Log, OffsetRange, ReadPlan, TimeLookup};
 use crate::partition::Replica;
-use crate::requests::disk_reads::{DiskRead, Limit, ReadFor};
+use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::requests::Requests;
 use crate::turn::Turn;
 
@@ -26,14 +27,17 @@ impl Requests {
     }
 
     fn read_failed(&mut self, turn: &mut Turn, pending: DiskRead, code: ErrorCode) {
-        let index = pending.id.index as i32;
         match pending.purpose {
-            ReadFor::Fetch { at, .. } => {
-                let part = PartitionResult::Fetched(PartitionFetched::failed(index, code));
-                self.done(turn, at, part);
+            ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _) => {
+                self.fail_fetch(turn, fetch, pending.id, code)
             }
             ReadFor::Time(lookup) => self.fail_lookup(turn, lookup, code),
         }
+    }
+
+    fn fail_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, id: PartitionId, code: ErrorCode) {
+        let part = PartitionFetched::failed(id.index as i32, code);
+        self.done(turn, fetch.at, PartitionResult::Fetched(part));
     }
 
     fn faulty(
@@ -45,11 +49,13 @@ impl Requests {
         let (file, range) = (pending.read.file().clone(), pending.read.range(1));
         match pending.purpose {
             // Retention may have removed the file meanwhile. Then the offset is out of range, and nothing is damaged.
-            ReadFor::Fetch { offset, .. } if offset < replica.log().start() => {
+            ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _)
+                if fetch.offset < replica.log().start() =>
+            {
                 self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
             }
             // Compaction may have replaced the file.
-            ReadFor::Fetch { .. }
+            ReadFor::Fetch(_) | ReadFor::Aborted(..)
                 if !replica.log().is_live_file(&file)
                     && !planted!(turn, AnswerReadOfReplacedSegment) =>
             {
@@ -58,10 +64,11 @@ impl Requests {
             ReadFor::Time(lookup) if !replica.log().is_live_file(&file) => {
                 self.continue_lookup(turn, lookup, Some(replica))
             }
-            ReadFor::Fetch { at, by, .. } if planted!(turn, UnreadableFetchLooksEmpty) => {
-                self.done(turn, at, fetched(replica, Vec::new(), false, by))
+            ReadFor::Fetch(fetch) if planted!(turn, UnreadableFetchLooksEmpty) => {
+                let part = fetched(replica, Vec::new(), false, fetch.by);
+                self.done(turn, fetch.at, PartitionResult::Fetched(part))
             }
-            ReadFor::Fetch { .. } | ReadFor::Time(_) => {
+            ReadFor::Fetch(_) | ReadFor::Aborted(..) | ReadFor::Time(_) => {
                 let file = file.to_string();
                 turn.out.notes.push(ShardEvent::FaultyRange { file });
                 self.read_failed(turn, pending, ErrorCode::KafkaStorageError);
@@ -118,21 +125,32 @@ impl Requests {
         let range = pending.read.range(good.len());
         match pending.purpose {
             _ if good.is_empty() => return self.faulty(turn, pending, replica),
-            ReadFor::Fetch { offset, .. }
+            ReadFor::Fetch(FetchRead { offset, .. })
                 if offset < log.start() && !planted!(turn, AnswerReadBelowLogStart) =>
             {
                 self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
             }
-            ReadFor::Fetch { at, by, .. } => {
+            // The markers of a replaced segment's batches may be gone by now.
+            ReadFor::Fetch(fetch)
+                if transactional_range(log, fetch.isolation, &good).is_some()
+                    && !log.is_live_file(pending.read.file()) =>
+            {
+                self.read_again(turn, pending, replica)
+            }
+            ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _) => {
                 // A read ends early at damage, or at the end of an index page.
                 let damaged = good.len() < rows.len();
                 let by = if damaged || log.ends_index_page(rows) {
                     Limit::Request
                 } else {
-                    by
+                    fetch.by
                 };
-                let more = damaged || replica.committed().continues_after_entries(rows);
-                self.done(turn, at, fetched(replica, good, more, by));
+                let more = damaged
+                    || fetch
+                        .isolation
+                        .visible(replica)
+                        .continues_after_entries(rows);
+                self.finish_fetch(turn, fetch, log, fetched(replica, good, more, by));
             }
             ReadFor::Time(lookup) => {
                 let place = good.first().map(Log::lookup_in_batch);
@@ -142,40 +160,46 @@ impl Requests {
         Some((range, false))
     }
 
-    /// Plans the read again, now that its index page is loaded.
+    /// Plans the read again, now that its index page is loaded or its file is replaced.
     fn read_again(&mut self, turn: &mut Turn, pending: DiskRead, replica: &Replica) {
-        let (at, offset, by, found) = match pending.purpose {
-            ReadFor::Time(lookup) => return self.continue_lookup(turn, lookup, Some(replica)),
-            ReadFor::Fetch {
-                at,
-                offset,
-                limit,
-                whole,
-                by,
-            } => {
-                // Starting over could need an index page that this one has evicted.
-                let reached = match &pending.read {
-                    ColdRead::Rows { wanted, .. } if offset >= replica.log().start() => wanted.from,
-                    ColdRead::Rows { .. } | ColdRead::Data { .. } => offset,
-                };
-                let from = replica.committed().skip_empty(reached);
-                let found = replica.committed().read(from, limit, whole);
-                (at, from, by, found)
+        let log = replica.log();
+        match (pending.purpose, pending.read) {
+            (ReadFor::Time(lookup), _) => self.continue_lookup(turn, lookup, Some(replica)),
+            // Starting over could need an index page that this one has evicted.
+            (ReadFor::Fetch(fetch), ColdRead::Rows { wanted, .. })
+                if fetch.offset >= log.start() =>
+            {
+                self.plan_fetch(turn, fetch, wanted.from, replica)
             }
-        };
-        match found {
-            Ok(ReadPlan::Cold(read)) => self.start_read(turn, DiskRead { read, ..pending }),
-            Ok(ReadPlan::Empty) => {
-                let more = offset < replica.high_watermark();
-                self.done(turn, at, fetched(replica, Vec::new(), more, by));
+            // Compaction and retention remove markers, so the search starts over after either.
+            (ReadFor::Aborted(fetch, awaiting), _)
+                if awaiting.swaps == log.swaps() && fetch.offset >= log.start() =>
+            {
+                self.search_aborted(turn, fetch, log, *awaiting)
             }
-            Ok(ReadPlan::Records(records)) => {
-                let more = replica
-                    .committed()
-                    .continues_after_batches(offset, &records);
-                self.done(turn, at, fetched(replica, records, more, by));
+            (ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _), _) => {
+                self.plan_fetch(turn, fetch, fetch.offset, replica)
             }
-            Err(code) => self.read_failed(turn, pending, code),
         }
+    }
+
+    /// Serves a fetch from memory or starts its next read. It has only empty batches before `reached`.
+    fn plan_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, reached: i64, replica: &Replica) {
+        let (log, visible) = (replica.log(), fetch.isolation.visible(replica));
+        let visible = planted!(turn, ColdReadEndsAtWatermark => replica.committed(), else visible);
+        let from = visible.skip_empty(reached);
+        let (records, more) = match visible.read(from, fetch.limit, fetch.whole) {
+            Ok(ReadPlan::Cold(read)) => {
+                let (id, purpose) = (log.id(), ReadFor::Fetch(fetch));
+                return self.start_read(turn, DiskRead { id, purpose, read });
+            }
+            Ok(ReadPlan::Empty) => (Vec::new(), from < visible.end()),
+            Ok(ReadPlan::Records(records)) => {
+                let more = visible.continues_after_batches(from, &records);
+                (records, more)
+            }
+            Err(code) => return self.fail_fetch(turn, fetch, log.id(), code),
+        };
+        self.finish_fetch(turn, fetch, log, fetched(replica, records, more, fetch.by));
     }
 }

@@ -6,7 +6,7 @@ use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId};
 use crate::log::ReadPlan;
 use crate::partition::Replica;
-use crate::requests::disk_reads::{DiskRead, Limit, ReadFor};
+use crate::requests::disk_reads::{DiskRead, FetchRead, Limit, ReadFor};
 use crate::requests::Requests;
 use crate::turn::Turn;
 
@@ -16,13 +16,13 @@ pub fn fetched(
     mut records: Vec<bytes::Bytes>,
     more: bool,
     limit: Limit,
-) -> PartitionResult {
+) -> PartitionFetched {
     replica.log().drop_adjacent_empty_batches(&mut records);
     let mut part = PartitionFetched {
         index: replica.log().id().index as i32,
         error: ErrorCode::None,
         high_watermark: replica.high_watermark(),
-        last_stable_offset: replica.high_watermark(),
+        last_stable_offset: replica.last_stable_offset(),
         log_start_offset: replica.log().start(),
         records,
         ..PartitionFetched::default()
@@ -35,7 +35,7 @@ pub fn fetched(
         }
         Limit::Partition(_) => {}
     }
-    PartitionResult::Fetched(part)
+    part
 }
 
 /// The result for a client that must truncate or use another replica; `None` if it gets records here.
@@ -65,12 +65,10 @@ fn redirect(
     });
     Ok((diverging.is_some() || follower.is_some()).then(|| {
         let mut part = fetched(replica, Vec::new(), false, Limit::Request);
-        if let PartitionResult::Fetched(part) = &mut part {
-            part.diverging =
-                diverging.map(|(epoch, end_offset)| Box::new(DivergingEpoch { epoch, end_offset }));
-            part.preferred_read_replica = follower.unwrap_or(NodeId::NONE);
-        }
-        part
+        part.diverging =
+            diverging.map(|(epoch, end_offset)| Box::new(DivergingEpoch { epoch, end_offset }));
+        part.preferred_read_replica = follower.unwrap_or(NodeId::NONE);
+        PartitionResult::Fetched(part)
     }))
 }
 
@@ -92,32 +90,34 @@ impl Requests {
             true => Limit::Request,
             false => Limit::Partition(wanted),
         };
-        let from = replica.committed().skip_empty(fetch.fetch_offset);
-        match replica.committed().read(from, limit, whole) {
+        let wanted = FetchRead {
+            at,
+            offset: fetch.fetch_offset,
+            limit,
+            whole,
+            by,
+            isolation: pending.isolation,
+        };
+        let (log, visible) = (replica.log(), pending.isolation.visible(replica));
+        let from = visible.skip_empty(fetch.fetch_offset);
+        match visible.read(from, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
             Ok(ReadPlan::Empty) => {
-                let more = fetch.fetch_offset < replica.high_watermark();
-                self.done(turn, at, fetched(replica, Vec::new(), more, by));
+                let more = fetch.fetch_offset < visible.end();
+                self.finish_fetch(turn, wanted, log, fetched(replica, Vec::new(), more, by));
             }
             Ok(ReadPlan::Records(records)) => {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
-                let more = replica.committed().continues_after_batches(from, &records);
+                let more = visible.continues_after_batches(from, &records);
                 pending.budget = pending.budget.saturating_sub(size);
                 pending.served |= size > 0 && !planted!(turn, EveryPartitionExceedsLimit);
-                self.done(turn, at, fetched(replica, records, more, by));
+                self.finish_fetch(turn, wanted, log, fetched(replica, records, more, by));
             }
             Ok(ReadPlan::Cold(read)) => {
                 let expected = read.expected_bytes(limit);
                 pending.budget = pending.budget.saturating_sub(expected);
                 pending.served = true;
-                let purpose = ReadFor::Fetch {
-                    at,
-                    offset: fetch.fetch_offset,
-                    limit,
-                    whole,
-                    by,
-                };
-                let id = replica.log().id();
+                let (id, purpose) = (log.id(), ReadFor::Fetch(wanted));
                 self.start_read(turn, DiskRead { id, purpose, read });
             }
         }

@@ -5,15 +5,19 @@
 //!
 //! A fetch can wait on several shards, and none knows what the others have. Each waits for its share of the missing
 //! bytes: when all together have enough, at least one has its share.
+//!
+//! While an open transaction holds a partition's last stable offset, only a marker wakes its read_committed fetches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Caller, PartitionId};
+use crate::requests::isolation::Isolation;
 
 /// One waiting fetch.
 #[derive(Clone, Debug)]
 struct Waiter {
     partitions: Vec<PartitionId>,
+    isolation: Isolation,
     /// The bytes that wake the fetch, less those that were read or have been committed since.
     missing: i64,
     /// The current round has read what there was.
@@ -28,6 +32,8 @@ struct Watched {
     fetches: BTreeSet<Caller>,
     /// Bytes appended since the high watermark last moved. They count for all of these fetches.
     appended: u64,
+    /// The last stable offset cannot move before a marker is appended.
+    is_held: bool,
 }
 
 /// Fetches that wait for partitions of this shard.
@@ -62,6 +68,23 @@ impl FetchWaiters {
         }
     }
 
+    /// Records that the last stable offsets of these watched partitions wait for a marker that is not appended yet.
+    pub fn hold(&mut self, ids: &[PartitionId]) {
+        for id in ids {
+            if let Some(watched) = self.of_partition.get_mut(id) {
+                watched.is_held = true;
+            }
+        }
+    }
+
+    /// Like [`FetchWaiters::appended`], for a marker.
+    pub fn marker_appended(&mut self, id: PartitionId, bytes: u64) {
+        if let Some(watched) = self.of_partition.get_mut(&id) {
+            watched.appended += bytes;
+            watched.is_held = false;
+        }
+    }
+
     /// The high watermark has moved. Returns the fetches that may now have enough.
     pub fn moved(&mut self, id: PartitionId) -> Vec<Caller> {
         let mut due = Vec::new();
@@ -74,6 +97,9 @@ impl FetchWaiters {
                 continue;
             };
             interest.missing = interest.missing.saturating_sub_unsigned(appended);
+            if watched.is_held && interest.isolation == Isolation::ReadCommitted {
+                continue;
+            }
             match interest.missing <= 0 {
                 true => due.push(*fetch),
                 false => interest.moved |= !interest.read,
@@ -95,13 +121,14 @@ impl FetchWaiters {
         bytes >= enough || (interest.moved && missing <= 0)
     }
 
-    /// Makes a fetch wait for `enough` bytes in these partitions. `hidden` bytes are appended but not yet committed.
+    /// Makes a fetch wait for `enough` bytes in these partitions. `hidden` bytes are appended but not yet visible.
     pub fn register(
         &mut self,
         fetch: Caller,
         partitions: Vec<PartitionId>,
         enough: u64,
         hidden: u64,
+        isolation: Isolation,
     ) {
         // Earlier appends are part of `hidden`, and would count twice when the high watermark moves.
         let appended = appended_to(&self.of_partition, &partitions);
@@ -113,6 +140,7 @@ impl FetchWaiters {
         let missing = missing.saturating_sub_unsigned(hidden);
         let interest = Waiter {
             partitions,
+            isolation,
             missing: missing.saturating_add_unsigned(appended),
             read: false,
             moved: false,
@@ -149,12 +177,13 @@ mod tests {
         for id in ids {
             let watched = Watched {
                 fetches: BTreeSet::from([FETCH]),
-                appended: 0,
+                ..Watched::default()
             };
             fetch_waiters.of_partition.insert(id, watched);
         }
         let interest = Waiter {
             partitions: ids.to_vec(),
+            isolation: Isolation::ReadCommitted,
             missing,
             read: false,
             moved: false,
@@ -181,6 +210,17 @@ mod tests {
             (fetch_waiters.len(), fetch_waiters.moved(second)),
             (0, vec![])
         );
+    }
+
+    #[test]
+    fn only_a_marker_wakes_a_fetch_that_an_open_transaction_holds() {
+        let (mut fetch_waiters, [first, _]) = waiting(100);
+        fetch_waiters.hold(&[first]);
+        fetch_waiters.appended(first, 500);
+        assert_eq!(fetch_waiters.moved(first), []);
+        assert!(!fetch_waiters.read(FETCH, 100, 0));
+        fetch_waiters.marker_appended(first, 1);
+        assert_eq!(fetch_waiters.moved(first), [FETCH]);
     }
 
     #[test]

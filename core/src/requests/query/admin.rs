@@ -21,7 +21,7 @@ impl Requests {
     pub fn producers(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
         let part = PartitionProducers {
             index: log.id().index as i32,
-            producers: log.producers().described(),
+            producers: log.described_producers(),
             ..Default::default()
         };
         self.done(turn, at, PartitionResult::Producers(part));
@@ -43,7 +43,7 @@ impl Requests {
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
         let target = match offset {
             -1 if planted!(turn, DeleteToEndDoesNothing) => log.start(),
-            -1 => high_watermark,
+            -1 => replica.last_stable_offset(),
             offset => offset,
         };
         let beyond = target > high_watermark && !planted!(turn, DeleteBeyondHighWatermark);
@@ -53,6 +53,9 @@ impl Requests {
             (-1, ErrorCode::NotLeaderOrFollower)
         } else if target < 0 || beyond {
             (-1, ErrorCode::OffsetOutOfRange)
+        } else if target > replica.last_stable_offset() && target <= high_watermark {
+            // Deleting records of an open transaction would tear its commit. Clients retry after this code.
+            (-1, ErrorCode::OffsetNotAvailable)
         } else if target <= log.start() && !replica.leads_others() {
             (log.start(), ErrorCode::None)
         } else if planted!(turn, DeleteRecordsBeforeSync) {

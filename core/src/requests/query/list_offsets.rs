@@ -9,7 +9,7 @@ use crate::limits::Limits;
 use crate::log::TimeLookup;
 use crate::partition::Replica;
 use crate::requests::disk_reads::{DiskRead, ReadFor};
-use crate::requests::Requests;
+use crate::requests::{Isolation, Requests};
 use crate::turn::Turn;
 use crate::work::{Weight, WorkJob, WorkRequest, WorkResult, PLAIN_LOGGED_MAX};
 
@@ -45,7 +45,10 @@ impl Requests {
             (None, -1) if planted!(turn, LatestOffsetIsLogEnd) => {
                 Err(found(replica.log().end(), replica.leader_epoch()))
             }
-            (None, -1) => Err(found(replica.high_watermark(), replica.leader_epoch())),
+            (None, -1) => {
+                let end = self.isolation(at).visible(replica).end();
+                Err(found(end, replica.leader_epoch()))
+            }
             (None, -2 | -4) => {
                 let oldest = replica.log().epochs().first();
                 let epoch = oldest.map_or(replica.leader_epoch(), |(epoch, _)| *epoch);
@@ -192,7 +195,15 @@ impl Requests {
                 .get(&lookup.at.request)
                 .is_some_and(|pending| pending.is_shed)
         };
+        let isolation = self.isolation(lookup.at);
+        let visible_end = replica.map_or(i64::MAX, |it| isolation.visible(it).end());
         match result {
+            // As in Kafka, a read_committed search finds nothing if its record is beyond the last stable offset.
+            WorkResult::Record { offset, .. }
+                if offset >= visible_end && isolation == Isolation::ReadCommitted =>
+            {
+                self.fail_lookup(turn, lookup, ErrorCode::None)
+            }
             WorkResult::Record { offset, timestamp } => {
                 let index = lookup.id.index as i32;
                 let epoch = planted!(turn, TimestampLookupCurrentEpoch => replica.map_or(-1, Replica::leader_epoch), else pending.leader_epoch);

@@ -2,10 +2,12 @@
 //!
 //! Any failure ends the pass and changes nothing: the unfinished segment is deleted, and the pass is retried later. The
 //! cleaner never skips what it cannot read, because a later tombstone could then go while the value that it deletes
-//! stays. `pass.rs` has the algorithm, and `schedule.rs` connects the cleaner to the rest of storage.
+//! stays. `pass.rs` has the algorithm, `transactions.rs` its rules for aborted batches and markers, and
+//! `schedule.rs` connects the cleaner to the rest of storage.
 
 mod pass;
 mod schedule;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -7,10 +7,11 @@
 
 use bytes::Bytes;
 
+use super::transactions::{empty_aborted, empty_markers, keeps_marker};
 use crate::batch::parse_bare_header;
 use crate::config::Config;
 use crate::disk::DiskRequest;
-use crate::log::{ColdRead, Log, ReadPlan, Segment, SegmentName};
+use crate::log::{AbortSearch, ColdRead, Log, ReadPlan, Segment, SegmentName};
 use crate::work::keys::{KeyMap, Run, ENTRY_BYTES};
 use crate::work::{Filter, WorkRequest, WorkResult};
 
@@ -61,6 +62,10 @@ pub struct Pass {
     phase: Phase,
     /// The next offset to read.
     next: i64,
+    /// In a log with transactions: the aborted ones among the batches that are read next.
+    aborts: Option<AbortSearch>,
+    /// That read, while the search loads index pages.
+    planned: Option<ColdRead>,
 }
 
 fn entries(runs: &[Run]) -> u64 {
@@ -83,6 +88,8 @@ impl Pass {
             is_indexed: false,
             phase: Phase::Index,
             next: first,
+            aborts: None,
+            planned: None,
         }
     }
 
@@ -153,11 +160,25 @@ impl Pass {
         self.next(log, config)
     }
 
-    fn read(&self, log: &Log, config: &Config) -> Next {
+    fn read(&mut self, log: &Log, config: &Config) -> Next {
         let bytes = PIECE_BYTES.min(config.limits.key_bytes) as usize;
-        match log.below(self.to).read(self.next, bytes, true) {
-            Ok(ReadPlan::Cold(read)) => Next::Read(read),
-            Ok(ReadPlan::Empty | ReadPlan::Records(_)) | Err(_) => Next::Overtaken,
+        let read = match self.planned.take() {
+            Some(read) => read,
+            None => match log.below(self.to).read(self.next, bytes, true) {
+                Ok(ReadPlan::Cold(read @ ColdRead::Data { .. })) if log.has_transactions() => {
+                    self.aborts = Some(AbortSearch::new(read.range(usize::MAX)));
+                    read
+                }
+                Ok(ReadPlan::Cold(read)) => return Next::Read(read),
+                Ok(ReadPlan::Empty | ReadPlan::Records(_)) | Err(_) => return Next::Overtaken,
+            },
+        };
+        match self.aborts.as_mut().and_then(|it| it.advance(log)) {
+            Some(page) => {
+                self.planned = Some(read);
+                Next::Read(page)
+            }
+            None => Next::Read(read),
         }
     }
 
@@ -167,11 +188,15 @@ impl Pass {
         &mut self,
         log: &Log,
         config: &Config,
-        batches: Vec<Bytes>,
+        mut batches: Vec<Bytes>,
         earliest_ms: i64,
         latest_ms: i64,
     ) -> WorkRequest {
+        if let Some(search) = self.aborts.take() {
+            empty_aborted(&mut batches, &search);
+        }
         let Phase::Rewrite(Some(output)) = &self.phase else {
+            empty_markers(&mut batches);
             let map = KeyMap {
                 leaves: Vec::new(),
                 ..self.map
@@ -187,10 +212,15 @@ impl Pass {
             self.next = header.next_offset();
             // A segment keeps its last batch even if that is empty, so that segments stay contiguous and lead a reader
             // on to the next.
-            Some((
-                batch,
-                header.next_offset() == output.end || log.keeps_header(&header),
-            ))
+            let is_last = header.next_offset() == output.end;
+            if !header.is_control() {
+                return Some((batch, is_last || log.keeps_header(&header)));
+            }
+            // No marker is left empty, because sarama and aiokafka fail on that.
+            match keeps_marker(log, &self.map, &batch, &header) {
+                true => Some((batch, true)),
+                false => is_last.then(|| (log.closing_batch(output.end), true)),
+            }
         });
         WorkRequest::Filter(Box::new(Filter {
             batches: batches.collect(),

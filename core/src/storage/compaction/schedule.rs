@@ -3,12 +3,20 @@
 use super::{Progress, Replaced, CLEANER_WORK};
 use crate::disk::DiskResult;
 use crate::ids::{PartitionId, WorkId};
-use crate::log::SegmentName;
+use crate::image::PartitionState;
+use crate::log::{Log, SegmentName};
 use crate::partition::Replica;
 use crate::storage::disk_ops::CleanerOp;
 use crate::storage::Storage;
 use crate::turn::Turn;
 use crate::work::WorkResult;
+
+/// Whether the log may have aborted batches and not know it. A follower that is sent compacted batches sees no
+/// transaction open, and a repair may bring the aborted batches back before the follower has fetched their marker.
+fn may_lack_markers(turn: &Turn, log: &Log) -> bool {
+    let is_outside_isr = |it: &PartitionState| !it.isr.contains(&turn.config.node);
+    log.has_transactions() && turn.image.partition(log.id()).is_some_and(is_outside_isr)
+}
 
 impl Storage {
     /// Releases the replaced segments whose swap is proved, and starts the next pass.
@@ -21,7 +29,8 @@ impl Storage {
             let replica = self.replicas.get(&id).filter(|it| !it.is_quarantined());
             // A repair from another replica may bring back values, so their tombstones must stay meanwhile.
             let replica = replica.filter(|it| it.is_only() || it.log().faulty().is_empty());
-            let Some(log) = replica.map(Replica::log) else {
+            let log = replica.map(Replica::log);
+            let Some(log) = log.filter(|it| !may_lack_markers(turn, it)) else {
                 self.cleaner.pop();
                 continue;
             };

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::batch::{parse_bare_header, verify};
+use crate::batch::{is_transactional, parse_bare_header, verify};
 use crate::config::Config;
 use crate::contract::peer::Copied;
 use crate::disk::{DiskRequest, DiskResult};
@@ -51,6 +51,8 @@ pub struct Repair {
     output: Option<Output>,
     read: Option<ColdRead>,
     writes: VecDeque<DiskRequest>,
+    /// The new segment has a transactional batch.
+    has_transactions: bool,
 }
 
 impl Repair {
@@ -63,6 +65,7 @@ impl Repair {
             output: None,
             read: None,
             writes: VecDeque::new(),
+            has_transactions: false,
         }
     }
 
@@ -108,6 +111,9 @@ impl Repair {
                 .read
                 .as_ref()
                 .map_or(Need::Overtaken, |it| Need::Disk(it.request()));
+        }
+        if self.has_transactions {
+            log.repaired_with_transactions();
         }
         let is_swapped = log.swap_repaired(segment.clone(), old);
         self.output
@@ -162,6 +168,7 @@ impl Repair {
         if !beyond.is_empty() && batches.last().map(end_of) != Some(*end) {
             batches.push(log.closing_batch(*end));
         }
+        self.has_transactions |= batches.iter().any(|it| is_transactional(it));
         self.writes.extend(
             log.add_rewritten(segment, batches, config.limits.rows_per_page)
                 .into_iter()

@@ -151,7 +151,7 @@ impl Summary {
             closed_segments: log.segments().len().saturating_sub(1),
             tail_batches: log.tail().len(),
             tail_bytes: log.tail_bytes() as usize,
-            producers: log.producers().stored(),
+            producers: log.evictable_producers(),
             refusals: log.refusals(),
             cached: log.cached_index_pages().map(<[_]>::len).sum(),
             last_read: log.index_read_at(),
