@@ -99,6 +99,25 @@ impl PartialOrd for PartitionId {
     }
 }
 
+/// A producer id with one of its epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ProducerIdAndEpoch {
+    /// The producer id.
+    pub id: i64,
+    /// The epoch.
+    pub epoch: i16,
+}
+
+impl ProducerIdAndEpoch {
+    /// No producer.
+    pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch::new(-1, -1);
+
+    /// This producer id at this epoch.
+    pub const fn new(id: i64, epoch: i16) -> ProducerIdAndEpoch {
+        ProducerIdAndEpoch { id, epoch }
+    }
+}
+
 /// An in-flight request as other shards know it: the shard that its client is connected to, and its token there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Caller {

@@ -54,5 +54,6 @@ pub mod shard;
 pub mod storage;
 pub mod time;
 mod timers;
+pub mod transaction;
 pub mod turn;
 pub mod work;

@@ -23,6 +23,8 @@ pub enum Key {
     Groups = 3,
     /// A process's incarnation, and its election timeouts.
     Quorum = 4,
+    /// Soft state of transaction coordinators.
+    Transactions = 5,
 }
 
 /// The draws of one machine.

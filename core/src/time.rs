@@ -29,3 +29,11 @@ pub struct Now {
     /// Wall clock in milliseconds since 1970: record timestamps, retention and expiry only.
     pub wall_ms: i64,
 }
+
+impl Now {
+    /// The wall clock, without a jump ahead that it has made since `earlier`.
+    pub(crate) fn wall_ms_believed_since(self, earlier: Now) -> i64 {
+        let passed_ms = self.mono.millis_since(earlier.mono) as i64;
+        self.wall_ms.min(earlier.wall_ms.saturating_add(passed_ms))
+    }
+}

@@ -1,6 +1,6 @@
 //! The messages for a group's committed offsets: OffsetCommit, OffsetFetch and OffsetDelete.
 
-use super::topic_ref::TopicRef;
+use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 use crate::schema;
@@ -77,6 +77,8 @@ schema! {
     }
 }
 
+per_topic!(TopicOutcomes: PartitionOutcome);
+
 schema! {
     /// OffsetFetch, of one group or many (KIP-709).
     pub struct OffsetFetchRequest {
@@ -87,8 +89,7 @@ schema! {
         }
         /// Groups.
         groups: Vec<GroupOffsetQuery>, since(8);
-        /// No offset of an open transaction may be pending (KIP-447). Without transactions none is, and an answer
-        /// waits in any case until what it tells is committed.
+        /// A partition whose offset an open transaction has written is answered UNSTABLE_OFFSET_COMMIT (KIP-447).
         require_stable: bool, since(7);
         /// Topics are named by their ids.
         by_id: bool, implied_since(10);

@@ -20,7 +20,7 @@ pub(crate) const ABORTING_MARKER_LEN: usize = MARKER_LEN + 2 + FIRST_OFFSET.len(
 pub(crate) const ABORTED_OFFSETS_MAX: i64 = (1 << 48) - 1;
 
 /// The outcome of a producer's transaction, as a control batch holds it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Marker {
     /// The producer id.
     pub producer_id: i64,

@@ -8,12 +8,14 @@ mod description;
 mod form;
 mod reader;
 mod schema;
+mod versioned;
 mod wire;
 mod writer;
 
 pub use description::{Field, Source, Type, NEVER, OWN_TAG};
 pub use form::{Form, Malformed};
 pub use reader::Reader;
+pub(crate) use versioned::{read_versioned, write_versioned};
 pub use wire::{Element, Nullable, Wire};
 pub(crate) use writer::front;
 pub use writer::Writer;

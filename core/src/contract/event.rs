@@ -55,8 +55,8 @@ pub enum ShardEvent {
         /// The reason, for the operator.
         why: String,
     },
-    /// A partition of `__consumer_offsets` cannot be loaded, so its groups are not served. The shard retries, and
-    /// reports this once.
+    /// A partition of `__consumer_offsets` or `__transaction_state` cannot be loaded, so its groups or transactional
+    /// ids are not served. The shard retries, and reports this once.
     CannotLoad {
         /// The file and the reason.
         why: String,
@@ -176,6 +176,8 @@ pub enum ShardEvent {
     },
     /// A login, a failed login or a missing right.
     Audit(Box<super::login::Audit>),
+    /// A transaction has ended, or has met a rare case.
+    Transaction(super::transactions::TransactionEvent),
 }
 
 /// Why a group rebalances.

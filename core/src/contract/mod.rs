@@ -9,6 +9,7 @@ mod login;
 pub mod peer;
 mod report;
 mod shard_message;
+mod transactions;
 
 #[doc(hidden)]
 pub use crate::legacy::contract::*;
@@ -21,6 +22,7 @@ pub use report::{JournalReport, PeerReport, QuorumReport};
 pub use shard_message::{
     PartitionRequest, PartitionResult, QuotaUse, ShardMessage, ShardRequest, ShardResponse,
 };
+pub use transactions::{TransactionClient, TransactionEvent, TransactionRef};
 
 use crate::api::{Request, Response};
 use crate::disk::{DiskOp, DiskResult};
@@ -197,13 +199,19 @@ pub enum CloseReason {
     UserDeleted,
     /// The client's address exceeds its `connection_creation_rate`.
     ConnectionRate,
+    /// The connection has sent an EndTxn, but its producer has moved on to a newer connection. The response goes out
+    /// first.
+    LateEndTxn,
 }
 
 impl CloseReason {
     /// Whether the driver must send the waiting responses before it closes.
     pub fn is_graceful(self) -> bool {
-        use CloseReason::{LoginFailed, SessionExpired, UnansweredFailure};
-        matches!(self, UnansweredFailure | LoginFailed | SessionExpired)
+        use CloseReason::{LateEndTxn, LoginFailed, SessionExpired, UnansweredFailure};
+        matches!(
+            self,
+            UnansweredFailure | LoginFailed | SessionExpired | LateEndTxn
+        )
     }
 }
 

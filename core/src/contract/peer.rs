@@ -4,6 +4,9 @@
 
 use bytes::Bytes;
 
+pub use super::transactions::{
+    CoordinatorPosition, Enlist, EnlistPartition, Enlisted, Markers, PartitionMarker,
+};
 use crate::api::Listener;
 use crate::codec::{Malformed, Reader, Wire, Writer};
 use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
@@ -389,6 +392,10 @@ messages! {
     Copied(Copied) = 11;
     HighWatermarksWanted(HighWatermarks) = 12;
     HighWatermarks(HighWatermarks) = 13;
+    Enlist(Enlist) = 14;
+    Enlisted(Enlisted) = 15;
+    Markers(Markers) = 16;
+    Marked(Markers) = 17;
 }
 
 /// One message between two shards. They may be of one broker: the driver then hands it over itself.
@@ -406,6 +413,15 @@ impl Datagram {
     /// It is about the records of topics, and must not hold up those that are not.
     pub fn is_bulk(&self) -> bool {
         self.to.shard != QUORUM_SHARD
+    }
+
+    /// It passes between a transaction coordinator and a leader.
+    pub fn is_of_transactions(&self) -> bool {
+        use PeerMessage::{Enlist, Enlisted, Marked, Markers};
+        matches!(
+            self.message,
+            Enlist(_) | Enlisted(_) | Markers(_) | Marked(_)
+        )
     }
 
     /// The shard that gets it in a broker whose last shard is `quorum`; `None` if it has no such shard.

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::peer::Datagram;
+use super::transactions::{TransactionClient, TransactionRef};
 use crate::api::*;
+use crate::batch::Marker;
 use crate::disk::Path;
 use crate::error_code::ErrorCode;
 use crate::format::checkpoint::Manifest;
@@ -34,7 +37,7 @@ pub enum ShardMessage {
         /// The response.
         answer: ShardResponse,
     },
-    /// A group request waits for other members, possibly for minutes.
+    /// A request waits at a coordinator: for other members of its group, possibly for minutes, or for markers.
     Parked {
         /// The token of the request.
         token: u64,
@@ -135,6 +138,8 @@ pub enum ShardMessage {
     QuotaLevel(Arc<QuotaBucket>, Instant),
     /// From the metadata shard: the broker has begun to hand over its leaderships.
     HandingOver,
+    /// A datagram between a transaction coordinator and a leader of the same broker.
+    Transaction(Box<Datagram>),
 }
 
 /// See [`ShardMessage::QuotaUsed`].
@@ -175,6 +180,10 @@ pub enum ShardRequest {
         /// As in `Partitions`.
         interest: Option<u64>,
     },
+    /// The parts of a Produce request that names a transactional id.
+    TransactionalProduce(TransactionRef, Vec<(u32, PartitionId, PartitionRequest)>),
+    /// A request for the coordinator of this partition of `__transaction_state`.
+    Transactions(PartitionId, Arc<Request>, TransactionClient),
 }
 
 /// An operation on one partition.
@@ -196,6 +205,8 @@ pub enum PartitionRequest {
     Producers,
     /// Reports the replica's status: its offsets, and what holds back its high watermark.
     Standing,
+    /// Aborts a hanging transaction for an operator (WriteTxnMarkers).
+    Abort(Marker),
 }
 
 /// The result of a [`PartitionRequest`].
@@ -217,6 +228,8 @@ pub enum PartitionResult {
     Producers(PartitionProducers),
     /// The replica's status.
     Standing(Box<DescribedQuorum>),
+    /// The outcome of an abort.
+    Aborted(PartitionOutcome),
 }
 
 // One request can have 100,000 results, in several places at once: 24 bytes more would cost 13 MiB.
@@ -231,6 +244,8 @@ pub enum ShardResponse {
     Admin(Response),
     /// The index of the coordinator's partition, and its response or the error for the whole request.
     Groups(u32, Result<Response, ErrorCode>),
+    /// The coordinator of the partition with this index refuses an EndTxn, and wants its connection closed.
+    LateEndTxn(u32),
 }
 
 impl PartitionResult {
@@ -253,6 +268,7 @@ impl PartitionResult {
             PartitionResult::Size(outcome) => outcome.err().unwrap_or_default(),
             PartitionResult::Producers(part) => part.error,
             PartitionResult::Standing(part) => part.error,
+            PartitionResult::Aborted(part) => part.error,
         }
     }
 }
@@ -300,6 +316,9 @@ impl PartitionRequest {
                 error,
                 ..Default::default()
             })),
+            PartitionRequest::Abort(_) => {
+                PartitionResult::Aborted(PartitionOutcome { index, error })
+            }
             PartitionRequest::Size => PartitionResult::Size(Err(error)),
             PartitionRequest::Producers => PartitionResult::Producers(PartitionProducers {
                 index,

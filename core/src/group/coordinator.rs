@@ -8,14 +8,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::deadlines::{Deadlines, Due, Schedule};
+use super::entry::{Entry, Key};
 use super::live::{GroupView, Live};
-use super::record::{Change, Record};
+use super::record::Record;
 use super::routing::{group_of, refusal, unfetched};
 use super::state::Groups;
 use super::step::Step;
 use crate::api::*;
+use crate::batch::Marker;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
+use crate::ids::ProducerIdAndEpoch;
 use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, POLL_MS};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
@@ -33,6 +36,21 @@ pub enum Command {
     Due(Arc<str>, Due),
     /// Look for what has expired.
     Sweep,
+}
+
+impl Command {
+    /// The producer whose transaction the command's records belong to.
+    fn producer(&self) -> Option<ProducerIdAndEpoch> {
+        let Command::Client(request) = self else {
+            return None;
+        };
+        match &**request {
+            Request::TxnOffsetCommit(it) => {
+                Some(ProducerIdAndEpoch::new(it.producer_id, it.producer_epoch))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The search for what has expired.
@@ -92,7 +110,7 @@ struct Deciding<'a> {
     context: &'a Context<'a>,
     records: Vec<Record>,
     replies: Vec<(Ticket, Response)>,
-    reads: Vec<(Arc<str>, bool)>,
+    reads: Vec<Key>,
 }
 
 impl<'a> Deciding<'a> {
@@ -143,11 +161,10 @@ impl<'a> Deciding<'a> {
             cause: None,
         };
         let outcome = act(&mut GroupView { hard, live }, &mut step);
-        self.reads.extend(
-            [(id.clone(), false)]
-                .into_iter()
-                .chain(offsets.then(|| (id.clone(), true))),
-        );
+        self.reads.push(Key::Members(id.clone()));
+        if offsets {
+            self.reads.extend([Key::Offsets(id.clone()), Key::Markers]);
+        }
         match live.prune() {
             true => self.soft.bytes += memory(live),
             false if deadlines.is_empty() => drop(self.soft.groups.remove(&id)),
@@ -167,6 +184,10 @@ impl<'a> Deciding<'a> {
                     Request::OffsetCommit(it) => {
                         let response = group.commit(step, it);
                         return step.answer(Response::OffsetCommit(response));
+                    }
+                    Request::TxnOffsetCommit(it) => {
+                        let response = group.commit_in_transaction(step, it);
+                        return step.answer(Response::TxnOffsetCommit(response));
                     }
                     Request::ConsumerGroupHeartbeat(it) => {
                         if let Err((error, why)) = group.consumer_heartbeat(step, it) {
@@ -201,7 +222,7 @@ impl<'a> Deciding<'a> {
                 let offsets = !planted!(self.context.turn, OffsetFetchSeesUncommitted);
                 let groups = it.groups.iter().map(|query| {
                     match self.with(&query.group_id, offsets, |group, step| {
-                        group.fetch(step, query, it.by_id)
+                        group.fetch(step, it, query)
                     }) {
                         Ok(topics) => GroupOffsets {
                             group_id: query.group_id.clone(),
@@ -276,10 +297,7 @@ impl<'a> Deciding<'a> {
 
     fn sweep(&mut self) {
         let (turn, last) = (self.context.turn, self.soft.sweep.last);
-        let believed_ms = last
-            .wall_ms
-            .saturating_add(turn.now.mono.millis_since(last.mono) as i64);
-        let now_ms = planted!(turn, OffsetsExpireOnClockJump => turn.now.wall_ms, else believed_ms.min(turn.now.wall_ms));
+        let now_ms = planted!(turn, OffsetsExpireOnClockJump => turn.now.wall_ms, else turn.now.wall_ms_believed_since(last));
         let mut left = SWEPT_AT_ONCE.min(turn.config.batch_bytes_max() / 2);
         let from = std::mem::replace(&mut self.soft.sweep.from, Unbounded);
         for (id, group) in self.hard.all().range((from, Unbounded)) {
@@ -302,30 +320,41 @@ impl<'a> Deciding<'a> {
 impl Ledger for GroupCoordinator {
     type Hard = Groups;
     type Soft = Sessions;
-    type Record = Record;
-    /// A group's offsets, or the rest of it: a heartbeat does not wait for a commit.
-    type Key = (Arc<str>, bool);
+    type Record = Entry;
+    type Key = Key;
     type Request = Command;
     type Reply = Response;
 
-    fn encode(record: &Record) -> (Option<Bytes>, Option<Bytes>) {
-        let (key, value) = record.encode();
-        (Some(key), value)
+    fn encode(entry: &Entry) -> (Option<Bytes>, Option<Bytes>) {
+        let (key, value) = entry.record().map(Record::encode).unzip();
+        (key, value.flatten())
     }
 
-    fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Record> {
-        Record::decode(key?, value).ok()
+    fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Entry> {
+        Record::decode(key?, value).ok().map(Entry::Plain)
     }
 
-    fn key(record: &Record) -> Self::Key {
-        (
-            record.group.clone(),
-            matches!(record.change, Change::Offset(..)),
-        )
+    fn in_transaction(entry: Entry, producer: ProducerIdAndEpoch) -> Option<Entry> {
+        Some(Entry::Pending(entry.record()?.clone(), producer))
     }
 
-    fn apply(groups: &mut Groups, _offset: i64, record: &Record) {
-        groups.apply(record);
+    fn producer(entry: &Entry) -> Option<ProducerIdAndEpoch> {
+        match entry {
+            Entry::Pending(_, producer) => Some(*producer),
+            _ => None,
+        }
+    }
+
+    fn marker(marker: Marker) -> Option<Entry> {
+        Some(Entry::Marker(marker))
+    }
+
+    fn key(entry: &Entry) -> Key {
+        entry.key()
+    }
+
+    fn apply(groups: &mut Groups, _offset: i64, entry: &Entry) {
+        entry.apply(groups);
     }
 
     fn lead(hard: &Groups, turn: &Turn, draws: Stream) -> Sessions {
@@ -390,8 +419,16 @@ impl Ledger for GroupCoordinator {
         // A list rests also on the groups that are not in it.
         let lists =
             matches!(&command, Command::Client(it) if matches!(**it, Request::ListGroups(_)));
+        let producer = command.producer();
+        let entries = records.into_iter().map(|record| match producer {
+            Some(producer) => Entry::Pending(record, producer),
+            None if planted!(context.turn, PendingOffsetWinsByMarker) => {
+                Entry::BelowPending(record)
+            }
+            None => Entry::Plain(record),
+        });
         Decision {
-            records,
+            records: entries.collect(),
             replies,
             reads: if lists {
                 Reads::All
@@ -406,20 +443,17 @@ impl Ledger for GroupCoordinator {
         hard: &Groups,
         soft: &mut Sessions,
         context: &Context,
-        records: &[Record],
+        records: &[Entry],
     ) -> Vec<Ticket> {
-        let changed = records
-            .iter()
-            .filter(|it| !matches!(it.change, Change::Offset(..)));
-        let mut ids = Vec::from_iter(
-            changed
-                .map(|it| &it.group)
-                .filter(|_| !planted!(context.turn, GroupNotRebuiltAfterRefusal)),
-        );
+        let changed = records.iter().filter_map(|it| match it.key() {
+            Key::Members(id) if !planted!(context.turn, GroupNotRebuiltAfterRefusal) => Some(id),
+            _ => None,
+        });
+        let mut ids = Vec::from_iter(changed);
         ids.dedup();
         let mut deciding = Deciding::new(hard, soft, context);
         ids.into_iter()
-            .flat_map(|id| deciding.with(id, false, |group, step| group.load(step)))
+            .flat_map(|id| deciding.with(&id, false, |group, step| group.load(step)))
             .collect()
     }
 

@@ -11,13 +11,16 @@ mod coordinator;
 mod deadlines;
 mod describe;
 pub mod embedded;
+mod entry;
 mod live;
 mod offsets;
+mod pending;
 mod record;
 mod routing;
 mod state;
 mod step;
 
+pub(crate) use consumer::compile_pattern;
 pub(crate) use coordinator::{Command, GroupCoordinator};
 pub use record::{Change, Record};
 pub use routing::partition_of;

@@ -23,6 +23,15 @@ fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
         .is_some_and(|id| *id == value.topic_id || planted!(step, OffsetsSurviveTopicDeletion))
 }
 
+/// The answer for a key that an open transaction may change.
+fn unstable(index: i32) -> PartitionCommitted {
+    PartitionCommitted {
+        index,
+        error: ErrorCode::UnstableOffsetCommit,
+        ..PartitionCommitted::default()
+    }
+}
+
 fn told(index: i32, value: &OffsetValue) -> PartitionCommitted {
     PartitionCommitted {
         index,
@@ -42,6 +51,12 @@ impl<'a> GroupView<'a> {
         self.hard?.offsets.get(&(topic.clone(), index))
     }
 
+    /// Whether an open transaction has written this key.
+    fn is_pending(&self, topic: &Arc<str>, index: i32) -> bool {
+        self.hard
+            .is_some_and(|it| !it.pending.get(&(topic.clone(), index)).is_empty())
+    }
+
     fn check_commit(
         &mut self,
         step: &mut Step,
@@ -57,13 +72,61 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// OffsetCommit. Partitions that are not there are told so, whatever else is wrong.
+    /// OffsetCommit.
     pub fn commit(
         &mut self,
         step: &mut Step,
         request: &OffsetCommitRequest,
     ) -> OffsetCommitResponse {
-        let (allowed, mut more, mut batch) = (self.check_commit(step, request), 0, 0);
+        let allowed = self.check_commit(step, request);
+        let topics = self.write_offsets(step, request, allowed, false);
+        OffsetCommitResponse { topics }
+    }
+
+    /// TxnOffsetCommit. A request that names no member is from before KIP-447, and is not checked against the group.
+    pub fn commit_in_transaction(
+        &mut self,
+        step: &mut Step,
+        request: &TxnOffsetCommitRequest,
+    ) -> TxnOffsetCommitResponse {
+        let topics = request.topics.iter().map(|it| TopicCommit {
+            topic: TopicRef {
+                name: it.name.clone(),
+                id: Uuid::ZERO,
+            },
+            partitions: it.partitions.iter().map(Into::into).collect(),
+        });
+        let commit = OffsetCommitRequest {
+            epoch: request.epoch,
+            member_id: request.member_id.clone(),
+            group_instance_id: request.group_instance_id.clone(),
+            knows_epochs: true,
+            topics: topics.collect(),
+            ..OffsetCommitRequest::default()
+        };
+        let names_member =
+            commit.epoch >= 0 || !commit.member_id.is_empty() || commit.group_instance_id.is_some();
+        let allowed = match names_member.then(|| self.check_commit(step, &commit)) {
+            None | Some(Ok(()) | Err(ErrorCode::RebalanceInProgress)) => Ok(()),
+            // Producers know only the classic protocol's error.
+            Some(Err(ErrorCode::StaleMemberEpoch | ErrorCode::GroupIdNotFound)) => {
+                Err(ErrorCode::IllegalGeneration)
+            }
+            Some(refused) => refused,
+        };
+        let topics = self.write_offsets(step, &commit, allowed, true);
+        TxnOffsetCommitResponse { topics }
+    }
+
+    /// Writes the offsets if they are `allowed`. An unknown partition gets its own error in any case.
+    fn write_offsets(
+        &self,
+        step: &mut Step,
+        request: &OffsetCommitRequest,
+        allowed: Result<(), ErrorCode>,
+        is_pending: bool,
+    ) -> Vec<TopicOutcomes> {
+        let (mut more, mut batch) = (0, 0);
         let expires_ms = match request.retention_time_ms {
             ..0 => -1,
             kept_ms => step.wall_ms().saturating_add(kept_ms),
@@ -89,6 +152,7 @@ impl<'a> GroupView<'a> {
                 };
                 let before = self
                     .offset(&name, part.index)
+                    .filter(|_| !is_pending)
                     .map_or(0, |it| bytes(&it.metadata));
                 (batch, more) = (
                     batch + bytes(&metadata),
@@ -121,23 +185,23 @@ impl<'a> GroupView<'a> {
                 partitions: outcomes.collect(),
             });
         }
-        OffsetCommitResponse { topics }
+        topics
     }
 
     /// OffsetFetch of one group. An offset that is asked for twice is told once: its metadata may be large.
     pub fn fetch(
         &mut self,
         step: &Step,
+        request: &OffsetFetchRequest,
         query: &GroupOffsetQuery,
-        by_id: bool,
     ) -> Result<Vec<TopicCommitted>, ErrorCode> {
         if self.consumer().is_some() {
             self.draft().check_fetch(query)?;
         }
         let Some(asked) = &query.topics else {
-            return Ok(self.all_offsets(step));
+            return Ok(self.all_offsets(step, request.require_stable));
         };
-        let mut seen = BTreeSet::new();
+        let (mut seen, by_id) = (BTreeSet::new(), request.by_id);
         let topics = asked.iter().map(|asked| {
             let known = step.image().resolve(&asked.topic, by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
@@ -147,6 +211,9 @@ impl<'a> GroupView<'a> {
                     .offset(&name, index)
                     .filter(|it| counts(step, &name, it))
                 {
+                    _ if request.require_stable && self.is_pending(&name, index) => {
+                        Some(unstable(index))
+                    }
                     Some(value) => seen
                         .insert((value.topic_id, index))
                         .then(|| told(index, value)),
@@ -165,20 +232,24 @@ impl<'a> GroupView<'a> {
         Ok(topics.collect())
     }
 
-    fn all_offsets(&self, step: &Step) -> Vec<TopicCommitted> {
+    fn all_offsets(&self, step: &Step, require_stable: bool) -> Vec<TopicCommitted> {
         let mut topics: Vec<TopicCommitted> = Vec::new();
         for ((name, index), value) in self
             .offsets()
             .filter(|((name, _), value)| counts(step, name, value))
         {
+            let partition = match require_stable && self.is_pending(name, *index) {
+                true => unstable(*index),
+                false => told(*index, value),
+            };
             match topics.last_mut().filter(|it| it.topic.name == **name) {
-                Some(topic) => topic.partitions.push(told(*index, value)),
+                Some(topic) => topic.partitions.push(partition),
                 None => topics.push(TopicCommitted {
                     topic: TopicRef {
                         name: name.to_string(),
                         id: value.topic_id,
                     },
-                    partitions: vec![told(*index, value)],
+                    partitions: vec![partition],
                 }),
             }
         }
@@ -208,7 +279,9 @@ impl<'a> GroupView<'a> {
                         ErrorCode::GroupSubscribedToTopic
                     }
                     Some((_, topic)) if topic.has(index) => {
-                        deleted.extend(self.offset(&name, index).map(|_| (name.clone(), index)));
+                        let exists =
+                            self.offset(&name, index).is_some() || self.is_pending(&name, index);
+                        deleted.extend(exists.then(|| (name.clone(), index)));
                         ErrorCode::None
                     }
                     _ => ErrorCode::UnknownTopicOrPartition,
@@ -243,9 +316,10 @@ impl<'a> GroupView<'a> {
         if self.has_members() {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        let mut offsets = self.offsets();
-        planted!(step, DeleteGroupsLeavesOffset => offsets.next());
-        for ((name, index), _) in offsets {
+        let pending = self.hard.into_iter().flat_map(|it| it.pending.keys());
+        let mut keys = BTreeSet::from_iter(self.offsets().map(|it| it.0).chain(pending));
+        planted!(step, DeleteGroupsLeavesOffset => keys.pop_first());
+        for (name, index) in keys {
             step.write(Change::Offset(name.clone(), *index, None));
         }
         if self.hard.is_some_and(|it| it.classic.is_some()) {
@@ -304,7 +378,11 @@ impl<'a> GroupView<'a> {
             .offsets()
             .filter(|((name, _), value)| !counts(step, name, value));
         old.extend(dead.map(|(key, _)| key));
-        let is_over = old.len() == group.offsets.len() && self.live.classic.is_none();
+        // A tombstone would discard the pending offset too.
+        old.retain(|(name, index)| !self.is_pending(name, *index));
+        let is_over = old.len() == group.offsets.len()
+            && group.pending.is_empty()
+            && self.live.classic.is_none();
         if !is_over || self.delete(step).is_err() {
             old.into_iter()
                 .for_each(|(name, index)| step.write(Change::Offset(name.clone(), *index, None)));

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::api::{JoinGroupRequest, PartitionsById, Protocol};
+use crate::codec::{read_versioned, write_versioned};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer, OWN_TAG};
 use crate::ids::Uuid;
 use crate::schema;
@@ -198,25 +199,12 @@ const OFFSET: (i16, Form) = (4, Form::Flexible);
 const CLASSIC: (i16, Form) = (3, Form::Classic);
 const CONSUMER: (i16, Form) = (0, Form::Flexible);
 
-fn write_value(value: Option<&impl Wire>, (version, form): (i16, Form)) -> Option<Bytes> {
-    let mut writer = Writer::new(version, form);
-    version.write(&mut writer);
-    value?.write(&mut writer);
-    Some(writer.into_bytes())
+fn write_value(value: Option<&impl Wire>, format: (i16, Form)) -> Option<Bytes> {
+    value.map(|it| write_versioned(it, format))
 }
 
-fn read_value<T: Wire>(
-    bytes: Option<&[u8]>,
-    (version, form): (i16, Form),
-) -> Result<Option<T>, Malformed> {
-    let Some(bytes) = bytes else {
-        return Ok(None);
-    };
-    let mut reader = Reader::new(Bytes::copy_from_slice(bytes), version, form).with_items(u32::MAX);
-    if i16::read(&mut reader)? != version {
-        return Err(Malformed("a value of an unknown version"));
-    }
-    T::read(&mut reader).map(Some)
+fn read_value<T: Wire>(bytes: Option<&[u8]>, format: (i16, Form)) -> Result<Option<T>, Malformed> {
+    bytes.map(|it| read_versioned(it, format)).transpose()
 }
 
 impl Record {

@@ -27,6 +27,7 @@ pub fn group_of(request: &Request) -> Option<&str> {
         Request::LeaveGroup(it) => &it.group_id,
         Request::ConsumerGroupHeartbeat(it) => &it.group_id,
         Request::OffsetCommit(it) => &it.group_id,
+        Request::TxnOffsetCommit(it) => &it.group_id,
         Request::OffsetDelete(it) => &it.group_id,
         _ => return None,
     })
@@ -258,7 +259,7 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
             error,
             groups: Vec::new(),
         }),
-        _ => Response::Nothing,
+        _ => request.refusal(error, ""),
     }
 }
 

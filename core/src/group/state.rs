@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::assignment::{partitions_of, Current, Partition, Partitions};
+use super::pending::{OffsetKey, PendingOffsets};
 use super::record::{
     Change, ClassicValue, EpochValue, MemberValue, OffsetValue, Record, TargetEpochValue,
 };
@@ -24,6 +25,8 @@ const GROUP_BYTES: u64 = 2_048;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Groups {
     groups: BTreeMap<Arc<str>, Group>,
+    /// The producer ids with pending offsets, and their groups.
+    transactions: BTreeSet<(i64, Arc<str>)>,
     bytes: u64,
 }
 
@@ -33,10 +36,11 @@ pub struct Group {
     pub(super) classic: Option<Arc<ClassicValue>>,
     pub(super) consumer: ConsumerGroup,
     /// By a topic's name and a partition index.
-    pub(super) offsets: BTreeMap<(Arc<str>, i32), OffsetValue>,
+    pub(super) offsets: BTreeMap<OffsetKey, OffsetValue>,
+    pub(super) pending: PendingOffsets,
     /// Of all its keys and values: no batch that names each key once is larger.
     pub(super) bytes: u64,
-    /// The part of those that its offsets have.
+    /// The part of those that its offsets have, pending ones included.
     pub(super) offset_bytes: u64,
 }
 
@@ -99,8 +103,88 @@ impl Groups {
         self.bytes + GROUP_BYTES * self.groups.len() as u64
     }
 
-    /// Fold a record.
+    /// Applies a record that belongs to no transaction.
     pub fn apply(&mut self, record: &Record) {
+        self.store(record);
+        if let (Change::Offset(topic, index, _), false) =
+            (&record.change, self.transactions.is_empty())
+        {
+            self.change_pending(&record.group, &(topic.clone(), *index), Vec::clear);
+        }
+    }
+
+    /// Applies an offset of this producer's open transaction. A transaction has no other kind of record.
+    pub fn apply_pending(&mut self, producer_id: i64, record: &Record) {
+        if let Change::Offset(topic, index, Some(value)) = &record.change {
+            self.change_pending(&record.group, &(topic.clone(), *index), |all| {
+                all.retain(|it| it.0 != producer_id);
+                all.push((producer_id, value.clone()));
+            });
+        }
+    }
+
+    /// Commits or discards the pending offsets of this producer.
+    pub fn apply_marker(&mut self, producer_id: i64, is_commit: bool) {
+        let from = self.transactions.range((producer_id, Arc::default())..);
+        let own = from.take_while(|it| it.0 == producer_id);
+        let own = own.filter_map(|(_, id)| Some((id, self.groups.get(id)?)));
+        let keys = own.flat_map(|(id, it)| {
+            it.pending
+                .keys_of(producer_id)
+                .map(|key| (id.clone(), key.clone()))
+        });
+        for (group, key) in Vec::from_iter(keys) {
+            let mut committed = None;
+            self.change_pending(&group, &key, |all| {
+                match all.iter().position(|it| it.0 == producer_id) {
+                    Some(at) if is_commit => {
+                        committed = all.drain(..=at).next_back().map(|it| it.1)
+                    }
+                    _ => all.retain(|it| it.0 != producer_id),
+                }
+            });
+            if committed.is_some() {
+                let change = Change::Offset(key.0, key.1, committed);
+                self.store(&Record { group, change });
+            }
+        }
+    }
+
+    /// Changes the pending values of one key, and keeps the index and the byte counts in step.
+    fn change_pending(
+        &mut self,
+        id: &Arc<str>,
+        key: &OffsetKey,
+        change: impl FnOnce(&mut Vec<(i64, OffsetValue)>),
+    ) {
+        let group = self.groups.entry(id.clone()).or_default();
+        let before = group.pending.get(key).to_vec();
+        let mut after = before.clone();
+        change(&mut after);
+        let key_bytes = KEY_BYTES + (id.len() + key.0.len()) as u64;
+        let [freed, taken] = [&before, &after].map(|all| {
+            all.iter()
+                .map(|it| key_bytes + it.1.heap_bytes())
+                .sum::<u64>()
+        });
+        self.transactions
+            .extend(after.iter().map(|it| (it.0, id.clone())));
+        group.pending.set(key, after);
+        for (producer_id, _) in before {
+            if group.pending.keys_of(producer_id).next().is_none() {
+                self.transactions.remove(&(producer_id, id.clone()));
+            }
+        }
+        for bytes in [&mut group.bytes, &mut group.offset_bytes, &mut self.bytes] {
+            *bytes = *bytes + taken - freed;
+        }
+        if group.bytes == 0 {
+            self.groups.remove(id);
+        }
+    }
+
+    /// Sets the value of a record's key.
+    pub(super) fn store(&mut self, record: &Record) {
         let group = self.groups.entry(record.group.clone()).or_default();
         let (name, weights) = group.apply(&record.change);
         let key = KEY_BYTES + (record.group.len() + name) as u64;

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use super::clock::Clock;
 use super::loading::Fold;
 use super::rules::{Context, Decision, Ledger, Reads, Ticket};
-use crate::batch::{build_nullable, BatchSpec};
+use crate::batch::{build_nullable, into_transactional, BatchSpec};
+use crate::ids::ProducerIdAndEpoch;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -25,6 +26,16 @@ impl<L: Ledger> Proposal<L> {
     /// What to append: nothing for a read, one batch for another decision.
     pub fn batches(&self) -> &[Bytes] {
         &self.batches
+    }
+
+    /// The records in those batches.
+    pub fn records(&self) -> &[L::Record] {
+        &self.decision.records
+    }
+
+    /// The producer whose transaction they belong to, if any.
+    pub fn producer(&self) -> Option<ProducerIdAndEpoch> {
+        self.records().first().and_then(L::producer)
     }
 
     /// Their size.
@@ -53,7 +64,11 @@ fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<By
         next.push((key.as_deref(), value.as_deref()));
         bytes += key.iter().chain(value).map(Bytes::len).sum::<usize>() as u64;
         if bytes >= enough || nth + 1 == encoded.len() {
-            batches.push(build_nullable(BatchSpec::plain(turn.now.wall_ms), &next));
+            let batch = build_nullable(BatchSpec::plain(turn.now.wall_ms), &next);
+            batches.push(match L::producer(&records[nth]) {
+                Some(producer) => into_transactional(&batch, producer.id, producer.epoch),
+                None => batch,
+            });
             (next, bytes) = (Vec::new(), 0);
         }
     }
@@ -198,6 +213,12 @@ impl<L: Ledger> Leading<L> {
             }
         }
         (decision.replies, self.fold.awaited(&decision.reads))
+    }
+
+    /// The log has a marker at this offset.
+    pub fn marker_appended(&mut self, offset: i64, marker: L::Record) {
+        self.fold.apply(vec![(offset, marker)], offset + 1, true);
+        self.clock.note(true, false);
     }
 
     /// The log does not take these batches. Returns the requests that end without an answer.

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::rules::{Ledger, Reads};
-use crate::batch::{parse_header, take_record, HEADER_LEN};
+use crate::batch::{parse_header, take_record, Marker, HEADER_LEN};
 use crate::disk::{DiskDone, DiskResult};
+use crate::ids::ProducerIdAndEpoch;
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::partition::Replica;
 use crate::time::Instant;
@@ -267,14 +268,18 @@ impl<L: Ledger> Loading<L> {
 
     fn take_batch(bytes: &mut &[u8]) -> Option<(Vec<(i64, L::Record)>, i64)> {
         let head = parse_header(bytes).ok()?;
-        let mut plain = bytes.get(HEADER_LEN..head.size)?;
-        *bytes = &bytes[head.size..];
+        let (batch, rest) = bytes.split_at_checked(head.size)?;
+        let mut plain = batch.get(HEADER_LEN..)?;
+        *bytes = rest;
+        let producer = ProducerIdAndEpoch::new(head.producer_id, head.producer_epoch);
         let records = (0..head.record_count).map(|_| {
             let raw = take_record(&mut plain).ok()?;
-            Some((
-                head.base_offset + raw.offset_delta,
-                L::decode(raw.key, raw.value)?,
-            ))
+            let record = match (head.is_control(), head.is_transactional()) {
+                (true, _) => L::marker(Marker::parse(batch)?),
+                (false, true) => L::in_transaction(L::decode(raw.key, raw.value)?, producer),
+                (false, false) => L::decode(raw.key, raw.value),
+            };
+            Some((head.base_offset + raw.offset_delta, record?))
         });
         Some((records.collect::<Option<_>>()?, head.next_offset()))
     }

@@ -1,5 +1,5 @@
-//! Ledgers: replicated state machines whose state is rebuilt from a partition's log. The controller and the group
-//! coordinator are ledgers.
+//! Ledgers: replicated state machines whose state is rebuilt from a partition's log. The controller, the group
+//! coordinator and the transaction coordinator are ledgers.
 //!
 //! A [`Ledger`] defines its records and decides on requests. [`Ledgers`] loads it wherever this broker leads, and holds
 //! every response until the records behind it are committed, like Kafka's `CoordinatorRuntime`. A ledger never appends

@@ -4,6 +4,8 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 
+use crate::batch::Marker;
+use crate::ids::ProducerIdAndEpoch;
 use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -29,6 +31,22 @@ pub trait Ledger: Clone + Debug {
     /// The way back; `None` for what neither this build nor an older one wrote.
     fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Self::Record>;
 
+    /// The record as part of this producer's transaction; `None` if the ledger takes part in no transactions.
+    fn in_transaction(
+        _record: Self::Record,
+        _producer: ProducerIdAndEpoch,
+    ) -> Option<Self::Record> {
+        None
+    }
+    /// The producer of a record from [`Ledger::in_transaction`]. All records of one decision have the same.
+    fn producer(_record: &Self::Record) -> Option<ProducerIdAndEpoch> {
+        None
+    }
+    /// The record that stands for a marker. A ledger never decides on one: see
+    /// [`Ledgers::marker_appended`](super::Ledgers::marker_appended).
+    fn marker(_marker: Marker) -> Option<Self::Record> {
+        None
+    }
     /// What a record changes.
     fn key(record: &Self::Record) -> Self::Key;
 

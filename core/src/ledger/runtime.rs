@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::leading::{Leading, Proposal};
 use super::loading::{Loading, Progress};
 use super::rules::{Ledger, Reads, Ticket};
+use crate::batch::Marker;
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId, ShardId};
@@ -444,6 +445,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             }
         }
         self.index(id);
+    }
+
+    /// A transaction's marker was appended to the ledger's log at this offset. A ledger that is loading will read it.
+    pub fn marker_appended(&mut self, id: PartitionId, offset: i64, marker: Marker) {
+        let state = self.coordinators.get_mut(&id).map(|it| &mut it.state);
+        if let (Some(State::Leading(leading)), Some(record)) = (state, L::marker(marker)) {
+            leading.marker_appended(offset, record);
+            self.index(id);
+        }
     }
 
     /// The log does not take them: all who would have been answered are told this instead.

@@ -124,7 +124,7 @@ fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
         && replica.diverging(fetch.last_fetched_epoch, offset) == Ok(None)
 }
 
-/// The answer to a request about the groups of this partition, while there is none.
+/// The answer to a request for the coordinator of this partition, while there is none.
 pub fn refuse(
     turn: &mut Turn,
     Caller { shard: to, token }: Caller,
@@ -133,7 +133,7 @@ pub fn refuse(
 ) {
     let code = match request {
         // To this one the other code says that another broker lists them.
-        Request::ListGroups(_) => ErrorCode::CoordinatorNotAvailable,
+        Request::ListGroups(_) | Request::ListTransactions(_) => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::NotCoordinator,
     };
     let answer = ShardResponse::Groups(id.index, Err(code));

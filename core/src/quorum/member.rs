@@ -252,6 +252,10 @@ impl Member {
             | PeerMessage::Copied(_)
             | PeerMessage::HighWatermarksWanted(_)
             | PeerMessage::HighWatermarks(_)
+            | PeerMessage::Enlist(_)
+            | PeerMessage::Enlisted(_)
+            | PeerMessage::Markers(_)
+            | PeerMessage::Marked(_)
             | PeerMessage::Pull(_)
             | PeerMessage::Pulled(_) => {}
         }

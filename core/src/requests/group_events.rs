@@ -1,5 +1,6 @@
-//! Turns what a group ledger reports into messages for the shard that asked.
+//! Turns what a coordinator's ledger reports into messages for the shard that asked.
 
+use crate::api::Response;
 use crate::contract::{ShardEvent, ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::group::GroupCoordinator;
@@ -9,7 +10,7 @@ use crate::turn::Turn;
 
 /// Passes on an event of this partition of `__consumer_offsets`.
 pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoordinator, Caller>) {
-    let (Caller { shard: to, token }, outcome) = match event {
+    let (caller, outcome) = match event {
         Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
         Event::Failed(why) => return turn.out.notes.push(ShardEvent::CannotLoad { why }),
         Event::Parked(Caller { shard: to, token }) => {
@@ -19,6 +20,16 @@ pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoor
         Event::Refused(caller, code) => (caller, Err(code)),
         Event::Maybe(caller) => (caller, Err(ErrorCode::NotCoordinator)),
     };
+    send_coordinator_response(turn, caller, id, outcome);
+}
+
+/// Sends the response of this partition's coordinator, or its error for the whole request.
+pub fn send_coordinator_response(
+    turn: &mut Turn,
+    Caller { shard: to, token }: Caller,
+    id: PartitionId,
+    outcome: Result<Response, ErrorCode>,
+) {
     let answer = ShardResponse::Groups(id.index, outcome);
     turn.send_to_shard(to, ShardMessage::Answer { token, answer });
 }

@@ -12,12 +12,14 @@ mod isolation;
 mod pending;
 mod produce;
 mod query;
+mod transactions;
 
-pub use group_events::send_group_event;
+pub use group_events::{send_coordinator_response, send_group_event};
 pub(crate) use isolation::Isolation;
 pub(crate) use pending::{AwaitsMetadata, Batch, Blocked};
 pub(crate) use produce::validation::shed_error;
 pub(crate) use query::lookups::Lookup;
+pub(crate) use transactions::{unverified_error, Requester, Unverified};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -94,6 +96,7 @@ impl Requests {
             is_shed: false,
             is_cancelled: false,
             grown: 0,
+            transaction: None,
         };
         self.pending.insert(request, pending);
         self.by_caller.insert(caller, request);
@@ -291,11 +294,13 @@ impl Requests {
             let part = match outcome {
                 Outcome::Definite => part,
                 Outcome::Maybe if planted!(turn, AckAfterEpochEnded) => part,
-                Outcome::Maybe => PartitionRequest::Produce(bytes::Bytes::new()).failed(
-                    id.index as i32,
-                    maybe,
-                    None,
-                ),
+                Outcome::Maybe => {
+                    let request = match part {
+                        PartitionResult::Aborted(_) => PartitionRequest::Abort(Default::default()),
+                        _ => PartitionRequest::Produce(bytes::Bytes::new()),
+                    };
+                    request.failed(id.index as i32, maybe, None)
+                }
             };
             self.done(turn, at, part);
         }

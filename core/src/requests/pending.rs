@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::isolation::Isolation;
 use crate::api::Request;
-use crate::contract::PartitionResult;
+use crate::contract::{PartitionResult, TransactionRef};
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
 use crate::log::{AppendError, ValidatedBatch};
 use crate::principal::Identity;
@@ -32,6 +32,8 @@ pub struct PendingRequest {
     pub is_cancelled: bool,
     /// Bytes that recompression has added to its batches.
     pub grown: u64,
+    /// The transaction that a Produce names.
+    pub transaction: Option<TransactionRef>,
 }
 
 /// A write that waits for journal space.

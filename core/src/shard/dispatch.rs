@@ -6,7 +6,7 @@ use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, PartId, ShardId};
 use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
 use crate::metadata::{overridden_settings, METADATA};
-use crate::partition::Replica;
+use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
 use crate::storage::Released;
@@ -50,6 +50,9 @@ impl Shard {
             Input::Neighbour { from, message } => self.receive_message(now, from, message, out),
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
+            Input::Peer(datagram) if datagram.is_of_transactions() => {
+                self.receive_of_transactions(now, *datagram, out)
+            }
             Input::Peer(datagram) => {
                 let other = self.replication.receive(turn, *datagram);
                 if let (Some(datagram), Some(member)) = (other, &mut self.member) {
@@ -80,7 +83,7 @@ impl Shard {
     ///
     /// At most `parts` request parts start. If that is 0, no lookup starts either, since a turn may have many inputs.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
-        // Group timers fire only after all inputs of the turn.
+        // The timers of coordinators fire only after all inputs of the turn.
         let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_requested());
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
@@ -94,6 +97,8 @@ impl Shard {
                 self.controller_event(now, event, out);
             } else if let Some((id, event)) = self.groups.next_event() {
                 send_group_event(turn!(self, now, out), id, event);
+            } else if let Some((id, event)) = self.transactions.next_event() {
+                self.transaction_event(now, id, event, out);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.receive_message(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
@@ -103,7 +108,9 @@ impl Shard {
                 self.requests
                     .continue_lookup(turn!(self, now, out), lookup, replica);
             } else if calls < REQUESTS_AT_ONCE
-                && (self.coordinate(now, timers, out) || self.start_next_request(now, out))
+                && (self.coordinate(now, timers, out)
+                    || self.coordinate_transactions(now, timers, out)
+                    || self.start_next_request(now, out))
             {
                 calls += 1;
             } else {
@@ -146,6 +153,12 @@ impl Shard {
             .and_then(|id| self.storage.replica_mut(id))
         {
             self.groups.read_done(turn, replica, result);
+        } else if let Some(replica) = self
+            .transactions
+            .reads(op)
+            .and_then(|id| self.storage.replica_mut(id))
+        {
+            self.transactions.read_done(turn, replica, result);
         } else if let Some(id) = self.replication.reads(op) {
             self.replication
                 .read_done(turn, self.storage.replica_mut(id), op, result);
@@ -191,6 +204,7 @@ impl Shard {
             ShardMessage::QuotaUsed(used) => self.gateway.quota_used(turn, from, used),
             ShardMessage::QuotaLevel(bucket, full_at) => self.gateway.quota_level(bucket, full_at),
             ShardMessage::HandingOver => self.replication.hand_over(),
+            ShardMessage::Transaction(it) => self.receive_of_transactions(now, *it, out),
             ShardMessage::BeginJournal => self.storage.begin_journal(),
             ShardMessage::Published {
                 first,
@@ -245,7 +259,10 @@ impl Shard {
             } => {
                 if Some(id.topic) == self.offsets_topic {
                     self.groups.follow(turn, id, self.storage.replica(id));
+                } else if Some(id.topic) == self.transactions_topic {
+                    self.transactions.follow(turn, id, self.storage.replica(id));
                 }
+                self.marker_writer.follow(id, watermark);
                 self.requests.visible(turn, id, watermark, moved)
             }
             Released::Start {
@@ -261,6 +278,8 @@ impl Shard {
             }
             Released::Gone(id) => {
                 self.groups.follow(turn, id, None);
+                self.transactions.follow(turn, id, None);
+                self.marker_writer.follow(id, Watermark::NONE);
                 self.requests.gone(turn, id)
             }
         }
@@ -279,6 +298,7 @@ impl Shard {
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
         image.apply(records, offset);
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
+        self.transactions_topic = image.transactions_topic().map(|(id, _)| id);
         let turn = turn!(self, now, out);
         if image.security().mode() == AuthorizerMode::Enforce
             && turn.config.settings.has_keyless_peer_port
@@ -297,7 +317,11 @@ impl Shard {
             self.released(now, released, out);
         }
         self.image = Some(image);
-        self.storage.report_applied(turn!(self, now, out));
+        let turn = turn!(self, now, out);
+        self.storage.report_applied(turn);
+        self.marker_sender.metadata_changed(turn);
+        let released = self.verifier.metadata_changed(turn);
+        self.resume_writes(now, released, out);
         if first
             || records
                 .iter()

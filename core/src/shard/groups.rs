@@ -2,20 +2,32 @@
 
 use super::{turn, Shard};
 use crate::contract::Effects;
+use crate::error_code::ErrorCode;
+use crate::ledger::{Ledger, Ledgers};
+use crate::storage::Storage;
 use crate::time::Now;
+use crate::turn::Turn;
+
+/// Loads one piece of one ledger. Empty partitions do not count as a piece.
+fn load_piece<L: Ledger, C: Clone>(
+    turn: &mut Turn,
+    ledgers: &mut Ledgers<L, C>,
+    storage: &Storage,
+) {
+    while let Some(replica) = ledgers.to_load().and_then(|id| storage.replica(id)) {
+        if ledgers.load(turn, replica) {
+            return;
+        }
+    }
+}
 
 impl Shard {
-    /// Loads one piece of a partition of `__consumer_offsets`. Empty partitions do not count as a piece.
-    pub(super) fn load_groups(&mut self, now: Now, out: &mut Effects) {
-        let turn = turn!(self, now, out);
-        while let Some(replica) = self
-            .groups
-            .to_load()
-            .and_then(|id| self.storage.replica(id))
-        {
-            if self.stopping.is_requested() || self.groups.load(turn, replica) {
-                return;
-            }
+    /// Loads one piece of `__consumer_offsets`, and one of `__transaction_state`.
+    pub(super) fn load_coordinators(&mut self, now: Now, out: &mut Effects) {
+        if !self.stopping.is_requested() {
+            let turn = turn!(self, now, out);
+            load_piece(turn, &mut self.groups, &self.storage);
+            load_piece(turn, &mut self.transactions, &self.storage);
         }
     }
 
@@ -43,7 +55,15 @@ impl Shard {
             self.groups.hold(id, proposal);
             return true;
         }
-        match self.storage.append_decided(turn, id, proposal.batches()) {
+        let is_granted = proposal
+            .producer()
+            .is_none_or(|it| self.may_open(now, id, it, out));
+        let turn = turn!(self, now, out);
+        let appended = match is_granted {
+            true => self.storage.append_decided(turn, id, proposal.batches()),
+            false => Err(ErrorCode::CoordinatorNotAvailable),
+        };
+        match appended {
             Err(code) if !planted!(turn, RefusedBatchNotUndone) => {
                 self.groups.refused(turn, id, proposal, code)
             }

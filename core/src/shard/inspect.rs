@@ -10,6 +10,7 @@ use crate::partition::Replica;
 use crate::pools::Pools;
 use crate::principal::Identity;
 use crate::time::Now;
+use crate::transaction::Transactions;
 use crate::turn::Turn;
 
 impl Shard {
@@ -107,6 +108,12 @@ impl Shard {
             .filter(|_| self.groups.is_committed(id))
     }
 
+    /// The transactional ids of this partition, if they are loaded here and all their records are committed.
+    pub fn durable_transactions(&self, id: PartitionId) -> Option<&Transactions> {
+        let hard = self.transactions.hard(id);
+        hard.filter(|_| self.transactions.is_committed(id))
+    }
+
     /// Asserts all invariants. Call it after `settle`.
     pub fn check(&self) {
         self.check_turn();
@@ -163,6 +170,16 @@ impl Shard {
             ),
             ("messages to itself", self.mailbox.len()),
             ("requests about groups", self.groups.unfinished()),
+            (
+                "requests about transactions",
+                self.transactions.unfinished(),
+            ),
+            ("prepared transactions", self.marker_sender.unfinished()),
+            ("uncommitted markers", self.marker_writer.unfinished()),
+            (
+                "producers that wait for a grant",
+                self.verifier.unfinished(),
+            ),
             (
                 "answers of the controller",
                 self.controller.unfinished() + self.publisher.unfinished(),

@@ -10,10 +10,12 @@
 mod dispatch;
 mod groups;
 mod inspect;
+mod participants;
 mod peers;
 mod quorum;
 mod requests;
 mod settle;
+mod transactions;
 
 pub use crate::broker::{standalone_local_store, LOCAL_STORE, OTHER_VOTERS};
 pub use crate::broker::{RecoveryRefusal, Takeover};
@@ -34,10 +36,11 @@ use crate::ledger::{Following, Ledgers, Preview};
 use crate::metadata::{Controller, Publisher};
 use crate::quorum::Member;
 use crate::replication::Replication;
-use crate::requests::Requests;
+use crate::requests::{Requester, Requests, Unverified};
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
 use crate::time::{Instant, Now};
+use crate::transaction::{MarkerSender, MarkerWriter, TransactionCoordinator, Verifier};
 
 /// One shard of a broker: a pure function of (config, seed, inputs).
 #[derive(Clone, Debug)]
@@ -55,6 +58,12 @@ pub struct Shard {
     groups: Ledgers<GroupCoordinator, Caller>,
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
+    transactions: Ledgers<TransactionCoordinator, Requester>,
+    /// The id of `__transaction_state`, if there is that topic.
+    transactions_topic: Option<Uuid>,
+    marker_sender: MarkerSender,
+    marker_writer: MarkerWriter,
+    verifier: Verifier<Unverified>,
     replication: Replication,
     lease: Instant,
     /// The remaining components work only on the metadata shard.
@@ -114,6 +123,11 @@ impl Shard {
             controller: Ledgers::new(seed.stream(Key::Ledger)),
             groups: Ledgers::new(seed.stream(Key::Groups)),
             offsets_topic: None,
+            transactions: Ledgers::new(seed.stream(Key::Transactions)),
+            transactions_topic: None,
+            marker_sender: MarkerSender::default(),
+            marker_writer: MarkerWriter::default(),
+            verifier: Verifier::default(),
             publisher: Publisher::default(),
             startup: Startup::default(),
             preview: None,

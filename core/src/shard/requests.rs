@@ -2,13 +2,13 @@
 
 use super::{turn, Shard};
 use crate::api::{Request, Response};
-use crate::batch::HEADER_LEN;
+use crate::batch::{is_transactional, HEADER_LEN};
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
 use crate::quorum::lease;
-use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requests};
+use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requester, Requests};
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
@@ -63,13 +63,22 @@ impl Shard {
             ShardRequest::ClientAdmin(client, request) => {
                 self.receive_admin(now, caller, client, *request, out)
             }
-            ShardRequest::Groups(id, it) if !turn.has_lease() => {
+            ShardRequest::Groups(id, it) | ShardRequest::Transactions(id, it, _)
+                if !turn.has_lease() =>
+            {
                 lease::refuse(turn, caller, id, &it)
             }
             ShardRequest::Groups(id, request) => {
-                self.groups
-                    .submit(id, crate::group::Command::Client(request), caller)
+                self.submit_to_group(now, caller, id, request, out)
             }
+            ShardRequest::Transactions(id, request, client) => {
+                let command = crate::transaction::Command::Client(request, client);
+                self.transactions
+                    .submit(id, command, Requester::Client(caller))
+            }
+            ShardRequest::TransactionalProduce(transaction, parts) => self
+                .requests
+                .begin_in_transaction(caller, conn, parts, transaction),
             ShardRequest::Partitions {
                 parts,
                 max_bytes,
@@ -139,10 +148,11 @@ impl Shard {
                     records,
                     admitted: None,
                 };
-                match self.requests.receive_batch(turn, batch, replica) {
-                    Some(batch) => self.run_or_block(now, Blocked::Batch(batch), out),
-                    None => self.drain_validated(now, id, out),
+                if is_transactional(&batch.records) {
+                    return self.verify_batch(now, batch, out);
                 }
+                let ready = self.requests.receive_batch(turn, batch, replica);
+                self.run_batch(now, id, ready, out)
             }
             PartitionRequest::Delete(offset) => {
                 self.run_or_block(now, Blocked::DeleteRecords { at, id, offset }, out)
@@ -158,12 +168,31 @@ impl Shard {
                 self.requests
                     .replica_status(turn, at, replica, &self.storage)
             }
+            PartitionRequest::Abort(marker) => self.abort_for_operator(now, at, id, marker, out),
             PartitionRequest::Size => self.requests.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.requests.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {
                 let part = Requests::epoch_end(replica, current, asked);
                 self.requests.done(turn, at, part);
             }
+        }
+    }
+
+    /// Starts a transactional batch that needs no further grant.
+    pub(super) fn start_batch(&mut self, now: Now, batch: Batch, out: &mut Effects) {
+        let (turn, id) = (turn!(self, now, out), batch.id);
+        let ready = match self.storage.replica(id) {
+            Some(replica) => self.requests.receive_batch(turn, batch, replica),
+            None => Some(batch),
+        };
+        self.run_batch(now, id, ready, out);
+    }
+
+    /// Appends a batch that is `ready`, or else those before it that have finished validation.
+    fn run_batch(&mut self, now: Now, id: PartitionId, ready: Option<Batch>, out: &mut Effects) {
+        match ready {
+            Some(batch) => self.run_or_block(now, Blocked::Batch(batch), out),
+            None => self.drain_validated(now, id, out),
         }
     }
 
@@ -277,6 +306,7 @@ impl Shard {
         self.requests.first_blocked().next().is_some()
             || self.requests.first_batches().any(lacks)
             || self.groups_wait()
+            || self.transactions_wait()
             || self.replication.waits_for_journal_space()
     }
 
@@ -298,6 +328,11 @@ impl Shard {
     }
 
     fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
+        if let Blocked::Batch(batch) = &what {
+            if is_transactional(&batch.records) && !self.may_append(now, batch, out) {
+                return self.refuse_unverified(now, batch, ErrorCode::CoordinatorNotAvailable, out);
+            }
+        }
         let turn = turn!(self, now, out);
         match what {
             Blocked::Admin(caller, client, request) => {

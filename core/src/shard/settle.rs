@@ -24,7 +24,7 @@ impl Shard {
         if self.config.is_quorum() && !self.stopping.is_requested() {
             self.advance_startup(now, out);
         }
-        self.load_groups(now, out);
+        self.load_coordinators(now, out);
         self.gateway.expire_requests(turn!(self, now, out));
         self.gateway.end_pauses(turn!(self, now, out));
         self.gateway.expire_connections(turn!(self, now, out));
@@ -35,6 +35,7 @@ impl Shard {
         if self.storage.is_rebooting() {
             return self.storage.advance_reboot(turn!(self, now, out));
         }
+        self.step_transactions(now, out);
         self.step_cluster(now, out);
         self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
@@ -78,7 +79,8 @@ impl Shard {
             .or(self.groups.next_deadline(!self.stopping.is_requested()));
         let member = self.member.as_ref().and_then(|it| it.next_deadline());
         let peers = self.replication.next_deadline();
-        let all = [clients, storage, groups, member, peers];
+        let transactions = self.transactions_deadline();
+        let all = [clients, storage, groups, transactions, member, peers];
         all.into_iter().flatten().min()
     }
 

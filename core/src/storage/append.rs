@@ -250,6 +250,27 @@ impl Storage {
         Ok(())
     }
 
+    /// [`Storage::append_decided`] for a record that ends a transaction. It may use the journal's reserve: otherwise a
+    /// full disk would hold the last stable offset, which holds the retention that would free the disk.
+    ///
+    /// # Errors
+    /// As [`Storage::append_decided`].
+    pub fn append_outcome(
+        &mut self,
+        turn: &mut Turn,
+        id: PartitionId,
+        batches: &[Bytes],
+    ) -> Result<(), ErrorCode> {
+        let bytes: usize = batches.iter().map(Bytes::len).sum();
+        let fits =
+            self.has_space_for(bytes, false) || self.admin_space(false) >= Some(bytes as u64);
+        if !fits || self.replica(id).is_some_and(Replica::is_under_min_isr) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        self.append_own(turn, id, batches, false)
+            .or(Err(ErrorCode::NotCoordinator))
+    }
+
     /// Records that a batch of this producer was refused before this broker led the partition. Its later batches may be
     /// in flight, so even a sole replica does not accept an unknown sequence from it at once. On a cluster's only node
     /// no other leader can have taken the refused batch.

@@ -85,6 +85,10 @@ impl Consumer {
         each.collect()
     }
 
+    pub fn epoch(&self) -> i32 {
+        self.request.member_epoch
+    }
+
     pub fn leave(mut self, broker: &mut Broker) {
         self.request.member_epoch = LEAVES;
         assert_eq!(self.beat(broker), ErrorCode::None);

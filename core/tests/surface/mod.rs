@@ -15,3 +15,6 @@ mod operating;
 mod retention;
 mod sessions;
 mod sole_voter;
+mod transactional;
+mod transactional_offsets;
+mod transactions;

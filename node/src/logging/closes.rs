@@ -27,6 +27,9 @@ pub fn reason(why: CloseReason) -> &'static str {
         CloseReason::SessionExpired => {
             "the client's SASL session has ended, and it did not log in again"
         }
+        CloseReason::LateEndTxn => {
+            "it has sent an EndTxn after its producer had moved to a newer connection"
+        }
         CloseReason::UserDeleted => "its user was deleted",
         CloseReason::ConnectionRate => "its address exceeds its connection_creation_rate",
     }

@@ -45,6 +45,7 @@ fn level(note: &ShardEvent) -> Level {
     match note {
         ShardEvent::Ready
         | ShardEvent::Audit(_)
+        | ShardEvent::Transaction(_)
         | ShardEvent::DuplicateSequence
         | ShardEvent::SegmentRolled
         | ShardEvent::Carried

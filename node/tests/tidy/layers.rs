@@ -8,7 +8,7 @@ use crate::repository::{assert_none, code, root, samples, sources, words, File};
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
 const CORE: &str = "planted ids principal time timers seed error_code disk codec secret sasl batch work api limits pools \
-    config image authorizer balance format contract log turn partition ledger metadata group access storage replication \
+    config image authorizer balance format contract log turn partition ledger metadata group transaction access storage replication \
     broker quorum requests gateway shard decoders search legacy";
 
 /// The same for node: nothing imports the command line. Modules that are joined by `+` may import each other.

@@ -183,6 +183,7 @@ impl World {
             CloseReason::NotLoggedIn | CloseReason::LoginsBusy | CloseReason::ConnectionRate => {
                 (false, "")
             }
+            CloseReason::LateEndTxn => (false, ""),
             CloseReason::StalledReader => (is_stalled(link) || has_stood, "closed-slow-reader"),
             // A request that waits for room in a small pool is not read either.
             CloseReason::StalledRequest => {

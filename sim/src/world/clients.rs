@@ -282,6 +282,7 @@ impl View<'_> {
             | CloseReason::SessionExpired
             | CloseReason::UserDeleted
             | CloseReason::ConnectionRate => (false, "closed-by-security"),
+            CloseReason::LateEndTxn => (false, "closed-late-end"),
             CloseReason::StalledReader => (slow, "closed-slow-reader"),
             CloseReason::StalledRequest => (held_up, "closed-stalled-request"),
             CloseReason::Idle => (self.is_idle(client), "closed-idle"),

@@ -103,6 +103,7 @@ impl View<'_> {
             | Note::ListenersUnregistered
             | Note::Unrepairable
             | Note::Audit(_)
+            | Note::Transaction(_)
             | Note::Rebalance { .. }
             | Note::Stalled(_)
             | Note::HandedOver => {}

@@ -211,6 +211,11 @@ impl Gateway {
             .is_none_or(|connection| connection.leaving || connection.gone)
     }
 
+    /// Whether the client has hung up.
+    pub fn is_gone(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_none_or(|it| it.gone)
+    }
+
     /// Ends the parked requests of a closed connection. Batches that it has already sent are still appended.
     pub fn hangup(&mut self, turn: &mut Turn, conn: ConnId) {
         let Some(connection) = self

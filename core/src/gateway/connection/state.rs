@@ -46,6 +46,7 @@ impl Pace {
 pub struct Connection {
     /// The index of the listener that accepted it.
     pub(in crate::gateway) listener: usize,
+    pub(in crate::gateway) connected_at: Instant,
     pub(in crate::gateway) login: Login,
     pub(in crate::gateway) quotas: ClientQuotas,
     pub(in crate::gateway) granted: Granted,
@@ -96,6 +97,7 @@ impl Connection {
     pub fn new(now: Instant, listener: usize, login: Login) -> Connection {
         Connection {
             listener,
+            connected_at: now,
             login,
             quotas: ClientQuotas::default(),
             granted: Granted::default(),

@@ -1,7 +1,8 @@
 //! Collects the per-partition results of a request from the shards, and builds the response from them.
 
 use crate::api::*;
-use crate::contract::{PartitionRequest, PartitionResult};
+use crate::batch::Marker;
+use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 
@@ -19,6 +20,7 @@ pub enum PartitionApi {
     Sizes,
     Producers,
     Statuses,
+    Markers,
 }
 
 /// A response under construction: its topics and slots in request order, and the results so far.
@@ -32,6 +34,10 @@ pub struct PartialResponse {
     pub(in crate::gateway) error: ErrorCode,
     /// The Fetch or ListOffsets is `read_committed`.
     pub(in crate::gateway) committed: bool,
+    /// The transaction of a Produce, until its parts are sent.
+    pub(in crate::gateway) transaction: Option<TransactionRef>,
+    /// For WriteTxnMarkers, each marker's producer id and number of topics.
+    pub(in crate::gateway) markers: Vec<(i64, usize)>,
 }
 
 impl PartialResponse {
@@ -66,6 +72,7 @@ impl PartialResponse {
             PartitionApi::Epochs => PartitionRequest::Epoch(-1, -1),
             PartitionApi::Deletes => PartitionRequest::Delete(0),
             PartitionApi::Sizes => PartitionRequest::Size,
+            PartitionApi::Markers => PartitionRequest::Abort(Marker::default()),
             PartitionApi::Statuses => PartitionRequest::Standing,
             PartitionApi::Producers => PartitionRequest::Producers,
         };
@@ -103,6 +110,24 @@ impl PartialResponse {
         Response::DescribeLogDirs(DescribeLogDirsResponse {
             error: ErrorCode::None,
             dirs,
+        })
+    }
+
+    fn take_markers(&mut self) -> Response {
+        let topics = self.gather(|part| match part {
+            PartitionResult::Aborted(part) => Some(part),
+            _ => None,
+        });
+        let mut topics = topics.into_iter();
+        let markers = self
+            .markers
+            .iter()
+            .map(|&(producer_id, count)| TxnMarkerWritten {
+                producer_id,
+                topics: topics.by_ref().take(count).collect(),
+            });
+        Response::WriteTxnMarkers(WriteTxnMarkersResponse {
+            markers: markers.collect(),
         })
     }
 
@@ -172,6 +197,7 @@ impl PartialResponse {
                 Response::DeleteRecords(DeleteRecordsResponse { topics })
             }
             PartitionApi::Sizes => self.take_sizes(),
+            PartitionApi::Markers => self.take_markers(),
             PartitionApi::Statuses => self.take_statuses(),
             PartitionApi::Producers => {
                 let topics = self.gather(|part| match part {

@@ -3,7 +3,8 @@
 use super::partial::{PartialResponse, PartitionApi, Parts};
 use super::validation::{deduplicated, time_refused, Deduplicated, RequestOptions, Topics};
 use crate::api::*;
-use crate::contract::PartitionRequest;
+use crate::batch::Marker;
+use crate::contract::{PartitionRequest, TransactionRef};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::image::{is_internal, Image};
@@ -81,8 +82,28 @@ fn partition_requests(request: Request) -> Option<(PartitionApi, Topics)> {
             PartitionApi::Statuses,
             each(request.topics, |it| (it.index, PartitionRequest::Standing)),
         ),
+        Request::WriteTxnMarkers(request) => (PartitionApi::Markers, aborts(request)),
         _ => return None,
     })
+}
+
+fn aborts(request: WriteTxnMarkersRequest) -> Topics {
+    let topics = request.markers.into_iter().flat_map(|it| {
+        let abort = PartitionRequest::Abort(Marker {
+            producer_id: it.producer_id,
+            producer_epoch: it.producer_epoch,
+            is_commit: it.committed,
+            coordinator_epoch: it.coordinator_epoch,
+        });
+        it.topics
+            .into_iter()
+            .map(move |WritableTxnTopic { name, partitions }| {
+                let parts = partitions.into_iter().map(|index| (index, abort.clone()));
+                let id = Default::default();
+                (TopicRef { name, id }, parts.collect())
+            })
+    });
+    topics.collect()
 }
 
 /// Returns the response under construction, and the parts to send to shards. Partitions that are unknown or refused
@@ -99,6 +120,18 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
             Request::Fetch(FetchRequest { isolation: 1, .. })
                 | Request::ListOffsets(ListOffsetsRequest { isolation: 1, .. })
         ),
+        transaction: match &request {
+            Request::Produce(it) => TransactionRef::of_produce(it),
+            _ => None,
+        },
+        markers: match &request {
+            Request::WriteTxnMarkers(it) => Vec::from_iter(
+                it.markers
+                    .iter()
+                    .map(|it| (it.producer_id, it.topics.len())),
+            ),
+            _ => Vec::new(),
+        },
     };
     let mut routed = Parts::new();
     let Some((api, topics)) = partition_requests(request) else {

@@ -33,9 +33,6 @@ impl RequestOptions {
         match request {
             Request::Produce(request) => RequestOptions {
                 by_id: request.by_id,
-                whole: request
-                    .has_transactional_batch()
-                    .then_some(ErrorCode::TransactionalIdAuthorizationFailed),
                 bad_acks: !(-1..=1).contains(&request.acks),
                 no_zstd: !request.zstd_allowed,
                 no_internal: true,
@@ -66,6 +63,7 @@ impl RequestOptions {
             PartitionRequest::Produce(batch) if self.no_zstd && is_zstd(batch) => {
                 return Some(ErrorCode::UnsupportedCompressionType)
             }
+            PartitionRequest::Abort(marker) if marker.is_commit => ErrorCode::InvalidRequest,
             _ if self.bad_acks => ErrorCode::InvalidRequiredAcks,
             _ if self.from_replica => ErrorCode::NotLeaderOrFollower,
             _ if self.no_internal && internal => ErrorCode::InvalidTopic,
@@ -106,10 +104,10 @@ pub struct Deduplicated {
 /// without partitions are dropped.
 ///
 /// A Fetch may name a topic again after another one, because its order decides what is read first. OffsetForLeaderEpoch
-/// keeps its duplicates.
+/// and WriteTxnMarkers keep their duplicates.
 pub fn deduplicated(api: PartitionApi, topics: Topics) -> Deduplicated {
     let mut once = Deduplicated::default();
-    if api == PartitionApi::Epochs || is_plain(&topics) {
+    if matches!(api, PartitionApi::Epochs | PartitionApi::Markers) || is_plain(&topics) {
         once.topics = topics;
         return once;
     }

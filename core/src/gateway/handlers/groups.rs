@@ -12,10 +12,11 @@ use crate::contract::{ShardMessage, ShardRequest};
 use crate::error_code::ErrorCode;
 use crate::gateway::request::in_flight::{Awaited, GroupRequest, InFlight};
 use crate::gateway::Gateway;
-use crate::group::{join, refusal, split};
-use crate::ids::{PartitionId, ShardId};
+use crate::group::{refusal, split};
+use crate::ids::{PartitionId, ShardId, Uuid};
 use crate::image::OFFSETS_TOPIC;
 use crate::metadata::shard_of;
+use crate::transaction::join;
 use crate::turn::Turn;
 
 impl GroupRequest {
@@ -66,40 +67,61 @@ impl Gateway {
             };
             return self.finish(turn, in_flight, refusal(&request, error));
         };
-        let response_reserved = Cluster::of(turn).response_bytes(&request);
+        let response_bytes = Cluster::of(turn).response_bytes(&request);
         let joined = Response::empty(request.api().key).unwrap_or(Response::Nothing);
         let open: BTreeMap<_, _> = split(request, count)
             .into_iter()
             .map(|(index, it)| (index, Arc::new(it)))
             .collect();
-        if open.is_empty() {
-            return self.finish(turn, in_flight, joined);
-        }
-        let response_reserved = if response_reserved > turn.config.limits.small_answer_bytes {
-            response_reserved
-        } else {
-            0
-        };
-        self.reserve_response(response_reserved);
+        let in_flight = self.awaiting_coordinators(turn, in_flight, open, joined, response_bytes);
+        self.ask_coordinators(turn, in_flight, topic, ShardRequest::Groups);
+    }
+
+    /// Makes a request wait for the coordinators of these partitions, whose responses are added to `joined`.
+    pub fn awaiting_coordinators(
+        &mut self,
+        turn: &mut Turn,
+        in_flight: InFlight,
+        open: BTreeMap<u32, Arc<Request>>,
+        joined: Response,
+        response_bytes: u64,
+    ) -> InFlight {
+        let is_large = response_bytes > turn.config.limits.small_answer_bytes;
+        let pending = open.len();
         let awaits = Awaited::Groups(Box::new(GroupRequest {
-            open: open.clone(),
+            open,
             joined,
             is_parked: false,
         }));
-        let in_flight = InFlight {
-            pending: open.len(),
-            response_reserved,
+        InFlight {
+            pending,
+            response_reserved: if is_large { response_bytes } else { 0 },
             ..in_flight.of(awaits, self.timeout(turn, 0))
+        }
+    }
+
+    /// Sends each part of such a request to the shard that hosts its partition of this topic.
+    pub fn ask_coordinators(
+        &mut self,
+        turn: &mut Turn,
+        mut in_flight: InFlight,
+        topic: Uuid,
+        part: impl Fn(PartitionId, Arc<Request>) -> ShardRequest,
+    ) {
+        let Awaited::Groups(awaited) = &mut in_flight.awaits else {
+            return;
         };
+        let open = awaited.open.clone();
+        if open.is_empty() {
+            let response = awaited.respond_now();
+            return self.finish(turn, in_flight, response);
+        }
+        self.reserve_response(in_flight.response_reserved);
         let token = self.open_request(in_flight);
         for (index, request) in open {
             let id = PartitionId { topic, index };
-            self.send_request(
-                turn,
-                ShardId(shard_of(id, turn.config.shards)),
-                token,
-                ShardRequest::Groups(id, request),
-            );
+            let shard = ShardId(shard_of(id, turn.config.shards));
+            self.send_request(turn, shard, token, part(id, request));
         }
     }
 
@@ -140,7 +162,7 @@ impl Gateway {
         }
     }
 
-    /// Parks a request that the coordinator will answer when the group is ready.
+    /// Parks a request that its coordinator will answer later.
     pub fn parked_at_group(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;

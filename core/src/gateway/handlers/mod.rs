@@ -6,3 +6,4 @@ mod hints;
 pub(super) mod listeners;
 mod log_dirs;
 pub(super) mod metadata;
+mod transactions;

@@ -28,10 +28,13 @@ pub enum Awaited {
     AutoCreate(MetadataRequest),
     /// The creation of `__consumer_offsets`, after which FindCoordinator is answered.
     Coordinators(FindCoordinatorRequest),
-    /// The responses of group coordinators.
+    /// The responses of group coordinators or transaction coordinators.
     Groups(Box<GroupRequest>),
     /// A block of producer ids.
     ProducerIds,
+    /// A block of producer ids or the creation of `__consumer_offsets`, after which this goes to its transaction
+    /// coordinator.
+    Prerequisite(Box<Request>),
     /// The driver's check of a password or a token.
     LoginJob,
     /// The end of the delay after which this response reports a failed login.
@@ -40,14 +43,14 @@ pub enum Awaited {
     TimedOut,
 }
 
-/// An in-flight group request.
+/// An in-flight request for coordinators.
 #[derive(Clone, Debug)]
 pub struct GroupRequest {
-    /// The unanswered parts, by partition of `__consumer_offsets`.
+    /// The unanswered parts, by partition of the coordinators' topic.
     pub(in crate::gateway) open: BTreeMap<u32, Arc<Request>>,
     /// The merged responses so far.
     pub(in crate::gateway) joined: Response,
-    /// The request waits for other members.
+    /// The request waits for other members, or for markers.
     pub(in crate::gateway) is_parked: bool,
 }
 

@@ -72,6 +72,7 @@ impl Gateway {
             | Request::OffsetForLeaderEpoch(_)
             | Request::DeleteRecords(_)
             | Request::DescribeLogDirs(_)
+            | Request::WriteTxnMarkers(_)
             | Request::DescribeProducers(_) => self.fan_out(turn, in_flight, request),
             Request::JoinGroup(_)
             | Request::SyncGroup(_)
@@ -79,6 +80,7 @@ impl Gateway {
             | Request::LeaveGroup(_)
             | Request::ConsumerGroupHeartbeat(_)
             | Request::OffsetCommit(_)
+            | Request::TxnOffsetCommit(_)
             | Request::OffsetFetch(_)
             | Request::OffsetDelete(_)
             | Request::DescribeGroups(_)
@@ -88,12 +90,9 @@ impl Gateway {
             Request::AddPartitionsToTxn(_)
             | Request::AddOffsetsToTxn(_)
             | Request::EndTxn(_)
-            | Request::WriteTxnMarkers(_)
-            | Request::TxnOffsetCommit(_)
             | Request::DescribeTransactions(_)
             | Request::ListTransactions(_) => {
-                let response = request.refusal(ErrorCode::CoordinatorNotAvailable, "");
-                self.finish(turn, in_flight, response)
+                self.begin_transaction_request(turn, in_flight, request)
             }
             Request::DescribeConfigs(_)
             | Request::ListConfigResources(_)
@@ -120,6 +119,7 @@ impl Gateway {
                 (produce.acks == 0, self.timeout(turn, produce.timeout_ms))
             }
             Request::DeleteRecords(delete) => (false, self.timeout(turn, delete.timeout_ms)),
+            Request::WriteTxnMarkers(_) => (false, self.timeout(turn, 0)),
             Request::ListOffsets(list) if list.timeout_ms >= 0 => {
                 (false, self.timeout(turn, list.timeout_ms))
             }
@@ -135,11 +135,7 @@ impl Gateway {
             self.open_request(in_flight.of(Awaited::Partitions { partial, silent }, deadline));
         let nothing = |_: u16, _: &Parts| (usize::MAX, None);
         self.send_parts(turn, token, parts, nothing);
-        if self
-            .conns
-            .get(&conn)
-            .is_none_or(|connection| connection.gone)
-        {
+        if self.is_gone(conn) {
             self.cancel(turn, token);
         }
     }
@@ -226,6 +222,7 @@ impl Gateway {
             Awaited::Admin { .. }
             | Awaited::AutoCreate(_)
             | Awaited::Coordinators(_)
+            | Awaited::Prerequisite(_)
             | Awaited::ProducerIds => false,
             Awaited::Groups(_) => return self.respond_now(turn, token),
             Awaited::LoginJob | Awaited::FailedLogin(_) => return self.drop_request(turn, token),
@@ -278,7 +275,7 @@ impl Gateway {
         // Producer ids and the coordinators' topics are the broker's own concern.
         let is_own = matches!(
             in_flight.awaits,
-            Awaited::ProducerIds | Awaited::Coordinators(_)
+            Awaited::ProducerIds | Awaited::Coordinators(_) | Awaited::Prerequisite(_)
         );
         let client = self.identity(in_flight.conn).cloned().unwrap_or_default();
         let part = match is_own {
@@ -310,26 +307,23 @@ impl Gateway {
         in_flight: InFlight,
         request: InitProducerIdRequest,
     ) {
-        let in_flight = in_flight.of(Awaited::ProducerIds, self.timeout(turn, 0));
-        let half = (request.producer_id == -1) != (request.producer_epoch == -1);
-        let error = match request.transactional_id.as_deref() {
-            Some("") => Some(ErrorCode::InvalidRequest),
-            Some(_) => Some(ErrorCode::TransactionalIdAuthorizationFailed),
-            None => half.then_some(ErrorCode::InvalidRequest),
+        let is_half = (request.producer_id == -1) != (request.producer_epoch == -1);
+        let is_transactional = request.transactional_id.is_some();
+        let request = Request::InitProducerId(request);
+        if is_half {
+            return self.finish(
+                turn,
+                in_flight,
+                request.refusal(ErrorCode::InvalidRequest, ""),
+            );
+        }
+        if is_transactional {
+            return self.begin_transaction_request(turn, in_flight, request);
+        }
+        let Some(next) = self.take_producer_id() else {
+            let in_flight = in_flight.of(Awaited::ProducerIds, self.timeout(turn, 0));
+            return self.send_to_controller(turn, in_flight, request);
         };
-        if let Some(error) = error {
-            let response = InitProducerIdResponse {
-                error,
-                producer_id: -1,
-                producer_epoch: -1,
-            };
-            return self.finish(turn, in_flight, Response::InitProducerId(response));
-        }
-        let (next, end) = self.producer_ids;
-        if next == end {
-            return self.send_to_controller(turn, in_flight, Request::InitProducerId(request));
-        }
-        self.producer_ids.0 = next + 1;
         planted!(turn, ProducerIdIssuedTwice => self.producer_ids.0 = next);
         let response = InitProducerIdResponse {
             error: ErrorCode::None,
@@ -337,6 +331,26 @@ impl Gateway {
             producer_epoch: 0,
         };
         self.finish(turn, in_flight, Response::InitProducerId(response));
+    }
+
+    /// Takes the next producer id of this shard's block.
+    pub fn take_producer_id(&mut self) -> Option<i64> {
+        let (next, end) = self.producer_ids;
+        self.producer_ids.0 = end.min(next + 1);
+        (next < end).then_some(next)
+    }
+
+    /// Keeps a block of producer ids that no client has had an id from, unless the shard has one
+    /// (`RPCProducerIdManager.java`).
+    fn keep_producer_ids(&mut self, turn: &Turn, response: &Response) {
+        let (next, end) = self.producer_ids;
+        match response {
+            Response::InitProducerId(block) if next == end && block.error == ErrorCode::None => {
+                let end = block.producer_id + turn.config.limits.producer_id_block;
+                self.producer_ids = (block.producer_id, end);
+            }
+            _ => {}
+        }
     }
 
     /// Sends the parts to the shards of their partitions. For each shard, `budget` returns its byte limit, and the
@@ -353,13 +367,15 @@ impl Gateway {
             let parts = by_shard.entry(shard_of(part.1, turn.config.shards));
             parts.or_default().push(part);
         }
-        let mut is_read_committed = false;
+        let (mut is_read_committed, mut transaction) = (false, None);
         if let Some(in_flight) = self.in_flight.get_mut(&token) {
             in_flight.pending = by_shard.len();
-            is_read_committed = match &in_flight.awaits {
-                Awaited::Partitions { partial, .. } => partial.committed,
-                Awaited::Fetch(fetch) => fetch.partial.committed,
-                _ => false,
+            (is_read_committed, transaction) = match &mut in_flight.awaits {
+                Awaited::Partitions { partial, .. } => {
+                    (partial.committed, partial.transaction.take())
+                }
+                Awaited::Fetch(fetch) => (fetch.partial.committed, None),
+                _ => (false, None),
             };
         }
         if by_shard.is_empty() {
@@ -367,13 +383,14 @@ impl Gateway {
         }
         for (shard, parts) in by_shard {
             let (max_bytes, interest) = budget(shard, &parts);
-            let part = match is_read_committed {
-                true => ShardRequest::ReadCommitted {
+            let part = match &transaction {
+                Some(it) => ShardRequest::TransactionalProduce(it.clone(), parts),
+                None if is_read_committed => ShardRequest::ReadCommitted {
                     parts,
                     max_bytes,
                     interest,
                 },
-                false => ShardRequest::Partitions {
+                None => ShardRequest::Partitions {
                     parts,
                     max_bytes,
                     interest,
@@ -406,6 +423,7 @@ impl Gateway {
             ShardResponse::Groups(index, outcome) => {
                 self.coordinator_responded(turn, token, index, outcome)
             }
+            ShardResponse::LateEndTxn(index) => self.refuse_late_end(turn, token, index),
             ShardResponse::Partitions(parts) => {
                 let partial = match &mut in_flight.awaits {
                     Awaited::Partitions { partial, .. } => Some(partial),
@@ -444,16 +462,14 @@ impl Gateway {
                 planted!(turn, FirstProducerIdIssuedTwice => self.producer_ids.0 -= 1);
                 self.reply(turn, token, response);
             }
-            (Awaited::TimedOut, Response::InitProducerId(block)) => {
-                // The block came too late for this client, so it is kept for the next (`RPCProducerIdManager.java`).
-                let (next, end) = self.producer_ids;
-                if next == end && block.error == ErrorCode::None {
-                    let end = block.producer_id + turn.config.limits.producer_id_block;
-                    self.producer_ids = (block.producer_id, end);
-                }
+            (Awaited::Prerequisite(_), _) => {
+                self.keep_producer_ids(turn, &response);
+                self.prerequisite_arrived(turn, token)
+            }
+            (Awaited::TimedOut, _) => {
+                self.keep_producer_ids(turn, &response);
                 self.drop_timed_out(turn, token)
             }
-            (Awaited::TimedOut, _) => self.drop_timed_out(turn, token),
             // The controller was not reached, was replaced, or could not append.
             (_, Response::Nothing) => {
                 self.time_out(turn, token);
@@ -497,6 +513,7 @@ impl Gateway {
             | Awaited::Coordinators(_)
             | Awaited::Groups(_)
             | Awaited::ProducerIds
+            | Awaited::Prerequisite(_)
             | Awaited::LoginJob
             | Awaited::FailedLogin(_) => {}
         }
@@ -548,6 +565,7 @@ impl Gateway {
                 producer_id: -1,
                 producer_epoch: -1,
             }),
+            Awaited::Prerequisite(it) => it.refusal(ErrorCode::CoordinatorLoadInProgress, ""),
             Awaited::FailedLogin(response) => {
                 let (conn, response) = (in_flight.conn, Response::clone(response));
                 self.reply(turn, token, response);

@@ -17,4 +17,4 @@ mod topics;
 
 pub use draft::{preferred_assignor, Draft};
 pub use heartbeat::{check_heartbeat, Refusal};
-pub use topics::Subscribed;
+pub use topics::{compile as compile_pattern, Subscribed};

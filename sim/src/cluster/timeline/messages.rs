@@ -112,6 +112,10 @@ fn phrases(message: &PeerMessage) -> Phrases {
                 format!("a copy of {count} batches from {from}"),
             )]
         }
+        PeerMessage::Enlist(_)
+        | PeerMessage::Enlisted(_)
+        | PeerMessage::Markers(_)
+        | PeerMessage::Marked(_) => Vec::new(),
         PeerMessage::HighWatermarksWanted(it) => {
             let ids = it.partitions.iter().map(|it| it.id);
             ids.map(|id| (id, "send the high watermark".into()))

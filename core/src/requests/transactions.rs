@@ -1,0 +1,108 @@
+//! The requests of transactions on the shard that hosts their partition: writes that wait for a grant, an operator's
+//! abort, and the callers of a transaction coordinator.
+
+use std::sync::Arc;
+
+use super::isolation::Isolation;
+use super::pending::Batch;
+use super::Requests;
+use crate::api::{PartitionOutcome, Request};
+use crate::batch::Marker;
+use crate::contract::peer::{Address, CoordinatorPosition};
+use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
+use crate::error_code::ErrorCode;
+use crate::ids::{Caller, ConnId, PartId, PartitionId};
+use crate::log::AppendError;
+use crate::partition::Watermark;
+use crate::turn::Turn;
+
+/// A request that may have to wait for a grant.
+#[derive(Clone, Debug)]
+pub enum Unverified {
+    Batch(Batch),
+    /// A TxnOffsetCommit for this partition of `__consumer_offsets`.
+    Offsets(Caller, PartitionId, Arc<Request>),
+}
+
+/// Who waits for a transaction coordinator's decision.
+#[derive(Clone, Copy, Debug)]
+pub enum Requester {
+    Client(Caller),
+    /// The leader of some partitions, for a grant.
+    Leader(Address),
+    /// The sender of the markers for the Prepare record at this position.
+    Markers(CoordinatorPosition),
+}
+
+/// The error for a batch that has got no grant. `code` is the coordinator's.
+pub fn unverified_error(code: ErrorCode) -> AppendError {
+    let (code, text) = match code {
+        // Every client retries after this code, and knows that nothing was appended.
+        ErrorCode::CoordinatorNotAvailable => (
+            ErrorCode::NotEnoughReplicas,
+            "the transaction coordinator has not confirmed the partition: retry",
+        ),
+        ErrorCode::InvalidProducerEpoch => (
+            code,
+            "the producer is fenced, or its transaction has timed out",
+        ),
+        ErrorCode::InvalidProducerIdMapping => (
+            code,
+            "the producer id does not belong to the transactional id",
+        ),
+        ErrorCode::UnknownServerError => (code, "the transaction has too many partitions"),
+        _ => (code, "the partition was not added to the transaction"),
+    };
+    AppendError::of_request(code, text)
+}
+
+impl Requests {
+    /// [`Requests::begin`] for a Produce that names a transaction.
+    pub fn begin_in_transaction(
+        &mut self,
+        caller: Caller,
+        conn: ConnId,
+        parts: Vec<(u32, PartitionId, PartitionRequest)>,
+        transaction: TransactionRef,
+    ) {
+        let request = self.next;
+        self.begin(
+            caller,
+            conn,
+            parts,
+            usize::MAX,
+            None,
+            Isolation::ReadUncommitted,
+        );
+        if let Some(pending) = self.pending.get_mut(&request) {
+            pending.transaction = Some(transaction);
+        }
+    }
+
+    /// The transaction that this part's request names.
+    pub fn transaction_of(&self, at: PartId) -> Option<&TransactionRef> {
+        self.pending.get(&at.request)?.transaction.as_ref()
+    }
+
+    /// Responds to an operator's abort: with its error, or once the partition is committed so far.
+    pub fn aborted(
+        &mut self,
+        turn: &mut Turn,
+        at: PartId,
+        id: PartitionId,
+        outcome: Result<Watermark, ErrorCode>,
+    ) {
+        let index = id.index as i32;
+        match outcome {
+            Ok(until) => {
+                let error = ErrorCode::None;
+                let part = PartitionResult::Aborted(PartitionOutcome { index, error });
+                self.commit_waiters.park(id, until, (at, part));
+            }
+            Err(error) => {
+                let part = PartitionRequest::Abort(Marker::default()).failed(index, error, None);
+                self.done(turn, at, part);
+            }
+        }
+    }
+}
