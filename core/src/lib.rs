@@ -12,6 +12,10 @@
 //! - `work`: the compression codecs, which a driver needs to run CPU jobs.
 //! - `planted`: the sites of [planted bugs](planted). A broker for production leaves it off.
 
+// Unit tests share files with `tests/driver`, which name this crate.
+#[cfg(test)]
+extern crate self as seedlog_core;
+
 // First, so that every module has its macro.
 #[macro_use]
 pub mod planted;

@@ -680,6 +680,65 @@ fn a_manifest_of_version_2_keeps_what_compaction_has_done() {
 }
 
 #[test]
+fn a_manifest_of_version_3_keeps_its_transactions() {
+    let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+    let ints = |all: &[i32]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+    let header = [&[1, 3][..], &[7; 16], &ints(&[2]), &[1], &longs(&[8, 20])];
+    let offsets = [ints(&[1, 2]), longs(&[11, 20, 21, 3])];
+    let dir = [&b"\0\0\0\x0atopics/b-0"[..], &longs(&[5, 9])];
+    let segment = [ints(&[1]), longs(&[10, 20, 500, 2, 77, 55, 66])];
+    let index = [ints(&[1]), longs(&[10, 0, 0, 76]), ints(&[0]), longs(&[-1])];
+    let abort_pages = [ints(&[1]), longs(&[10, 4])];
+    // Producer 6 in epoch 2 has only its next sequence, 40, and a marker of coordinator epoch 9.
+    let producer = [
+        ints(&[0, 0, 0, 0, 1]),
+        longs(&[6]),
+        vec![0, 2],
+        longs(&[70]),
+    ];
+    let window = [vec![1], ints(&[40, -1]), longs(&[15]), ints(&[9])];
+    let open = [
+        ints(&[0]),
+        longs(&[0]),
+        ints(&[1]),
+        longs(&[5]),
+        vec![0, 3],
+        longs(&[12, 71]),
+    ];
+    let stored = [
+        header.concat(),
+        offsets.concat(),
+        dir.concat(),
+        segment.concat(),
+        index.concat(),
+        abort_pages.concat(),
+        producer.concat(),
+        window.concat(),
+        open.concat(),
+    ];
+    let Ok(Some((id, Entry::Manifest(it)))) = Entry::read(&mut reader(stored.concat())) else {
+        panic!("no manifest")
+    };
+    assert_eq!(Entry::Manifest(it.clone()).encode(id), stored.concat());
+    let page = it.segments[0].abort_pages[0];
+    assert_eq!((page.base, page.first_offset), (10, 4));
+    let mut log = empty();
+    log.adopt_manifest(*it, 1);
+    let open = OpenTransaction {
+        producer_id: 5,
+        producer_epoch: 3,
+        first_offset: 12,
+        started_ms: 71,
+    };
+    assert_eq!(Vec::from_iter(log.open_transactions()), [open]);
+    let producer = log.described_producers()[0];
+    assert_eq!(
+        (producer.last_sequence, producer.coordinator_epoch),
+        (39, 9)
+    );
+}
+
+#[test]
 fn blocks_of_what_is_cut_off_are_needed_until_the_truncation_is_durable() {
     let mut stored = Stored::of(&[]);
     stored.log.checkpoint(1);

@@ -162,6 +162,25 @@ mod tests {
     use crate::batch::{build_batch, BatchSpec, HEADER_LEN};
 
     #[test]
+    fn aborted_transactions_are_cut_with_their_batches() {
+        let batch = build_batch(BatchSpec::plain(7), &[(None, b"some value")]);
+        let (_, header, records) = crate::batch::place(&batch, 5, 0, None);
+        let aborted = [2, 5, 6].map(|first_offset| crate::api::AbortedTransaction {
+            producer_id: first_offset,
+            first_offset,
+        });
+        for (records, left) in [(vec![batch, header, records], 2), (Vec::new(), 0)] {
+            let mut fetched = PartitionFetched {
+                records,
+                aborted: Some(aborted.to_vec()),
+                ..PartitionFetched::default()
+            };
+            cut_aborted(&mut fetched);
+            assert_eq!(fetched.aborted.as_deref(), Some(&aborted[..left]));
+        }
+    }
+
+    #[test]
     pub fn what_is_too_much_is_cut_at_a_batch() {
         let batch = build_batch(BatchSpec::plain(7), &[(None, b"some value")]);
         let size = batch.len();
