@@ -91,7 +91,10 @@ impl Shard {
         let decisions = resumes
             .then_some(Instant(0))
             .or(self.transactions.next_deadline(runs));
-        let datagrams = self.next_datagram_at().filter(|_| runs);
+        let datagrams = match runs {
+            true => self.next_datagram_at(),
+            false => self.verifier.next_deadline(),
+        };
         decisions.into_iter().chain(datagrams).min()
     }
 
