@@ -1,9 +1,10 @@
-// The librdkafka client of compare.py and commit.py. It sends the same load to any broker, and prints a line of numbers.
+// The librdkafka client of the benchmarks. It sends the same load to any broker, and prints a line of numbers.
 //
 //   compare produce BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds
 //   compare consume BROKERS TOPIC PARTITIONS SIZE RECORDS                  prints seconds, from the first record on
 //   compare latency BROKERS TOPIC PARTITIONS SIZE RECORDS RATE LINGER_MS   prints p50 and p99 of the acks, in ms
 //   compare commit  BROKERS TOPIC PARTITIONS SIZE                          see below
+//   compare transactions BROKERS TOPIC PARTITIONS SIZE                     transactions.py describes it
 //
 // The mode commit keeps one idempotent producer connected, with linger.ms=0 and no consumer. For each line
 // "RECORDS RATE" of its input it sends that load, and prints p50 and p99 of the acks in ms, and the seconds it took.
@@ -282,6 +283,38 @@ static void commit(void) {
     }
 }
 
+static void check(rd_kafka_error_t *error) {
+    if (error) {
+        fail(rd_kafka_error_string(error));
+    }
+}
+
+static void transactions(void) {
+    Producer producer = new_producer("0", 1);
+    check(rd_kafka_init_transactions(producer.client, TIMEOUT_SECONDS * 1000));
+    prctl(PR_SET_TIMERSLACK, 1UL);
+    for (double duration, rate; scanf("%lf %lf", &duration, &rate) == 2;) {
+        double began = seconds(), *all = NULL;
+        for (records = 0; seconds() < began + duration; records++) {
+            sleep_until(rate > 0 ? began + (double)(records + 1) / rate : 0);
+            double start = seconds();
+            check(rd_kafka_begin_transaction(producer.client));
+            if (!enqueue(&producer, records, start) || !(all = realloc(all, (size_t)(records + 1) * sizeof *all))) {
+                fail("there is no memory for this load");
+            }
+            check(rd_kafka_commit_transaction(producer.client, TIMEOUT_SECONDS * 1000));
+            all[records] = seconds() - start;
+        }
+        double took = seconds() - began;
+        latencies = all;
+        print_percentiles();
+        printf(" %f\n", (double)records / took);
+        fflush(stdout);
+        free(latencies);
+        latencies = NULL;
+    }
+}
+
 int main(int argc, char **argv) {
     const char *usage = "the first lines of compare.c list the arguments";
     if (argc < 6) {
@@ -296,6 +329,8 @@ int main(int argc, char **argv) {
         fail(usage);
     } else if (argc == 6 && strcmp(argv[1], "commit") == 0) {
         commit();
+    } else if (argc == 6 && strcmp(argv[1], "transactions") == 0) {
+        transactions();
     } else if (argc == 7 && strcmp(argv[1], "produce") == 0) {
         printf("%f\n", produce(0, "5"));
     } else if (argc == 7 && strcmp(argv[1], "consume") == 0) {

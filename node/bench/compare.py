@@ -146,6 +146,8 @@ def kafka_command(jars: Path, directory: Path, port: int, controller_port: int, 
         "controller.listener.names=CONTROLLER\n"
         f"log.dirs={directory / 'data'}\n"
         "offsets.topic.replication.factor=1\n"
+        "transaction.state.log.replication.factor=1\n"
+        "transaction.state.log.min.isr=1\n"
         f"{overrides}"
     )
     java = ["java", *JVM_OPTIONS, "-cp", f"{jars}/*"]

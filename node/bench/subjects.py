@@ -1,4 +1,4 @@
-"""Starts three processes of Seedlog, of the bound or of Kafka for commit.py, and reads what they cost."""
+"""Starts three processes of Seedlog, of the bound or of Kafka for a benchmark, and reads what they cost."""
 
 import contextlib
 import os
@@ -114,6 +114,7 @@ def node_command(subject: Subject, node: int, home: Path, clients: dict[int, int
     if subject.kind is Kind.KAFKA:
         overrides = f"node.id={node}\ncontroller.quorum.voters={voters}\nmin.insync.replicas=2\n"
         overrides += "offsets.topic.replication.factor=3\n"
+        overrides += "transaction.state.log.replication.factor=3\ntransaction.state.log.min.isr=2\n"
         return kafka_command(subject.path, home, clients[node], peers[node], overrides)
     if subject.kind is Kind.SEEDLOG:
         flags = [f"--listen=127.0.0.1:{clients[node]}", f"--peer-listen=127.0.0.1:{peers[node]}", f"--voters={voters}"]
