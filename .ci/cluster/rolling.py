@@ -1,4 +1,4 @@
-"""A rolling upgrade from feature level 3 to 4 and back, under real clients: rolling.py OLD NEW"""
+"""A rolling upgrade from feature level 3 to the newest and back, under real clients: rolling.py OLD NEW"""
 
 import logging
 import os
@@ -50,9 +50,9 @@ def upgrade(rollout: Rollout) -> None:
         ports.append(free_port())
         rollout.replace(broker, rollout.new, ["--listener", f"inside://127.0.0.1:{ports[-1]}"])
     assert advertised_ports(ports[0]) == {ports[0]}, "level 3 has no named listeners"
-    wait_until("level 4", lambda: rollout.changes_level("upgrade"))
+    wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
-    rollout.traffic.goes_on("at level 4")
+    rollout.traffic.goes_on("at the newest level")
 
 
 def downgrade(rollout: Rollout, old: str) -> None:
@@ -71,7 +71,7 @@ def main(old: str, new: str, root: str) -> None:
         rollout.traffic.goes_on("at first")
         upgrade(rollout)
         downgrade(rollout, old)
-        print(f"   level 3 to 4 and back | {judge(rollout.traffic.finish(), root)} | held")
+        print(f"   level 3 to the newest and back | {judge(rollout.traffic.finish(), root)} | held")
     except BaseException:
         subprocess.run(["tail", "-n", "20", *(it.path("err") for it in rollout.brokers)], check=False)
         raise

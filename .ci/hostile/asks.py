@@ -86,6 +86,7 @@ def rarer():
     member = nobody + struct.pack(">i", 1) + text("member")
     indexes = array([text("nowhere") + array([struct.pack(">i", 0)])])
     resource = b"\2" + text("nowhere") + none
+    producer = nobody + struct.pack(">qh", 0, 0)
     wait = struct.pack(">i", 30_000)
     return [
         (8, 2, member + struct.pack(">q", -1) + array([text("nowhere") + array([struct.pack(">iq", 0, 0) + text("")])]), False),
@@ -97,6 +98,11 @@ def rarer():
         (15, 0, names, False),
         (16, 0, b"", False),
         (17, 1, text("PLAIN"), False),
+        (24, 0, producer + indexes, False),
+        (25, 0, producer + nobody, False),
+        (26, 0, producer + b"\0", False),
+        (27, 1, b"\1\0", True),
+        (28, 0, nobody + producer + array([text("nowhere") + array([struct.pack(">iq", 0, 0) + text("")])]), False),
         (32, 1, array([resource]) + b"\0", False),
         (33, 0, array([resource]) + b"\1", False),
         (34, 1, array([text("/nowhere") + indexes]), False),
@@ -116,6 +122,8 @@ def rarer():
         (60, 0, b"\0\0", True),
         (61, 0, b"\1\0", True),
         (64, 0, bytes(5), True),
+        (65, 0, b"\2\2x\0", True),
+        (66, 0, b"\1\1\0", True),
         (68, 0, b"\2g\2m" + struct.pack(">ibbi", 1, 0, 0, -1) + b"\0\0\0\0", True),
         (69, 0, b"\2\2g\0\0", True),
         (74, 0, b"\0", True),
@@ -165,6 +173,7 @@ def arrays_of_one_byte(size):
     topic = b"\2" + b"\2t"
     group, resource = b"\2g", b"\2" + b"\2" + b"\2t"
     member = group + struct.pack(">i", 1) + b"\2m\0"
+    producer = b"\2x" + bytes(10)
     beat = group + b"\2m" + struct.pack(">ibbi", 1, 0, 0, -1)
     return [
         (0, 9, b"\0" + struct.pack(">hi", 1, 1000) + items),
@@ -189,6 +198,11 @@ def arrays_of_one_byte(size):
         (20, 4, items),
         (21, 2, items),
         (23, 4, struct.pack(">i", -1) + items),
+        (24, 3, producer + items),
+        (24, 3, producer + topic + items),
+        (27, 1, items),
+        (27, 1, b"\2" + bytes(11) + items),
+        (28, 3, group + producer + struct.pack(">i", -1) + b"\1\0" + items),
         (32, 4, items),
         (32, 4, resource + items),
         (33, 2, items),
@@ -208,6 +222,9 @@ def arrays_of_one_byte(size):
         (55, 0, items),
         (57, 0, bytes(4) + items),
         (61, 0, items),
+        (65, 0, items),
+        (66, 0, items),
+        (66, 0, b"\1" + items),
         (68, 0, beat + items),
         (68, 0, beat + b"\0\0" + items),
         (69, 0, items),

@@ -1,7 +1,8 @@
 """The requests that both brokers get from every user.
 
-Rights cover the topics `t-*` and the groups `g-*`, and never the topic or the group `hidden`. In a body, `$user` stands
-for the user's name and `id:NAME` for a topic's id. Requests that create or delete come last and use names of their own.
+Rights cover the topics `t-*`, the groups `g-*` and the transactional ids `x-*`, and never a resource named `hidden`.
+In a body, `$user` stands for the user's name and `id:NAME` for a topic's id. Requests that create or delete come last
+and use names of their own.
 """
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -11,6 +12,7 @@ from relay import ANY_ACL, Json, acl, credential
 TOPICS = ["t-present", "t-absent", "hidden", "hidden-absent"]
 GROUPS = ["g-present", "g-absent", "hidden"]
 UNKNOWN_ID = "AAAAAAAAAAAAAAAAAAAAew"
+UNKNOWN_PRODUCER = 1 << 40
 WAIT = {"timeoutMs": 30_000}
 JOIN = {"memberId": "member", "memberEpoch": 0, "rebalanceTimeoutMs": 900_000, "topicPartitions": []}
 
@@ -46,8 +48,26 @@ def partitions() -> Iterator[Case]:
     yield Case("DeleteRecords", 2, "names", {**WAIT, "topics": named("name", partitions=[{"partitionIndex": 0}])})
     yield Case("DescribeProducers", 0, "names", {"topics": named("name", partitionIndexes=[0])})
     yield Case("InitProducerId", 5, "idempotent", {"transactionalId": None})
-    # The timeout is invalid, so Kafka needs no transaction coordinator to answer.
+
+
+def transactions() -> Iterator[Case]:
+    """No request has a valid timeout or producer id, so none changes a transaction."""
     yield Case("InitProducerId", 5, "transactional", {"transactionalId": "x-one", "transactionTimeoutMs": -1})
+    yield Case("FindCoordinator", 6, "transactional", {"keyType": 1, "coordinatorKeys": ["x-present", "hidden"]})
+    stranger = {"transactionalId": "x-present", "producerId": UNKNOWN_PRODUCER}
+    adder = {"v3AndBelowTransactionalId": "x-present", "v3AndBelowProducerId": UNKNOWN_PRODUCER}
+    for other in ("", "t-absent", "hidden", "hidden-absent", "__consumer_offsets"):
+        added = [{"name": it, "partitions": [0]} for it in ("t-present", other) if it]
+        yield Case("AddPartitionsToTxn", 3, other, {**adder, "v3AndBelowTopics": added})
+    for group in ("g-present", "hidden"):
+        yield Case("AddOffsetsToTxn", 4, group, {**stranger, "groupId": group})
+        offsets = named("name", partitions=[{"partitionIndex": 0}])
+        yield Case("TxnOffsetCommit", 4, group, {**stranger, "groupId": group, "topics": offsets})
+    yield Case("EndTxn", 4, "", stranger)
+    marker = {"producerId": UNKNOWN_PRODUCER, "topics": named("name", partitionIndexes=[7])}
+    yield Case("WriteTxnMarkers", 2, "", {"markers": [marker]})
+    yield Case("DescribeTransactions", 0, "", {"transactionalIds": ["x-present", "x-absent", "hidden"]})
+    yield Case("ListTransactions", 2, "", {})
 
 
 def topics() -> Iterator[Case]:
@@ -76,7 +96,6 @@ def topics() -> Iterator[Case]:
 def groups() -> Iterator[Case]:
     yield Case("ListGroups", 5, "all", {})
     yield Case("FindCoordinator", 6, "groups", {"coordinatorKeys": GROUPS})
-    yield Case("FindCoordinator", 6, "transactional", {"keyType": 1, "coordinatorKeys": ["hidden"]})
     yield Case("DescribeGroups", 6, "names", {"groups": GROUPS, "includeAuthorizedOperations": True})
     yield Case("DescribeGroups", 5, "names", {"groups": GROUPS, "includeAuthorizedOperations": True})
     described = {"groupIds": [*GROUPS, "g-consumer"], "includeAuthorizedOperations": True}
@@ -146,4 +165,4 @@ def changes() -> Iterator[Case]:
     yield Case("DeleteTopics", 6, "ids", {**WAIT, "topics": [{"name": None, "topicId": it} for it in ids]})
 
 
-CASES = [*partitions(), *topics(), *groups(), *cluster(), *changes()]
+CASES = [*partitions(), *topics(), *groups(), *transactions(), *cluster(), *changes()]

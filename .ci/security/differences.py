@@ -16,9 +16,6 @@ class Known(NamedTuple):
 
 
 KNOWN = [
-    Known("Seedlog has no transactions, and refuses a transactional id to every user",
-          r"(InitProducerId|FindCoordinator) v\d+ transactional", r"admin|transaction\.Write",
-          r"Kafka .*errorCode=(15|50)|Seedlog .*errorCode=53"),
     Known("Seedlog reports no authorized operations for an absent topic",
           "DescribeTopicPartitions v0 names", ".*",
           r"Kafka .*-absent]\.topicAuthorizedOperations=\d+|Seedlog .*-absent]\.topicAuthorizedOperations=-2147483648"),

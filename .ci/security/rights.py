@@ -18,15 +18,17 @@ SINGLE = {
     "cluster": "All Create Alter Describe ClusterAction DescribeConfigs AlterConfigs IdempotentWrite",
     "transaction": "Write Describe",
 }
-# Some requests need two rights, and a denied operation implies no other.
+# Some requests need several rights, and a denied operation implies no other.
 PAIRS = [
     "group.Read_topic.Read", "group.Read_topic.Describe", "group.Describe_topic.Describe", "group.Delete_topic.Read",
     "topic.Create_topic.Describe", "topic.Create_topic.DescribeConfigs", "cluster.Create_topic.Describe",
     "topic.All_topic.Describe.deny", "topic.All_topic.Read.deny", "topic.Write_topic.Write.deny",
+    "transaction.Write_topic.Write", "transaction.Write_group.Read", "transaction.Write_group.Read_topic.Read",
 ]
 NAMES = [f"{resource}.{operation}" for resource, operations in SINGLE.items() for operation in operations.split()]
 USERS: dict[str, list[str]] = {"none": [], **{name: name.split("_") for name in NAMES + PAIRS}, ADMIN: []}
-LABELS = ("name", "topic", "topicName", "topicId", "groupId", "key", "resourceName", "user", "partitionIndex", "index")
+LABELS = ("name", "topic", "topicName", "topicId", "groupId", "key", "resourceName", "user", "partitionIndex", "index",
+          "transactionalId")
 # Lists whose content depends on the product, and not on rights.
 SKIPPED = ("configs", "apiKeys", "supportedFeatures", "finalizedFeatures", "nodes")
 
@@ -56,7 +58,7 @@ def has_no_error(response: Json) -> bool:
 
 
 def prepare(relay: Relay) -> dict[str, str]:
-    """Creates the users, topics and groups that the cases name. Returns the topics' ids."""
+    """Creates the users, topics, groups and transactions that the cases name. Returns the topics' ids."""
     relay.add_users(USERS)
     names = ["t-present", "hidden", *(f"t-by-{key}-{user}" for key in ("name", "id") for user in USERS)]
     created = relay.send("CreateTopics", 7, {**WAIT, "topics": [new_topic(it) for it in names]})
@@ -72,6 +74,14 @@ def prepare(relay: Relay) -> dict[str, str]:
     offsets = [{"name": it, "partitions": [{"partitionIndex": 0}]} for it in names[:2]]
     for group in ["g-present", "hidden", *(f"g-doomed-{user}" for user in USERS)]:
         until_accepted("OffsetCommit", 9, {"groupId": group, "topics": offsets})
+    until_accepted("FindCoordinator", 3, {"keyType": 1, "key": "x-present"})
+    begin = {"transactionTimeoutMs": 900_000}
+    until_accepted("InitProducerId", 5, {**begin, "transactionalId": "hidden"})
+    producer = relay.send("InitProducerId", 5, {**begin, "transactionalId": "x-present"})
+    until_accepted("AddPartitionsToTxn", 3, {
+        "v3AndBelowTransactionalId": "x-present", "v3AndBelowProducerId": producer["producerId"],
+        "v3AndBelowTopics": [{"name": it, "partitions": [0]} for it in names[:2]],
+    })
     join = {**JOIN, "groupId": "g-consumer", "subscribedTopicNames": ["t-present"]}
     wait_until("an assignment", lambda: "topicId" in str(relay.send("ConsumerGroupHeartbeat", 1, join)))
     # Brokers apply metadata in order, and the topics came after the ACLs.

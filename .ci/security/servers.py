@@ -18,6 +18,7 @@ MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
 TAKEN: set[int] = set()
 SETTINGS = {
     "offsets.topic.num.partitions": 1,
+    "transaction.state.log.num.partitions": 1,
     "group.initial.rebalance.delay.ms": 0,
     # A member that sends no heartbeats must outlive the comparison.
     "group.consumer.session.timeout.ms": 900_000,
@@ -128,6 +129,8 @@ def kafka(folder: Path, users: list[str]) -> Iterator[int]:
         # The broker reaches its controller without a login.
         "super.users": f"User:{ADMIN};User:ANONYMOUS",
         "offsets.topic.replication.factor": 1,
+        "transaction.state.log.replication.factor": 1,
+        "transaction.state.log.min.isr": 1,
         "log.cleaner.dedupe.buffer.size": 2 << 20,
     })
     run(java("kafka.tools.StorageTool", "format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c", config))

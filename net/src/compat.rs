@@ -109,6 +109,7 @@ pub fn request_to_write(request: &mut Request, version: i16) {
 
 /// A broker that was reached at `address` is about to write this response.
 pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
+    replace_newer_errors(response, version);
     match (response, version) {
         (Response::Metadata(response), _) => {
             address.fill(
@@ -131,28 +132,6 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
         (Response::Fetch(FetchResponse { endpoints, .. }), 6..)
         | (Response::Produce(ProduceResponse { endpoints, .. }), _) => {
             address.fill(endpoints.iter_mut().map(|it| (&mut it.host, &mut it.port)))
-        }
-        // Clients of that age do not know this error, and take it for a final one
-        // (`KafkaApis.maybeDownConvertStorageError`).
-        (Response::Fetch(response), ..=5) => {
-            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
-            for part in parts.filter(|it| it.error == ErrorCode::KafkaStorageError) {
-                part.error = ErrorCode::NotLeaderOrFollower;
-            }
-        }
-        // The same (KIP-207).
-        (Response::ListOffsets(response), ..=4) => {
-            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
-            for part in parts.filter(|it| it.error == ErrorCode::OffsetNotAvailable) {
-                part.error = ErrorCode::LeaderNotAvailable;
-            }
-        }
-        // Clients of that age take this error for a final one (KAFKA-7296).
-        (Response::TxnOffsetCommit(response), ..=1) => {
-            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
-            for part in parts.filter(|it| it.error == ErrorCode::CoordinatorLoadInProgress) {
-                part.error = ErrorCode::CoordinatorNotAvailable;
-            }
         }
         (Response::FindCoordinator(response), _) => {
             address.fill(
@@ -180,6 +159,35 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
         }
         (Response::LeaveGroup(response), ..=2) => {
             response.error = response.members.pop().map_or(response.error, |it| it.error)
+        }
+        _ => {}
+    }
+}
+
+/// Replaces the errors after which a client of this version would not retry.
+fn replace_newer_errors(response: &mut Response, version: i16) {
+    match (response, version) {
+        // Clients of that age do not know this error, and take it for a final one
+        // (`KafkaApis.maybeDownConvertStorageError`).
+        (Response::Fetch(response), ..=5) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::KafkaStorageError) {
+                part.error = ErrorCode::NotLeaderOrFollower;
+            }
+        }
+        // The same (KIP-207).
+        (Response::ListOffsets(response), ..=4) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::OffsetNotAvailable) {
+                part.error = ErrorCode::LeaderNotAvailable;
+            }
+        }
+        // The same (KAFKA-7296).
+        (Response::TxnOffsetCommit(response), ..=1) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::CoordinatorLoadInProgress) {
+                part.error = ErrorCode::CoordinatorNotAvailable;
+            }
         }
         _ => {}
     }
@@ -259,6 +267,25 @@ mod tests {
                 (&told.replicas, &told.isr, told.error),
                 (&nodes(replicas), &nodes(replicas), error)
             );
+        }
+    }
+
+    #[test]
+    fn an_old_transactional_producer_is_not_told_that_its_coordinator_loads() {
+        let answer = |error| {
+            let topics = vec![TopicOutcomes {
+                partitions: vec![PartitionOutcome { index: 0, error }],
+                ..Default::default()
+            }];
+            Response::TxnOffsetCommit(TxnOffsetCommitResponse { topics })
+        };
+        for (version, error) in [
+            (1, ErrorCode::CoordinatorNotAvailable),
+            (2, ErrorCode::CoordinatorLoadInProgress),
+        ] {
+            let mut told = answer(ErrorCode::CoordinatorLoadInProgress);
+            response_to_write(&mut told, version, &Address::default());
+            assert_eq!(told, answer(error));
         }
     }
 

@@ -40,9 +40,6 @@ impl Guarded for ProduceRequest {
     type Kept = Vec<TopicProduced>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        if rights.authorizer().is_open() {
-            return Verdict::Run(Vec::new());
-        }
         let failed = |it: &PartitionProduce, error| PartitionProduced {
             index: it.index,
             error,
@@ -54,11 +51,14 @@ impl Guarded for ProduceRequest {
             Some(id) => rights.require(Write, AclResourceType::TransactionalId, id),
             None => Err(ErrorCode::TransactionalIdAuthorizationFailed),
         };
-        // As in Kafka, this refusal goes before those of topics.
+        // As in Kafka, this refusal goes before those of topics. A missing id gets it also without ACLs.
         if let Err(error) = of_transaction {
             return Verdict::Run(remove(&mut self.topics, |it| {
                 Some(refusal(it, error, failed))
             }));
+        }
+        if rights.authorizer().is_open() {
+            return Verdict::Run(Vec::new());
         }
         Verdict::Run(refuse_topics(
             &mut self.topics,

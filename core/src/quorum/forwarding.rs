@@ -426,6 +426,20 @@ mod tests {
     }
 
     #[test]
+    fn a_request_for_producer_ids_has_the_bytes_that_older_builds_send() {
+        let request = Request::InitProducerId(InitProducerIdRequest {
+            transaction_timeout_ms: 60_000,
+            knows_fenced: true,
+            ..Default::default()
+        });
+        let wanted = [&[0][..], &i32::MAX.to_be_bytes(), &[0xff; 10], &[0]].concat();
+        assert_eq!(
+            encoded(&request, LEVEL).map(|it| it.body),
+            Some(wanted.into())
+        );
+    }
+
+    #[test]
     fn a_long_list_of_partitions_is_asked_for_as_all_and_its_answer_is_narrowed() {
         let mut asked = ListPartitionReassignmentsRequest {
             topics: Some(vec![Default::default()]),

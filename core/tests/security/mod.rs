@@ -6,3 +6,4 @@ mod logins;
 mod quotas;
 mod requests;
 mod rights;
+mod transactions;

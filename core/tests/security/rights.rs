@@ -12,6 +12,7 @@ use seedlog_core::planted::Bug;
 
 use super::broker::{finds, Broker};
 use super::requests::*;
+use super::transactions::about_transaction;
 
 /// A request of each API that names one topic, with the right that it needs on that topic. The deletion comes last.
 fn about_topic(name: &str) -> Vec<(AclOperation, Request)> {
@@ -246,15 +247,18 @@ fn a_hidden_topic_and_an_absent_one_answer_alike() {
 fn a_client_without_rights_is_refused_by_every_api_or_learns_nothing() {
     let mut broker = with_group(Broker::enforcing(|_| {}));
     let conn = broker.as_user("a");
-    let of_topics = Vec::from_iter(about_topic("t").iter().map(|it| it.1.api().key));
+    let tested = about_topic("t").into_iter().map(|it| it.1);
+    let tested = tested.chain(about_transaction().into_iter().map(|it| it.1));
+    let tested = Vec::from_iter(tested.map(|it| it.api().key));
     let group = || vec!["h".to_string()];
-    for api in CORE_APIS.iter().filter(|it| !of_topics.contains(&it.key)) {
+    for api in CORE_APIS.iter().filter(|it| !tested.contains(&it.key)) {
         let mut request = Request::empty(api.key).expect("an API");
         let mut wanted = GroupAuthorizationFailed;
         match &mut request {
             Request::SaslHandshake(_)
             | Request::SaslAuthenticate(_)
             | Request::DescribeCluster(_)
+            | Request::ListTransactions(_)
             | Request::ListGroups(_) => continue,
             Request::JoinGroup(_)
             | Request::SyncGroup(_)

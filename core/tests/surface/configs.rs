@@ -34,7 +34,7 @@ fn changes(
     }
 }
 
-fn alter(broker: &mut Broker, resource: Resource, all: &[(i8, &str, &str)]) -> ErrorCode {
+pub fn alter(broker: &mut Broker, resource: Resource, all: &[(i8, &str, &str)]) -> ErrorCode {
     ask!(broker, IncrementalAlterConfigs, changes(resource, all)).results[0].error
 }
 

@@ -9,21 +9,6 @@ use super::joining::join_of;
 use super::members::{coordinator, listed, Classic};
 
 #[test]
-fn a_transactional_producer_gets_a_final_error_when_it_looks_for_its_coordinator() {
-    let request = FindCoordinatorRequest {
-        keys: vec!["x".into()],
-        key_type: 1,
-        ..Default::default()
-    };
-    let mut broker = coordinator(&[]);
-    let told = ask!(broker, FindCoordinator, request);
-    assert_eq!(
-        told.coordinators[0].error,
-        ErrorCode::TransactionalIdAuthorizationFailed
-    );
-}
-
-#[test]
 fn each_member_that_leaves_an_unknown_group_gets_its_own_error() {
     let mut broker = coordinator(&[]);
     let member = LeavingMember {

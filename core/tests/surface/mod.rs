@@ -15,6 +15,7 @@ mod operating;
 mod retention;
 mod sessions;
 mod sole_voter;
+mod transaction_topic;
 mod transactional;
 mod transactional_offsets;
 mod transactions;

@@ -92,7 +92,9 @@ fn internal_row(broker: &mut Broker, conn: u64, name: &str) -> (i16, [u8; 16]) {
 fn metadata_calls_such_a_name_internal_where_no_topic_has_it() {
     // `KafkaApis.getTopicMetadata`.
     let (mut broker, conn) = start();
-    for name in INTERNAL {
+    assert_eq!(internal_row(&mut broker, conn, INTERNAL[1]).0, 0);
+    // The transaction coordinators' topic cannot be deleted.
+    for name in [INTERNAL[0], INTERNAL[2]] {
         assert_eq!(internal_row(&mut broker, conn, name).0, 0);
         assert_eq!(broker.delete(conn, &[name])[0].1, 0);
         assert_eq!(internal_row(&mut broker, conn, name), (3, [0; 16]));

@@ -255,7 +255,7 @@ fn the_id_of_no_topic_is_an_unknown_id() {
 }
 
 #[test]
-fn one_batch_of_a_transaction_refuses_the_whole_produce() {
+fn one_transactional_batch_without_an_id_refuses_the_whole_produce() {
     let (mut broker, conn) = start();
     let good = of(&[at(NOW)]);
     let head = Head {
@@ -296,15 +296,6 @@ fn plain_batches_beside_a_transactional_id_are_appended() {
         assert_eq!(produced_all(answer), wanted);
         assert_eq!(broker.fetch(conn, ("b", 1), 0).high_watermark, round);
     }
-    let head = Head {
-        attributes: 0x10,
-        producer: (5, 0, 0),
-        ..Head::default()
-    };
-    let bad = batch(head, &plain(NOW, &[at(NOW)]));
-    let topics: [(&str, &[(i32, &[u8])]); 1] = [("a", &[(0, &good), (1, &bad)])];
-    let answer = broker.ask(conn, &produce_all(-1, Some("t"), &topics));
-    assert_eq!(produced_all(answer), rows(&[("a", &[(0, 53), (1, 53)])]));
 }
 
 #[test]
@@ -354,7 +345,8 @@ fn a_producer_that_asks_for_an_id_says_all_or_nothing_of_its_own() {
         assert_eq!(ask(None, id, epoch), (42, -1, -1), "{id} {epoch}");
     }
     assert_eq!(ask(Some(""), -1, -1), (42, -1, -1));
-    assert_eq!(ask(Some("t"), -1, -1), (53, -1, -1));
+    // Nobody has looked for a transaction coordinator, so there is none.
+    assert_eq!(ask(Some("t"), -1, -1), (16, -1, -1));
     let mut last = -1;
     for (id, epoch) in [(-1, -1), (5, 0), (i64::MIN, i16::MIN)] {
         let (error, new, new_epoch) = ask(None, id, epoch);
@@ -371,7 +363,7 @@ fn a_producer_that_asks_for_an_id_says_all_or_nothing_of_its_own() {
 #[test]
 fn only_groups_and_transactions_are_asked_for_a_coordinator() {
     let (mut broker, conn) = start();
-    for (key_type, error) in [(0, 0), (1, 53), (2, 42), (9, 42), (0xff, 42)] {
+    for (key_type, error) in [(0, 0), (1, 0), (2, 42), (9, 42), (0xff, 42)] {
         let (node, host, port) = match error {
             0 => (0, "localhost", 9092),
             _ => (-1, "", -1),

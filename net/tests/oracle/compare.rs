@@ -16,7 +16,7 @@ const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
 ];
 
 /// Fields of Kafka 4.3 that the crate, which is made from 4.1, does not have.
-const NEWER_FIELDS: [&str; 1] = ["is_cordoned"];
+const NEWER_FIELDS: [&str; 2] = ["is_cordoned", "transaction_version"];
 
 /// The other codec can have this field.
 fn is_theirs(field: &Field) -> bool {
@@ -32,7 +32,6 @@ fn neutral(name: &str) -> &'static [&'static str] {
     match name {
         "replica_id" | "replica_epoch" | "log_start_offset" | "preferred_read_replica" => &["-1"],
         "node_id" | "port" => &["-1"],
-        "transaction_timeout_ms" => &["2147483647"],
         _ => &["0", "false", "\"\"", "None", "[]"],
     }
 }

@@ -2,8 +2,9 @@
 
 use bytes::BytesMut;
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::Request;
+use kafka_protocol::protocol::{Encodable, Request};
 use seedlog_core::api::table::APIS;
+use seedlog_core::image::{ControllerRecord, Image, LevelRecord, Record};
 
 use super::{answer_body, generated, read_theirs, server, their_frame};
 
@@ -56,6 +57,39 @@ fn the_table_is_advertised_by_rising_keys_and_beside_it_only_the_version_of_grou
         }
         assert_eq!(answer.with_api_keys(Vec::new()), rest);
     }
+}
+
+#[test]
+fn the_version_of_transactions_is_told_from_feature_level_5_on() {
+    let told = |level, version| {
+        let (mut server, mut image, mut body) = (server(), Image::default(), BytesMut::new());
+        let controller = Record::Controller(ControllerRecord::default());
+        image.apply(&[controller, Record::Level(LevelRecord { level })], 1);
+        server.set_feature_level(&image);
+        named("oracle", "1")
+            .encode(&mut body, version)
+            .expect("a request");
+        server
+            .receive(their_frame::<ApiVersionsRequest>(version, &body))
+            .expect("understood");
+        let body = answer_body::<ApiVersionsRequest>(&mut server, version);
+        let answer: ApiVersionsResponse = read_theirs(body, version).expect("readable");
+        let supported = answer
+            .supported_features
+            .iter()
+            .find(|it| &*it.name == "transaction.version");
+        let finalized = answer
+            .finalized_features
+            .iter()
+            .find(|it| &*it.name == "transaction.version");
+        (
+            supported.map(|it| (it.min_version, it.max_version)),
+            finalized.map(|it| it.max_version_level),
+        )
+    };
+    assert_eq!(told(4, 4), (None, None));
+    assert_eq!(told(5, 4), (Some((0, 2)), Some(2)));
+    assert_eq!(told(5, 3), (None, Some(2)));
 }
 
 #[test]
@@ -145,6 +179,13 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::UnregisterBroker, 0, 0),
         (ApiKey::AddRaftVoter, 0, 0),
         (ApiKey::RemoveRaftVoter, 0, 0),
+        (ApiKey::AddPartitionsToTxn, 0, 3),
+        (ApiKey::AddOffsetsToTxn, 0, 4),
+        (ApiKey::EndTxn, 0, 5),
+        (ApiKey::WriteTxnMarkers, 1, 2),
+        (ApiKey::TxnOffsetCommit, 0, 5),
+        (ApiKey::DescribeTransactions, 0, 0),
+        (ApiKey::ListTransactions, 0, 2),
     ] {
         let api = told.iter().find(|it| it.api_key == key as i16);
         let covers = api.is_some_and(|it| it.min_version <= min && max <= it.max_version);

@@ -34,13 +34,15 @@ fn server() -> server::Connection {
 
 /// Messages and versions that the crate, which is made from Kafka 4.1, cannot read, and the version in which it reads
 /// the same fields if there is one. The others are written out by hand in `newer.rs`.
-const NEWER: [(&str, i16, Option<i16>); 6] = [
+const NEWER: [(&str, i16, Option<i16>); 8] = [
     ("ListOffsetsRequest", 11, Some(10)),
     ("ListOffsetsResponse", 11, Some(10)),
     ("DescribeLogDirsRequest", 5, Some(4)),
     ("DescribeLogDirsResponse", 5, None),
     ("OffsetCommitRequest", 10, None),
     ("OffsetFetchRequest", 10, None),
+    ("WriteTxnMarkersRequest", 2, None),
+    ("WriteTxnMarkersResponse", 2, Some(1)),
 ];
 
 /// The version in which the crate reads this one of its message.

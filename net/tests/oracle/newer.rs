@@ -56,3 +56,17 @@ fn a_log_dir_says_last_that_it_is_not_cordoned() {
         ("d", 9, 8)
     );
 }
+
+#[test]
+fn a_marker_ends_with_its_transaction_version() {
+    let head = b"\x02\0\0\0\0\0\0\0\x07\0\x03\x01";
+    let topics = b"\x02\x02t\x02\0\0\0\x04\0";
+    let it: WriteTxnMarkersRequest = both_ways(2, &[head, topics, b"\0\0\0\x09\0", b"\0\0"]);
+    let marker = &it.markers[0];
+    assert_eq!((marker.producer_id, marker.producer_epoch), (7, 3));
+    assert_eq!((marker.committed, marker.coordinator_epoch), (true, 9));
+    assert_eq!(
+        (&*marker.topics[0].name, &marker.topics[0].partitions),
+        ("t", &vec![4])
+    );
+}

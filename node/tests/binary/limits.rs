@@ -15,8 +15,8 @@ fn rows(table: &str) -> Vec<(String, u64)> {
 fn the_table_of_limits_is_the_limits() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/limits.md");
     let table = std::fs::read_to_string(path).expect("docs/limits.md");
-    let limits = Limits::default().list();
-    let limits: Vec<_> = limits.map(|(name, value)| (name.to_string(), value)).into();
+    let limits = Limits::default().all().into_iter();
+    let limits = Vec::from_iter(limits.map(|(name, value)| (name.to_string(), value)));
     assert_eq!(rows(&table), limits);
     assert_ne!(rows(&table.replace("57671680", "57671681")), limits);
 }

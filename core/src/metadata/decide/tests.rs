@@ -403,3 +403,32 @@ fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
     let configs = check_configs(&image, &config, &topic).expect("taken");
     assert_eq!(topic_record(&config, &topic, id(1), configs).level(), 4);
 }
+
+#[test]
+fn a_topic_that_an_older_build_has_named_like_the_coordinators_stays_its_users() {
+    let (config, mut image) = (config(), image(&[(TRANSACTIONS_TOPIC, 1)]));
+    let level = TRANSACTIONS_SINCE;
+    image.apply(&[Record::Level(crate::image::LevelRecord { level })], 1);
+    assert!(image.transactions_topic().is_none());
+    assert!(!image.topics()[&id(1)].effective().compacts);
+    let mut set = Set::from([("cleanup.policy", "delete")]);
+    assert_eq!(
+        check_topic(&image, &config, TRANSACTIONS_TOPIC, &mut set),
+        Ok(())
+    );
+    let request = DeleteTopicsRequest {
+        topics: vec![TopicToDelete {
+            name: None,
+            id: id(1),
+        }],
+        ..Default::default()
+    };
+    image.apply(&delete_topics(&image, &request).records, 2);
+    let request = CreateTopicsRequest {
+        topics: vec![new(TRANSACTIONS_TOPIC, 1)],
+        ..Default::default()
+    };
+    let decision = create_topics(&image, SPACE, &config, &request, &mut || id(2));
+    image.apply(&decision.records, 3);
+    assert_eq!(image.transactions_topic().map(|it| it.0), Some(id(2)));
+}
