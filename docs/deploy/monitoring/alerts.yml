@@ -137,6 +137,14 @@ groups:
           summary: "{{ $labels.instance }} cannot report the lag of some groups"
           runbook: docs/monitoring.md#seedloggrouplagunknown
 
+      - alert: SeedlogTransactionStuck
+        expr: seedlog_broker_oldest_transaction_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} has held back read_committed for {{ $value | humanizeDuration }}"
+          runbook: docs/monitoring.md#seedlogtransactionstuck
+
       - alert: SeedlogPoolFull
         expr: max by (job, instance, pool) (seedlog_pool_used_bytes / seedlog_pool_max_bytes) > 0.7
         for: 10m

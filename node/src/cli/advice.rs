@@ -51,6 +51,12 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
             "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
              --allow USER --group GROUP --operation read` (or describe, or delete)"
         }
+        ErrorCode::TransactionalIdAuthorizationFailed => {
+            "; log in with --command-config as a user who has access, or have an administrator run `seedlog acl add \
+             --allow USER --transactional-id ID --operation write` (or describe)"
+        }
+        ErrorCode::TransactionalIdNotFound => "; list the ids with `seedlog txn ls`",
+        ErrorCode::InvalidTransactionTimeout => "; give a shorter --transaction-timeout",
         ErrorCode::ClusterAuthorizationFailed => {
             "; log in with --command-config as a superuser, or as a user whose ACLs on the cluster allow this"
         }

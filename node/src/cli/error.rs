@@ -63,6 +63,12 @@ pub enum CommandError {
         first: Box<CommandError>,
         then: Box<CommandError>,
     },
+    /// A failure, and what has become of the command's work.
+    #[error("{cause}; {outcome}")]
+    WithOutcome {
+        cause: Box<CommandError>,
+        outcome: String,
+    },
     /// `cluster health` has found the problems that it has printed. This text sums them up.
     #[error("unhealthy: {0}")]
     Unhealthy(String),
@@ -83,6 +89,14 @@ impl CommandError {
     /// See [`CommandError::Failed`].
     pub fn failed(reason: impl Into<String>) -> CommandError {
         CommandError::Failed(reason.into())
+    }
+
+    /// See [`CommandError::WithOutcome`].
+    pub fn with_outcome(self, outcome: impl Into<String>) -> CommandError {
+        CommandError::WithOutcome {
+            cause: Box::new(self),
+            outcome: outcome.into(),
+        }
     }
 
     /// An I/O error. `subject` names the file, or what was attempted.
@@ -114,6 +128,7 @@ impl CommandError {
             _ if self.is_unreachable() => 3,
             CommandError::Interrupted => 130,
             CommandError::Both { first, .. } => first.exit_code(),
+            CommandError::WithOutcome { cause, .. } => cause.exit_code(),
             _ => 1,
         }
     }

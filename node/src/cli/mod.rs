@@ -26,6 +26,7 @@ mod recover;
 mod serve;
 mod target;
 mod topic;
+mod txn;
 mod user;
 
 use std::io::Write;
@@ -118,6 +119,8 @@ enum Command {
         #[command(flatten)]
         printing: OutputFlags,
     },
+    /// List, describe and abort transactions.
+    Txn(Remote<txn::Txn>),
     /// Set, list and delete the passwords of users.
     User(Remote<user::User>),
     /// Add, list and delete ACLs, and start to enforce them.
@@ -218,6 +221,7 @@ pub fn run() -> ExitCode {
         Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),
+        Command::Txn(it) => it.run(txn::run),
         Command::User(it) => it.run(user::run),
         Command::Acl(it) => it.run(acl::run),
         Command::Quota(it) => it.run(quota::run),

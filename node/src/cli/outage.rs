@@ -36,7 +36,7 @@ pub fn explain(error: &CommandError, matches: &ArgMatches) -> String {
         CommandError::Client(it) if it.is_unreachable() || !it.retry_for.is_zero() => {
             outage(matches).map(|outage| format!("{outage}. The command failed with: {it}"))
         }
-        CommandError::Failed(_) | CommandError::Both { .. } => {
+        CommandError::Failed(_) | CommandError::Both { .. } | CommandError::WithOutcome { .. } => {
             outage(matches).map(|outage| format!("{error}; {outage}"))
         }
         _ => None,

@@ -8,7 +8,7 @@ use seedlog_core::api::TopicMetadata;
 
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
-use crate::client::topics::{offsets, EARLIEST};
+use crate::client::topics::{offsets, Isolation, EARLIEST, LATEST};
 
 /// A position in each partition of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +26,24 @@ pub enum Position {
 }
 
 impl Position {
+    /// [`Position::offsets`] for a reader of this isolation level, whose partitions end at `ends`.
+    pub fn isolated_offsets(
+        self,
+        client: &mut Client,
+        topic: &TopicMetadata,
+        ends: &BTreeMap<i32, i64>,
+        isolation: Isolation,
+    ) -> Result<BTreeMap<i32, i64>, ClientError> {
+        match (self, isolation) {
+            // The position may lie beyond the last stable offset. The reader must not get the records before it.
+            (Position::Offset(_) | Position::Time(_), Isolation::ReadCommitted) => {
+                let watermarks = offsets(client, topic, LATEST)?;
+                self.offsets(client, topic, &watermarks)
+            }
+            _ => self.offsets(client, topic, ends),
+        }
+    }
+
     /// Resolves the position to an offset in each partition, clamped to its log.
     pub fn offsets(
         self,

@@ -128,6 +128,13 @@ fn meaning(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::CoordinatorLoadInProgress => "the coordinator is still loading",
         ErrorCode::RequestTimedOut => "the request timed out",
+        ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => {
+            "the transaction has timed out, or another producer has taken its id"
+        }
+        ErrorCode::InvalidTransactionTimeout => {
+            "the timeout exceeds the broker's transaction.max.timeout.ms"
+        }
+        ErrorCode::TransactionalIdNotFound => "no coordinator knows this id",
         ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
         ErrorCode::TopicAuthorizationFailed
         | ErrorCode::GroupAuthorizationFailed
@@ -152,6 +159,7 @@ fn retry_window(code: ErrorCode) -> Duration {
         | ErrorCode::OffsetNotAvailable
         | ErrorCode::RequestTimedOut
         | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::ConcurrentTransactions
         // This also stands for codes that this build does not know.
         | ErrorCode::UnknownServerError => RETRY_WINDOW,
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => UNKNOWN_TOPIC_WINDOW,

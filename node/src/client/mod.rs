@@ -1,9 +1,9 @@
 //! A blocking Kafka client, used by the command line.
 //!
 //! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
-//! `security.rs` says how connections encrypt and log in. `topics.rs`, `records.rs`, `groups.rs`, `cluster.rs` and
-//! `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit codes and no
-//! advice: the command line adds those.
+//! `security.rs` says how connections encrypt and log in. `topics.rs`, `records.rs`, `groups.rs`, `transactions.rs`,
+//! `cluster.rs` and `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit
+//! codes and no advice: the command line adds those.
 
 pub mod access;
 pub mod cluster;
@@ -16,3 +16,4 @@ pub mod routing;
 pub mod security;
 mod stream;
 pub mod topics;
+pub mod transactions;

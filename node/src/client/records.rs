@@ -8,7 +8,7 @@ use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 
 use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::Client;
-use crate::client::topics::topic_ref;
+use crate::client::topics::{topic_ref, Isolation};
 
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
@@ -20,16 +20,19 @@ pub fn append_time(header: &BatchHeader) -> Option<i64> {
 
 /// Requests a producer id and epoch.
 pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
-    let request = InitProducerIdRequest {
-        transactional_id: None,
-        producer_id: -1,
-        producer_epoch: -1,
-        ..Default::default()
-    };
+    init_producer(client, InitProducerIdRequest::default(), "a producer id")
+}
+
+/// Sends InitProducerId, and returns the producer id and epoch. `subject` names the request in an error.
+pub fn init_producer(
+    client: &mut Client,
+    request: InitProducerIdRequest,
+    subject: &str,
+) -> Result<(i64, i16), ClientError> {
     let request = Request::InitProducerId(request);
-    with_retries(|| match client.call(&request)? {
+    with_retries(|| match client.call_with_reconnect(&request)? {
         Response::InitProducerId(response) => {
-            check_code(response.error, "a producer id", None)?;
+            check_code(response.error, subject, None)?;
             Ok((response.producer_id, response.producer_epoch))
         }
         other => Err(ClientError::unexpected(&other)),
@@ -38,12 +41,16 @@ pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
 
 /// Builds a produce request for one batch, with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
+    Request::Produce(produce_of(topic, index, batch))
+}
+
+/// The body of [`produce_request`].
+pub fn produce_of(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
     let partitions = vec![PartitionProduce {
         index,
         records: Some(batch),
     }];
-    Request::Produce(ProduceRequest {
-        transactional_id: None,
+    ProduceRequest {
         acks: -1,
         timeout_ms: 30_000,
         zstd_allowed: true,
@@ -53,11 +60,11 @@ pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
             partitions,
         }],
         ..Default::default()
-    })
+    }
 }
 
 /// Builds a request that fetches each partition from its offset in `next`.
-pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>, isolation: Isolation) -> Request {
     let partitions = next.iter().map(|(index, offset)| PartitionFetch {
         follower: None,
         index: *index,
@@ -70,6 +77,7 @@ pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
         max_wait_ms: 500,
         min_bytes: 1,
         max_bytes: 16 << 20,
+        isolation: isolation as i8,
         session_epoch: -1,
         topics: vec![TopicFetch {
             topic,

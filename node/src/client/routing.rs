@@ -1,4 +1,4 @@
-//! Routes each request to the broker that can serve it: a partition's leader, a group's coordinator, or any broker.
+//! Routes each request to the broker that can serve it: a partition's leader, a coordinator, or any broker.
 //!
 //! Leaders and the coordinator are learned from responses, and forgotten after an error; the caller then retries. A
 //! single broker is always reached at the bootstrap address, which may be a tunnel.
@@ -16,6 +16,13 @@ use crate::client::security::Security;
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
 
+/// Something that has a coordinator.
+#[derive(Clone, Debug)]
+enum Coordinated {
+    Group(String),
+    TransactionalId(String),
+}
+
 /// A client of a broker, or of its whole cluster.
 #[derive(Debug)]
 pub struct Client {
@@ -25,8 +32,8 @@ pub struct Client {
     /// The brokers in the latest metadata. It stays empty until a response lists more than one.
     brokers: BTreeMap<NodeId, String>,
     leaders: BTreeMap<String, BTreeMap<i32, NodeId>>,
-    /// The group that the command is about. Without one, group requests go to the `bootstrap` connection.
-    group: Option<String>,
+    /// What the command is about. Without it, requests for a coordinator go to the `bootstrap` connection.
+    coordinated: Option<Coordinated>,
     coordinator: Option<NodeId>,
     /// Whether the last fetch returned records. If so, the next one does not wait, so that an idle leader cannot delay
     /// a busy one.
@@ -57,6 +64,7 @@ fn has_error(response: &Response) -> bool {
         Response::Fetch(it) => of_partitions!(it),
         Response::ListOffsets(it) => of_partitions!(it),
         Response::OffsetCommit(it) => of_partitions!(it),
+        Response::AddPartitionsToTxn(it) => of_partitions!(it),
         Response::ConsumerGroupHeartbeat(it) => it.error != ErrorCode::None,
         // Other requests are so rare that the coordinator may as well be looked up each time.
         _ => true,
@@ -93,7 +101,7 @@ impl Client {
             connections: BTreeMap::new(),
             brokers: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            group: None,
+            coordinated: None,
             coordinator: None,
             is_busy: true,
         }
@@ -134,8 +142,30 @@ impl Client {
     /// Waits until the group has a coordinator, and routes all later group requests to it. The first lookup in a
     /// cluster creates `__consumer_offsets`.
     pub fn find_coordinator(&mut self, group: &str) -> Result<(), ClientError> {
-        (self.group, self.coordinator) = (Some(group.into()), None);
+        self.coordinate(Coordinated::Group(group.into()))
+    }
+
+    /// The same for a transactional id. The first lookup creates `__transaction_state`, which rules out a downgrade.
+    pub fn find_transaction_coordinator(&mut self, id: &str) -> Result<(), ClientError> {
+        self.coordinate(Coordinated::TransactionalId(id.into()))
+    }
+
+    fn coordinate(&mut self, coordinated: Coordinated) -> Result<(), ClientError> {
+        (self.coordinated, self.coordinator) = (Some(coordinated), None);
         with_retries(|| self.coordinator().map(drop))
+    }
+
+    /// Sends a request to every broker that is not fenced, and returns their responses.
+    pub fn call_all(&mut self, request: &Request) -> Result<Vec<Response>, ClientError> {
+        self.refresh_metadata(None)?;
+        if self.brokers.is_empty() {
+            return Ok(vec![self.bootstrap.call(request)?]);
+        }
+        let nodes = Vec::from_iter(self.brokers.keys().copied());
+        nodes
+            .into_iter()
+            .map(|it| self.call_node(it, request))
+            .collect()
     }
 
     /// Routes a request and waits for its response. A request about partitions must name only one topic.
@@ -180,8 +210,15 @@ impl Client {
             _ if self.brokers.is_empty() => call(&mut self.bootstrap, request),
             Request::Produce(it) => {
                 let topic = &it.topics[0];
-                let leader = self.leader(&topic.topic.name, topic.partitions[0].index)?;
-                self.call_node(leader, request)
+                self.call_leader(&topic.topic.name, topic.partitions[0].index, request)
+            }
+            Request::DescribeProducers(it) => {
+                let topic = &it.topics[0];
+                self.call_leader(&topic.topic.name, topic.partitions[0], request)
+            }
+            Request::WriteTxnMarkers(it) => {
+                let topic = &it.markers[0].topics[0];
+                self.call_leader(&topic.name, topic.partitions[0], request)
             }
             Request::Fetch(it) => self.fetch(it),
             Request::ListOffsets(it) => self.list_offsets(it),
@@ -191,7 +228,14 @@ impl Client {
             | Request::ConsumerGroupDescribe(_)
             | Request::DescribeGroups(_)
             | Request::DeleteGroups(_)
-                if self.group.is_some() =>
+            | Request::InitProducerId(InitProducerIdRequest {
+                transactional_id: Some(_),
+                ..
+            })
+            | Request::AddPartitionsToTxn(_)
+            | Request::EndTxn(_)
+            | Request::DescribeTransactions(_)
+                if self.coordinated.is_some() =>
             {
                 let coordinator = self.coordinator()?;
                 self.call_node(coordinator, request)
@@ -261,10 +305,15 @@ impl Client {
         if let Some(known) = self.coordinator {
             return Ok(known);
         }
-        let group = self.group.clone().unwrap_or_default();
-        let what = format!("coordinator of group {group}");
+        let (key_type, kind, key) = match self.coordinated.clone() {
+            Some(Coordinated::Group(id)) => (0, "group", id),
+            Some(Coordinated::TransactionalId(id)) => (1, "transactional id", id),
+            None => return Err(ClientErrorKind::NoBroker.into()),
+        };
+        let what = format!("coordinator of {kind} {key}");
         let request = Request::FindCoordinator(FindCoordinatorRequest {
-            keys: vec![group],
+            key_type,
+            keys: vec![key],
             ..FindCoordinatorRequest::default()
         });
         let found = match self.call_with_reconnect(&request)? {
@@ -276,6 +325,16 @@ impl Client {
         check_code(found.error, &what, found.error_message.as_deref())?;
         self.refresh_metadata(None)?;
         Ok(*self.coordinator.insert(found.node))
+    }
+
+    fn call_leader(
+        &mut self,
+        topic: &str,
+        index: i32,
+        request: &Request,
+    ) -> Result<Response, ClientError> {
+        let leader = self.leader(topic, index)?;
+        self.call_node(leader, request)
     }
 
     fn call_any(&mut self, request: &Request) -> Result<Response, ClientError> {

@@ -17,6 +17,15 @@ pub const EARLIEST: i64 = -2;
 /// The ListOffsets timestamp for the high watermark.
 pub const LATEST: i64 = -1;
 
+/// Kafka's `isolation.level`, with its number on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// All records, also those of open and of aborted transactions.
+    ReadUncommitted = 0,
+    /// The log ends at the last stable offset, and lacks the records of aborted transactions.
+    ReadCommitted = 1,
+}
+
 /// Refers to a topic by name.
 pub fn topic_ref(name: &str) -> TopicRef {
     TopicRef {
@@ -130,6 +139,16 @@ pub fn offsets(
     topic: &TopicMetadata,
     timestamp: i64,
 ) -> Result<BTreeMap<i32, i64>, ClientError> {
+    isolated_offsets(client, topic, timestamp, Isolation::ReadUncommitted)
+}
+
+/// [`offsets`] as a reader with this isolation level sees them.
+pub fn isolated_offsets(
+    client: &mut Client,
+    topic: &TopicMetadata,
+    timestamp: i64,
+    isolation: Isolation,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
     let name = topic.name();
     let queries = topic
         .partitions
@@ -142,7 +161,7 @@ pub fn offsets(
     let request = ListOffsetsRequest {
         topics: vec![TopicOffsetQuery::new(topic_ref(name), queries.collect())],
         timeout_ms: 30_000,
-        isolation: 0,
+        isolation: isolation as i8,
     };
     let request = Request::ListOffsets(request);
     with_retries(|| match client.call(&request)? {

@@ -107,7 +107,7 @@ fn new_topic(topic: &NewTopic, values: Values) -> String {
     }
 }
 
-/// Describes a request that changes topics, configs or groups.
+/// Describes a request that changes topics, configs, groups or transactions.
 fn data_change(request: &Request, image: &Image, values: Values) -> Option<String> {
     Some(match request {
         Request::CreateTopics(it) if !it.validate_only => {
@@ -158,6 +158,20 @@ fn data_change(request: &Request, image: &Image, values: Values) -> Option<Strin
             let verb = format!("delete the offsets of group {} in", shortened(&it.group_id));
             of_each(&verb, &it.topics, |it| shortened(&it.name))
         }
+        Request::WriteTxnMarkers(it) => of_each("end the transaction of", &it.markers, |marker| {
+            let topics = marker.topics.iter().map(|it| {
+                format!(
+                    "{} (partition {})",
+                    shortened(&it.name),
+                    listed(&it.partitions, it.partitions.len())
+                )
+            });
+            format!(
+                "producer id {} in {}",
+                marker.producer_id,
+                listed(topics, marker.topics.len())
+            )
+        }),
         _ => return None,
     })
 }

@@ -11,6 +11,7 @@ use tracing::Level;
 
 use crate::config::settings::overridden;
 use crate::logging::line::{shortened, Line};
+use crate::logging::transactions;
 
 /// A shard retries a full disk twice a second, and assumes free space until a write fails again. So free space counts
 /// only after this time.
@@ -167,6 +168,9 @@ pub fn line(config: &Config, note: &ShardEvent) -> Option<Line> {
             &shortened(member),
         ));
     }
+    if let ShardEvent::Transaction(event) = note {
+        return transactions::line(event);
+    }
     let text = storage_text(&config.shard_name(), note).or_else(|| cluster_text(note))?;
     let line = Line::event(level(note), &event_name(note), text);
     Some(match note {
@@ -251,7 +255,8 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
             format!("{dir}: compaction failed and will be retried: {why}")
         }
         ShardEvent::CannotLoad { why } => format!(
-            "cannot load a partition of __consumer_offsets, so its groups are unavailable: {why}"
+            "cannot load a partition of __consumer_offsets or __transaction_state, so its groups or transactional ids \
+             are unavailable: {why}"
         ),
         ShardEvent::Quarantined { dir } => format!(
             "{dir}: the committed metadata has neither this partition nor a deletion of its topic; its files are \

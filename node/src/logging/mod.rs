@@ -14,4 +14,5 @@ pub mod metadata;
 pub mod nonblocking;
 pub mod quorum;
 pub mod rate_limit;
+mod transactions;
 pub mod writer;

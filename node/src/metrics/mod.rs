@@ -16,3 +16,4 @@ pub mod scrape;
 pub mod security;
 pub mod shard_queries;
 pub mod syncs;
+pub mod transactions;

@@ -14,6 +14,7 @@ use crate::logging::quorum::Heartbeats;
 use crate::metrics::options::{Detail, SeriesLimits};
 use crate::metrics::requests::{RequestCounts, RequestMetrics, Traffic};
 use crate::metrics::syncs::{SyncCounts, SyncMetrics};
+use crate::metrics::transactions::{OpenTransactions, TransactionCounts};
 
 /// The counters that a shard keeps while the broker has a metrics port.
 #[derive(Debug, Default)]
@@ -21,6 +22,7 @@ pub struct Counters {
     pub requests: RequestMetrics,
     pub syncs: SyncMetrics,
     pub rebalances: u64,
+    pub transactions: TransactionCounts,
 }
 
 /// A topic's share of one shard, or of the broker.
@@ -41,6 +43,7 @@ pub struct PartitionReport {
     pub end: i64,
     /// On a leader, the records that each follower lacks.
     pub lags: Vec<(NodeId, i64)>,
+    pub open_transactions: OpenTransactions,
 }
 
 /// What only the metadata shard knows.
@@ -67,6 +70,7 @@ pub struct ShardReport {
     pub syncs: SyncCounts,
     pub oldest_sync_ms: u64,
     pub rebalances: u64,
+    pub transactions: TransactionCounts,
     pub replicas: ReplicasReport,
 }
 
@@ -77,6 +81,7 @@ pub struct ReplicasReport {
     pub size_bytes: u64,
     /// The records that each follower lacks, in all partitions that are led here.
     pub lags: BTreeMap<NodeId, i64>,
+    pub open_transactions: OpenTransactions,
     pub topics: BTreeMap<String, TopicReport>,
     /// Whether topics were left out.
     pub has_more_topics: bool,
@@ -120,6 +125,9 @@ impl ReplicasReport {
             for (node, lag) in lags(shard, now, replica, state) {
                 *report.lags.entry(node).or_default() += lag;
             }
+            report
+                .open_transactions
+                .add(OpenTransactions::of(replica, now.wall_ms));
             hosted.push((topic.name(), id.index, replica, state));
         }
         for (id, traffic) in &requests.topics {
@@ -150,6 +158,7 @@ impl ReplicasReport {
                 high_watermark: replica.high_watermark(),
                 end: replica.log().end(),
                 lags: lags(shard, now, replica, state),
+                open_transactions: OpenTransactions::of(replica, now.wall_ms),
             });
         report.partitions = partitions.collect();
         report
@@ -164,6 +173,7 @@ impl ReplicasReport {
         for report in reports {
             all.count += report.count;
             all.size_bytes += report.size_bytes;
+            all.open_transactions.add(report.open_transactions);
             all.has_more_topics |= report.has_more_topics;
             all.partitions.extend(report.partitions);
             for (node, lag) in report.lags {
@@ -226,6 +236,7 @@ impl ShardReport {
             syncs: counters.syncs.counts.clone(),
             oldest_sync_ms: counters.syncs.oldest_ms(now.mono),
             rebalances: counters.rebalances,
+            transactions: counters.transactions,
             replicas: ReplicasReport::new(shard, image, &counters.requests, limits, now),
         })
     }

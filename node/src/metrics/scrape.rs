@@ -22,6 +22,7 @@ use crate::metrics::process::{write_log, write_process};
 use crate::metrics::report::{PartitionReport, ReplicasReport, ShardReport};
 use crate::metrics::requests::{RequestCounts, Traffic};
 use crate::metrics::syncs::{SyncCounts, KINDS};
+use crate::metrics::transactions::TransactionCounts;
 use crate::server::event::{Event, Query};
 use crate::server::health::Health;
 
@@ -167,6 +168,7 @@ impl Collector for Scrape {
             self.write_requests(page)?;
             self.write_syncs(page)?;
             self.write_replicas(page)?;
+            self.write_transactions(page)?;
         }
         self.groups.write(page)
     }
@@ -416,6 +418,38 @@ impl Scrape {
             "seedlog_journal_block_bytes",
             "Bytes that one sync of a journal covered",
             &all.block_sizes,
+        )
+    }
+
+    fn write_transactions(&self, page: &mut Page) -> fmt::Result {
+        let counts = Vec::from_iter(self.shards.iter().map(|it| it.transactions));
+        TransactionCounts::write(&counts, page)?;
+        let open = self.replicas.open_transactions;
+        page.gauge(
+            "seedlog_broker_open_transactions",
+            "Open transactions, counted in each partition that is led here",
+            open.count,
+        )?;
+        page.gauge(
+            "seedlog_broker_oldest_transaction_seconds",
+            "The age of the oldest open transaction in a partition that is led here, or 0",
+            open.oldest_seconds(),
+        )?;
+        let held = self
+            .replicas
+            .partitions
+            .iter()
+            .filter(|it| it.open_transactions.count > 0);
+        let ages = held.map(|it| {
+            (
+                ([("topic", &it.topic)], [("partition", it.index)]),
+                it.open_transactions.oldest_seconds(),
+            )
+        });
+        page.gauges(
+            "seedlog_partition_oldest_transaction_seconds",
+            "The age of the transaction that holds back the last stable offset of a partition that is led here",
+            ages,
         )
     }
 

@@ -26,6 +26,8 @@ use crate::server::health::Health;
 
 /// The most rebalances that a shard logs in ten seconds. A consumer group has one for each member that joins.
 const REBALANCES_MAX: u32 = 200;
+/// The same for the events of transactions, which clients can cause at will.
+const TRANSACTIONS_MAX: u32 = 100;
 
 /// What stands for the metadata until a shard has it.
 static NO_IMAGE: Image = Image::NONE;
@@ -42,6 +44,7 @@ pub struct Reporter {
     quorum: QuorumLog,
     metadata: MetadataLog,
     rebalances: RateLimited,
+    transactions: RateLimited,
     damage: RateLimitedByText,
     full_disk: FullDisk,
     is_out_of_space: bool,
@@ -63,6 +66,7 @@ impl Reporter {
             quorum: QuorumLog::default(),
             metadata: MetadataLog::default(),
             rebalances: RateLimited::new(REBALANCES_MAX, Duration::from_secs(10)),
+            transactions: RateLimited::new(TRANSACTIONS_MAX, Duration::from_secs(10)),
             damage: RateLimitedByText::default(),
             full_disk: FullDisk::default(),
             is_out_of_space: false,
@@ -123,6 +127,9 @@ impl Reporter {
             if let Some(counters) = &mut self.counters {
                 counters.rebalances += u64::from(matches!(note, ShardEvent::Rebalance { .. }));
                 self.health.cluster.count_event(config.shard, note);
+                if let ShardEvent::Transaction(event) = note {
+                    counters.transactions.count(event);
+                }
             }
             if let ShardEvent::Audit(audit) = note {
                 self.health.security.count(&audit.event);
@@ -133,6 +140,7 @@ impl Reporter {
             };
             match note {
                 ShardEvent::Rebalance { .. } => self.rebalances.log_line(line),
+                ShardEvent::Transaction(_) => self.transactions.log_line(line),
                 ShardEvent::FaultyRange { .. } => self.damage.log(line),
                 ShardEvent::DiskFull => self.full_disk.began(line),
                 ShardEvent::DiskFullOver => self.full_disk.ended(line),

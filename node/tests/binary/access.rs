@@ -16,7 +16,7 @@ fn with_broker(name: &str, test: impl FnOnce(&Broker)) {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-fn json_of(broker: &Broker, line: &str) -> Value {
+pub fn json_of(broker: &Broker, line: &str) -> Value {
     serde_json::from_str(&run(broker, &format!("{line} -o json"))).expect("JSON")
 }
 

@@ -10,7 +10,7 @@ use serde_json::{json, Value};
 use crate::cluster::member;
 use crate::process::*;
 
-fn logging_to<'a>(command: &'a mut Command, log: &Path) -> &'a mut Command {
+pub fn logging_to<'a>(command: &'a mut Command, log: &Path) -> &'a mut Command {
     fs::create_dir_all(log.parent().expect("a directory")).expect("made");
     command
         .args(["--log-format", "json"])
@@ -18,7 +18,7 @@ fn logging_to<'a>(command: &'a mut Command, log: &Path) -> &'a mut Command {
 }
 
 /// Waits for a line that has these fields, and returns it. Every complete line must be JSON.
-fn event(log: &Path, fields: Value) -> Value {
+pub fn event(log: &Path, fields: Value) -> Value {
     let fields = fields.as_object().expect("an object");
     let find = |text: &str| {
         let lines = text.split_inclusive('\n').filter(|it| it.ends_with('\n'));

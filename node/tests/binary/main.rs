@@ -34,6 +34,7 @@ mod sole_voter;
 mod systemd;
 mod tls;
 mod tokens;
+mod transactions;
 mod write_through;
 
 use std::fs;

@@ -34,7 +34,7 @@ fn with_metrics(data: &Path, more: &str) -> (Broker, String) {
     (broker, address)
 }
 
-fn value(page: &str, series: &str) -> f64 {
+pub fn value(page: &str, series: &str) -> f64 {
     let found = page
         .lines()
         .find_map(|it| it.strip_prefix(series)?.strip_prefix(' '));

@@ -43,7 +43,7 @@ pub fn succeeds(broker: &Broker, line: &str) {
 }
 
 /// One of three, in a rack of its own.
-fn racked(data: &Path, ports: usize, id: usize) -> Broker {
+pub fn racked(data: &Path, ports: usize, id: usize) -> Broker {
     let more =
         format!("--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --rack r{id}");
     spawned(&mut member(&data.join(id.to_string()), ports, id, &more))

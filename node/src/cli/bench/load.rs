@@ -18,7 +18,8 @@ use crate::client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::records::fetch_request;
 use crate::client::topics::{
-    create_topic, describe_partitions, describe_topic, offsets, topic_ref, EARLIEST, LATEST,
+    create_topic, describe_partitions, describe_topic, offsets, topic_ref, Isolation, EARLIEST,
+    LATEST,
 };
 use crate::logging::writer::Style;
 use crate::random::{self, RandomError};
@@ -120,7 +121,11 @@ impl BenchFlags {
         connection: &mut BrokerConnection,
         next: &mut BTreeMap<i32, i64>,
     ) -> Result<Vec<BatchHeader>, ClientError> {
-        let response = match connection.call(&fetch_request(topic_ref(&self.topic), next))? {
+        let response = match connection.call(&fetch_request(
+            topic_ref(&self.topic),
+            next,
+            Isolation::ReadUncommitted,
+        ))? {
             Response::Fetch(response) => response,
             other => return Err(ClientError::unexpected(&other)),
         };

@@ -8,6 +8,7 @@ mod model;
 mod obstacles;
 mod reassign;
 mod rebalance;
+mod stable_offset;
 mod status;
 mod why;
 
@@ -38,7 +39,7 @@ pub struct Cluster {
 enum Command {
     /// Show the controller, the brokers, and every partition that is unhealthy or being reassigned.
     Status {
-        /// Explain what holds back the high watermark of a partition, or of every partition of a topic.
+        /// Explain what holds back the high watermark and the last stable offset of a partition, or of every partition of a topic.
         #[arg(long, value_name = "TOPIC[/PARTITION]")]
         why: Option<Selector>,
     },

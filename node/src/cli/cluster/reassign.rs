@@ -34,7 +34,7 @@ pub struct Reassign {
     /// The topics or partitions to move.
     #[arg(value_name = "TOPIC[/PARTITION]")]
     partitions: Vec<Selector>,
-    /// Move the partitions of all topics, including __consumer_offsets.
+    /// Move the partitions of all topics, including the internal ones.
     #[arg(long)]
     all: bool,
     /// Target brokers, preferred leader first, such as 3,1,2.

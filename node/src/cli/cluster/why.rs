@@ -1,9 +1,10 @@
-//! `seedlog cluster status --why`: explains what holds back a partition's high watermark.
+//! `seedlog cluster status --why`: explains what holds back a partition's high watermark and last stable offset.
 
 use seedlog_core::api::DescribedPartition;
 use seedlog_core::ids::NodeId;
 use serde_json::{json, Value};
 
+use super::stable_offset::Holder;
 use super::status::{partition_json, partition_line};
 use crate::cli::advice::with_advice;
 use crate::cli::error::CommandError;
@@ -11,6 +12,7 @@ use crate::cli::output::{ids, print_json, print_line, Output};
 use crate::client::cluster::{self, ReplicaStatus, Selector, TopicPartition};
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
+use crate::logging::writer::report_error;
 
 /// The reason why a replica's status is unknown.
 #[derive(Debug, thiserror::Error)]
@@ -32,10 +34,14 @@ pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), 
     {
         let statuses = statuses(client, key, partition);
         let reasons = reasons(partition, &statuses);
+        let holder = holder(client, key, partition, &statuses);
         if output == Output::Json {
             let mut object = partition_json(key, partition);
             object["brokers"] = statuses.iter().map(status_json).collect();
             object["held_back_by"] = reasons.lines().collect();
+            if let Some(it) = &holder {
+                object["open_transaction"] = it.json();
+            }
             objects.push(object);
             continue;
         }
@@ -59,11 +65,30 @@ pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), 
             print_line("  all that was appended is committed")?;
         }
         (reasons.lines()).try_for_each(|it| print_line(&format!("  held back: {it}")))?;
+        if let Some(it) = holder {
+            print_line(&format!("  {}", it.line(key)))?;
+        }
     }
     match output {
         Output::Json => print_json(&objects.into()),
         _ => Ok(()),
     }
+}
+
+/// A failure is only a warning, because this needs more rights than the rest of the command.
+fn holder(
+    client: &mut Client,
+    key: &TopicPartition,
+    partition: &DescribedPartition,
+    statuses: &ReplicaStatuses,
+) -> Option<Holder> {
+    statuses
+        .iter()
+        .find(|it| it.0 == partition.leader && it.1.is_ok())?;
+    Holder::find(client, key).unwrap_or_else(|error| {
+        report_error(&format!("warning: open transactions are unknown: {error}"));
+        None
+    })
 }
 
 fn statuses(

@@ -14,7 +14,7 @@ use crate::cli::position::Position;
 use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::groups::{self, MemberEpoch, Offsets};
 use crate::client::routing::Client;
-use crate::client::topics::{check_topic_id, describe_topic, offsets, LATEST};
+use crate::client::topics::{check_topic_id, describe_topic, isolated_offsets, Isolation, LATEST};
 use crate::logging::writer::report_error;
 use crate::random::{self, RandomError};
 
@@ -31,6 +31,7 @@ pub struct Member {
     topic: TopicRef,
     /// Where to start in a partition without a committed offset.
     position: Position,
+    isolation: Isolation,
     id: String,
     /// 0 until it has joined.
     epoch: i32,
@@ -51,12 +52,18 @@ fn is_fenced(failure: &ClientError) -> bool {
 
 impl Member {
     /// Creates a member, which joins at its first [`Member::poll`].
-    pub fn new(group: &str, topic: TopicRef, position: Position) -> Result<Member, RandomError> {
+    pub fn new(
+        group: &str,
+        topic: TopicRef,
+        position: Position,
+        isolation: Isolation,
+    ) -> Result<Member, RandomError> {
         Ok(Member {
             next: BTreeMap::new(),
             group: group.to_string(),
             topic,
             position,
+            isolation,
             id: random::uuid()?.to_base64(),
             epoch: 0,
             committed: BTreeMap::new(),
@@ -167,8 +174,10 @@ impl Member {
         }
         let committed = groups::committed_by(client, &self.group)?;
         let topic = describe_topic(client, &self.topic.name)?;
-        let ends = offsets(client, &topic, LATEST)?;
-        let mut begins = self.position.offsets(client, &topic, &ends)?;
+        let ends = isolated_offsets(client, &topic, LATEST, self.isolation)?;
+        let mut begins = self
+            .position
+            .isolated_offsets(client, &topic, &ends, self.isolation)?;
         for index in given {
             if let Some(at) = committed.get(&(self.topic.name.clone(), *index)) {
                 begins.insert(*index, *at);

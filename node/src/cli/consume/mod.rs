@@ -1,5 +1,6 @@
 //! `seedlog consume`: fetches a topic's records and prints them, optionally as a member of a consumer group.
 
+mod aborted;
 mod member;
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use clap::Args;
 use rustix::event::PollFlags;
 use seedlog_core::api::*;
-use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEADER_LEN};
+use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
@@ -29,10 +30,12 @@ use crate::cli::interrupt::stop_signal;
 use crate::cli::output::print_line;
 use crate::client::routing::Client;
 use crate::client::topics::{
-    check_topic_id, describe_partitions, describe_topic, offsets, EARLIEST, LATEST,
+    check_topic_id, describe_partitions, describe_topic, isolated_offsets, offsets, Isolation,
+    EARLIEST, LATEST,
 };
 use crate::logging::nonblocking::is_ready;
 use crate::logging::writer::report_error;
+use aborted::Aborted;
 use member::Member;
 
 #[derive(Args, Debug)]
@@ -59,6 +62,9 @@ pub struct Consume {
     /// Stop at the end instead of waiting for more.
     #[arg(long)]
     pub until_end: bool,
+    /// read_committed leaves out aborted transactions, and ends before the first open one. read_uncommitted prints all.
+    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
+    pub isolation: Isolation,
     /// Print partition, offset, timestamp and key before the value, tab-separated.
     #[arg(long)]
     pub meta: bool,
@@ -75,6 +81,14 @@ pub struct Consume {
 fn count(text: &str) -> Result<u64, &'static str> {
     let count = text.parse().ok().filter(|it| *it > 0);
     count.ok_or("expected a number, 1 or greater")
+}
+
+fn isolation(text: &str) -> Result<Isolation, &'static str> {
+    match text {
+        "read_committed" => Ok(Isolation::ReadCommitted),
+        "read_uncommitted" => Ok(Isolation::ReadUncommitted),
+        _ => Err("expected read_committed or read_uncommitted"),
+    }
 }
 
 /// The interval at which the consumer checks for added partitions.
@@ -134,7 +148,7 @@ struct Reader<'a> {
 pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let client = &mut options.target.connect()?;
     let topic = describe_partitions(client, &options.topic, options.partition)?;
-    let ends = offsets(client, &topic, LATEST)?;
+    let ends = isolated_offsets(client, &topic, LATEST, options.isolation)?;
     let read = TopicRef {
         name: options.topic.clone(),
         id: topic.id,
@@ -150,7 +164,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     }
     if let Some(group) = &options.group {
         let group = find_group(client, group)?;
-        let mut member = Member::new(&group, read, options.from)?;
+        let mut member = Member::new(&group, read, options.from, options.isolation)?;
         return match consume_in_group(client, &mut reader, &mut member, &ends) {
             // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
@@ -162,7 +176,9 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
             _ => Ok(member.leave(client)?),
         };
     }
-    let mut next = options.from.offsets(client, &topic, &ends)?;
+    let mut next = options
+        .from
+        .isolated_offsets(client, &topic, &ends, options.isolation)?;
     let mut refreshed_at = Instant::now();
     loop {
         let all = !options.until_end && options.partition.is_none();
@@ -228,7 +244,13 @@ fn print_more(
     next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), CommandError> {
     let options = reader.options;
-    let fetched = fetch(client, &reader.topic, next, &mut reader.repairs)?;
+    let fetched = fetch(
+        client,
+        &reader.topic,
+        next,
+        options.isolation,
+        &mut reader.repairs,
+    )?;
     if !fetched.out_of_range.is_empty() {
         let topic = describe_partitions(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -305,9 +327,10 @@ fn fetch(
     client: &mut Client,
     topic: &TopicRef,
     next: &BTreeMap<i32, i64>,
+    isolation: Isolation,
     repairs: &mut Repairs,
 ) -> Result<FetchResult, ClientError> {
-    let request = fetch_request(topic.clone(), next);
+    let request = fetch_request(topic.clone(), next, isolation);
     // A retry is safe: the offsets advance only when records are printed.
     with_retries(|| {
         let response = match client.call_with_reconnect(&request)? {
@@ -366,11 +389,12 @@ fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, C
     let what = format!("fetch of {topic}/{} from offset {from}", part.index);
     check_code(part.error, &what, None)?;
     let (mut after, mut found) = (0, Vec::new());
+    let mut aborted = Aborted::new(part.aborted.as_deref().unwrap_or_default());
     let batches = records::batches(Bytes::from(part.records.concat()));
     for (header, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
         after = header.next_offset();
-        if header.attributes & ATTRIBUTE_CONTROL != 0 || header.record_count == 0 {
-            // Skip transaction markers, and batches that compaction has emptied.
+        if aborted.covers(&header) || header.is_control() || header.record_count == 0 {
+            // Skip aborted batches, transaction markers, and batches that compaction has emptied.
             continue;
         }
         let inside = batch.slice(HEADER_LEN..);

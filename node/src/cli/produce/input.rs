@@ -24,9 +24,21 @@ const LINE_BYTES_MAX: usize = Limits::DEFAULT.request_max_bytes;
 /// A pipe that ends within this time and size is treated as a file: `cat FILE | seedlog produce`.
 const HOLD_FOR: Duration = Duration::from_secs(1);
 const HELD_BYTES_MAX: usize = 32 << 20;
+/// Ctrl-C also ends the writer of a pipe, and the pipe's end may be seen before the signal. So much later at most.
+const SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 fn failed(error: impl Into<io::Error>) -> CommandError {
     CommandError::io("standard input", error.into())
+}
+
+fn is_any_ready(fds: &mut [PollFd], timeout: Option<Duration>) -> Result<bool, CommandError> {
+    let timeout = timeout.and_then(|it| Timespec::try_from(it).ok());
+    loop {
+        match poll(fds, timeout.as_ref()) {
+            Err(Errno::INTR) => {}
+            outcome => return outcome.map(|ready| ready > 0).map_err(failed),
+        }
+    }
 }
 
 /// The reason why `produce` stops before the end of its input.
@@ -114,19 +126,23 @@ impl Input {
     }
 
     fn wait(&self, timeout: Option<Duration>) -> Result<Woken, CommandError> {
-        let timeout = timeout.and_then(|it| Timespec::try_from(it).ok());
         let mut both = [
             PollFd::new(&self.stdin, PollFlags::IN),
             PollFd::new(&self.stop, PollFlags::IN),
         ];
-        loop {
-            return match poll(&mut both, timeout.as_ref()) {
-                Err(Errno::INTR) => continue,
-                Err(error) => Err(failed(error)),
-                Ok(0) => Ok(Woken::TimedOut),
-                Ok(_) if both[1].revents().is_empty() => Ok(Woken::Readable),
-                Ok(_) => Ok(Woken::Stopped),
-            };
+        Ok(match is_any_ready(&mut both, timeout)? {
+            false => Woken::TimedOut,
+            true if both[1].revents().is_empty() => Woken::Readable,
+            true => Woken::Stopped,
+        })
+    }
+
+    /// Fails if a stop signal has come, which may be the reason why the input has ended.
+    pub fn check_not_stopped(&self) -> Result<(), CommandError> {
+        let lag = self.start.map_or(SIGNAL_LAG, |_| Duration::ZERO);
+        match is_any_ready(&mut [PollFd::new(&self.stop, PollFlags::IN)], Some(lag))? {
+            true => Err(CommandError::Interrupted),
+            false => Ok(()),
         }
     }
 

@@ -1,17 +1,20 @@
 //! `seedlog produce`: sends the lines of standard input as records.
 //!
 //! Input that can be read twice is validated to its end before the first record is sent, so a corrected file can be
-//! sent again without duplicates. A stream is sent up to its first bad line.
+//! sent again without duplicates. A stream is sent up to its first bad line. With a transactional id, any input
+//! is committed whole or not at all.
 
 mod input;
 pub mod line_error;
 mod rules;
 mod sender;
+mod transaction;
 
 use std::io::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use clap::builder::NonEmptyStringValueParser;
 use clap::Args;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -58,6 +61,19 @@ pub struct Produce {
     /// Keep a byte order mark, and do not decode UTF-16. Use it for binary data.
     #[arg(long)]
     raw: bool,
+    /// Send the whole input in one transaction, so that read_committed sees all of it or nothing. An earlier producer
+    /// with this id is fenced.
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    transactional_id: Option<String>,
+    /// The broker aborts the transaction if it takes longer, counted from its first batch.
+    #[arg(
+        long,
+        value_name = "DURATION",
+        requires = "transactional_id",
+        default_value = "15m",
+        value_parser = transaction::timeout_ms
+    )]
+    transaction_timeout: i32,
     #[command(flatten)]
     target: Target,
 }
@@ -79,6 +95,11 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
         (Format::Lines, None) => Content::Values,
         _ => Content::Fields,
     };
+    let none_sent = |failure| {
+        // Report the first error, not a later one.
+        let _ = report(options, 0);
+        failure
+    };
     let input = Input::open(content).map_err(none_sent)?;
     if is_new {
         // A bad file must not leave an empty topic behind.
@@ -89,22 +110,38 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
             ..MetadataRequest::default()
         }))?;
     }
-    let mut sender = Sender::new(client, &options.topic)?;
-    let sent = check(&input, options, |it| sender.check(it, now()))
-        .and_then(|()| send(&mut sender, options, &input));
-    let printed = report(sender.finish());
-    sent.and(printed)
+    let transactional = options
+        .transactional_id
+        .as_deref()
+        .map(|id| (id, options.transaction_timeout));
+    let mut sender = Sender::new(client, &options.topic, transactional)?;
+    let sent =
+        check(&input, options, |it| sender.check(it, now())).and_then(|()| match transactional {
+            Some(_) => send_whole(&mut sender, options, &input),
+            None => send(&mut sender, options, &input),
+        });
+    let (count, transaction) = sender.finish();
+    let Some((transaction, mut client)) = transaction else {
+        return sent.and(report(options, count));
+    };
+    match transaction.end(&mut client, sent) {
+        Ok(()) => {
+            // An exit code other than 0 would make a script import the records again.
+            let _ = report(options, count);
+            Ok(())
+        }
+        Err(it) if it.is_in_doubt => Err(it.error),
+        Err(it) => Err(none_sent(it.error)),
+    }
 }
 
-fn none_sent(failure: CommandError) -> CommandError {
-    // Report the first error, not a later one.
-    let _ = report(0);
-    failure
-}
-
-/// Prints the number of acknowledged records, however the command ended.
-fn report(acknowledged: u64) -> Result<(), CommandError> {
-    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(CommandError::output)
+/// Prints the number of records that are known to be stored, however the command ended.
+fn report(options: &Produce, count: u64) -> Result<(), CommandError> {
+    let state = options
+        .transactional_id
+        .as_ref()
+        .map_or("acknowledged", |_| "committed");
+    writeln!(io::stderr(), "{count} records {state}").map_err(CommandError::output)
 }
 
 fn now() -> i64 {
@@ -132,7 +169,12 @@ fn check(
         }
         Ok(())
     };
-    check_all().map_err(|stop| failure(stop, lines.number, "; nothing was sent"))
+    // The end of a transaction adds its own outcome.
+    let consequence = options
+        .transactional_id
+        .as_ref()
+        .map_or("; nothing was sent", |_| "");
+    check_all().map_err(|stop| failure(stop, lines.number, consequence))
 }
 
 fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
@@ -162,6 +204,14 @@ fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Com
             then: Box::new(then.into()),
         },
     })
+}
+
+/// Sends the input of a transaction. It succeeds only if the transaction may be committed.
+fn send_whole(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
+    let mut lines = input.lines()?;
+    send_lines(sender, options, &mut lines).map_err(|stop| failure(stop, lines.number, ""))?;
+    sender.flush_all()?;
+    input.check_not_stopped()
 }
 
 fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Stop> {

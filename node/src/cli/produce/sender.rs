@@ -8,16 +8,17 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use seedlog_core::api::*;
-use seedlog_core::batch::sequence_after;
+use seedlog_core::batch::{into_transactional, sequence_after};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
 use super::line_error::LineError;
 use super::rules::Rules;
+use super::transaction::Transaction;
 use crate::cli::output::progress;
 use crate::cli::record_json::Parsed;
 use crate::client::error::{check_code, with_retries, ClientError};
-use crate::client::records::{new_producer, produce_request};
+use crate::client::records::{new_producer, produce_of};
 use crate::client::routing::Client;
 
 /// A partition's batch is sent once it has this many bytes.
@@ -54,6 +55,7 @@ pub struct Sender<'a> {
     /// When `rules` was last refreshed.
     refreshed_at: Instant,
     producer: (i64, i16),
+    transaction: Option<Transaction>,
     sequences: BTreeMap<i32, i32>,
     pending: BTreeMap<i32, (Vec<Record>, usize)>,
     /// Records so far with neither key nor partition.
@@ -62,13 +64,25 @@ pub struct Sender<'a> {
     sent: ProgressBar,
 }
 
-impl Sender<'_> {
-    /// A producer for a topic that must exist.
-    pub fn new(mut client: Client, topic: &str) -> Result<Sender<'_>, ClientError> {
+impl<'a> Sender<'a> {
+    /// A producer for a topic that must exist. `transactional` is a transactional id and its timeout in ms.
+    pub fn new(
+        mut client: Client,
+        topic: &'a str,
+        transactional: Option<(&str, i32)>,
+    ) -> Result<Sender<'a>, ClientError> {
+        let rules = Rules::of(&mut client, topic)?;
+        let transaction =
+            transactional.map(|(id, timeout_ms)| Transaction::new(&mut client, id, timeout_ms));
+        let transaction = transaction.transpose()?;
         Ok(Sender {
-            rules: Rules::of(&mut client, topic)?,
+            rules,
             refreshed_at: Instant::now(),
-            producer: new_producer(&mut client)?,
+            producer: match &transaction {
+                Some(it) => (it.producer().id, it.producer().epoch),
+                None => new_producer(&mut client)?,
+            },
+            transaction,
             client,
             topic,
             sequences: BTreeMap::new(),
@@ -82,9 +96,12 @@ impl Sender<'_> {
         })
     }
 
-    /// Returns the number of acknowledged records.
-    pub fn finish(self) -> u64 {
-        self.sent.position()
+    /// Returns the number of acknowledged records, and the transaction that is yet to be ended.
+    pub fn finish(self) -> (u64, Option<(Transaction, Client)>) {
+        (
+            self.sent.position(),
+            self.transaction.map(|it| (it, self.client)),
+        )
     }
 
     /// Refreshes the topic's limits. Keeps the old ones if the request fails.
@@ -178,12 +195,17 @@ impl Sender<'_> {
     fn send_batch(&mut self, partition: i32, records: &[Record]) -> Result<(), ClientError> {
         let sequence = self.sequences.entry(partition).or_default();
         let (id, epoch) = self.producer;
-        let batch = records::build(records, Some((id, epoch, *sequence)));
-        let (client, topic, request) = (
-            &mut self.client,
-            self.topic,
-            produce_request(self.topic, partition, batch),
-        );
+        let mut batch = records::build(records, Some((id, epoch, *sequence)));
+        let (client, topic, mut transactional_id) = (&mut self.client, self.topic, None);
+        if let Some(transaction) = &mut self.transaction {
+            transaction.add(client, topic, partition)?;
+            batch = into_transactional(&batch, id, epoch);
+            transactional_id = Some(transaction.producer().transactional_id.clone());
+        }
+        let request = Request::Produce(ProduceRequest {
+            transactional_id,
+            ..produce_of(topic, partition, batch)
+        });
         // A retry is safe: the broker detects a duplicate by its sequence number.
         with_retries(|| match client.call_with_reconnect(&request)? {
             Response::Produce(response) => {

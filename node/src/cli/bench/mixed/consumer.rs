@@ -10,7 +10,7 @@ use crate::cli::bench::load::BenchFlags;
 use crate::client::connection::BrokerConnection;
 use crate::client::error::ClientError;
 use crate::client::records::fetch_request;
-use crate::client::topics::topic_ref;
+use crate::client::topics::{topic_ref, Isolation};
 
 /// The session epochs that open and close a session.
 const INITIAL_EPOCH: i32 = 0;
@@ -56,7 +56,11 @@ impl<'a> Fetcher<'a> {
             INITIAL_EPOCH => &self.next,
             _ => &self.changed,
         };
-        let mut request = fetch_request(topic_ref(&self.common.topic), offsets);
+        let mut request = fetch_request(
+            topic_ref(&self.common.topic),
+            offsets,
+            Isolation::ReadUncommitted,
+        );
         if let Request::Fetch(it) = &mut request {
             (it.session_id, it.session_epoch) = (self.session_id, self.session_epoch);
         }
