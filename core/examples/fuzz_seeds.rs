@@ -11,7 +11,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use seedlog_core::batch::{build_batch, BatchSpec, HEADER_LEN};
+use seedlog_core::batch::{
+    build_batch, into_transactional, AbortedRange, BatchSpec, Marker, HEADER_LEN,
+};
 use seedlog_core::format::batch_index::{BatchEntry, Owner};
 use seedlog_core::format::checkpoint::{Entry, Tombstone};
 use seedlog_core::format::frame::{Frame, JournalRecord};
@@ -21,7 +23,7 @@ use seedlog_core::image::{
     encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
     RemoveTopicRecord, TopicRecord,
 };
-use seedlog_core::log::Log;
+use seedlog_core::log::{Log, ValidatedBatch};
 
 const PARTITION: PartitionId = PartitionId {
     topic: Uuid([7; 16]),
@@ -116,6 +118,16 @@ fn entries() -> Vec<Entry> {
         log.start_at(i64::from(epoch) - 1);
         entries.push(Entry::Manifest(Box::new(log.checkpoint(1).0)));
     }
+    // An aborted transaction in a segment, and an open one.
+    let data = |id| into_transactional(&build_batch(BatchSpec::plain(70), &[(None, b"v")]), id, 0);
+    for batch in [data(0), data(1), Marker::default().to_batch(70, Some(3))] {
+        let own = ValidatedBatch::own(&batch).expect("a batch");
+        log.append(&batch, &own, (2, true), 70).expect("appended");
+    }
+    log.made_durable(log.position());
+    log.begin_write_behind(&|_| 70, (u64::MAX, 2), false, &mut 0);
+    log.job_done(log.end());
+    entries.push(Entry::Manifest(Box::new(log.checkpoint(1).0)));
     entries.extend([
         Entry::Tombstone(Tombstone {
             since: 2,
@@ -198,6 +210,12 @@ fn journals(folder: &Path) {
     };
     let owner = Owner::of(Uuid([1; 16]), partition);
     (0..3).for_each(|_| row.encode(owner, &mut rows));
+    let aborted = AbortedRange {
+        producer_id: 1,
+        first_offset: 2,
+        marker_offset: 8,
+    };
+    row.encode_with(Some(aborted), owner, &mut rows);
     write(folder, "journal", "rows", &[&[2, 3, 0], &rows]);
     // Scripts: the size, whole headers, then blocks of frames by kind.
     for kind in 0..12 {
@@ -221,6 +239,8 @@ fn main() {
     for (name, record) in records() {
         write(folder, "metadata", name, &[&encode_records(&[record])]);
     }
+    let marker = Marker::default().to_batch(70, Some(0));
+    write(folder, "records", "marker", &[&[1, 5, 7], &marker]);
     for how in 0..8 {
         write(
             folder,

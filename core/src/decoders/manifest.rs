@@ -1,4 +1,4 @@
-//! The fuzz target for entries of the checkpoint log, with their producer tables.
+//! The fuzz target for entries of the checkpoint log, with their producer tables and transactions.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
 use crate::format::checkpoint::Entry;
 use crate::ids::{PartitionId, Uuid};
-use crate::log::{Log, SequenceCheck};
+use crate::log::{AbortSearch, Log, OffsetRange, SequenceCheck};
 use crate::partition::Replica;
 
 fn log() -> Log {
@@ -46,9 +46,13 @@ pub fn manifest(input: &[u8]) {
         (again.segments(), again.producers()),
         (first.segments(), first.producers())
     );
+    assert!(again.open_transactions().eq(first.open_transactions()));
+    let (from, to) = (first.start(), first.end());
+    AbortSearch::new(OffsetRange { from, to }).advance(&first);
     let mut replica = Replica::new(first);
     replica.made_durable(again.position());
     replica.check();
+    assert!((from..=replica.high_watermark()).contains(&replica.last_stable_offset()));
     let _ = replica.committed().read(again.start(), 100, true);
     replica.committed().locate_max_timestamp(&mut 0);
 }

@@ -5,7 +5,8 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::batch::{
     check_records, complete, crc_holds, parse_bare_header, parse_header, place, put_varint,
-    take_record, verify, BatchHeader, RawRecord, RecordRules, Stamp, CRC_START, HEADER_LEN,
+    take_record, verify, AbortedRange, BatchHeader, Marker, RawRecord, RecordRules, Stamp,
+    ABORTED_OFFSETS_MAX, CRC_START, HEADER_LEN,
 };
 use crate::codec::Malformed;
 
@@ -29,12 +30,30 @@ pub fn records(input: &[u8]) {
     let whole = batch.slice(..head.size);
     assert_eq!(verify(&batch).is_ok(), crc_holds(&batch, head.size));
     walk(&head, &whole[HEADER_LEN..], time);
+    marker(&head, &whole);
     if let Ok(head) = verify(&whole) {
         let stamp = (how & 2 == 2).then_some(Stamp {
             log_append_time: how & 4 == 4,
             max_timestamp: time,
         });
         placed(&whole, &head, base, stamp);
+    }
+}
+
+/// A marker comes back from the batch that it builds, and only an abort has a range, which the batch index can hold.
+fn marker(head: &BatchHeader, batch: &[u8]) {
+    let (marker, aborted) = (
+        Marker::parse(batch),
+        AbortedRange::of(head, &batch[HEADER_LEN..]),
+    );
+    if let Some(marker) = marker {
+        let again = marker.to_batch(0, aborted.map(|it| it.first_offset));
+        assert_eq!(Marker::parse(&again), Some(marker));
+    }
+    if let Some(range) = aborted {
+        assert!(marker.is_some_and(|it| !it.is_commit));
+        let distance = range.marker_offset - range.first_offset;
+        assert!(range.first_offset >= 0 && (0..=ABORTED_OFFSETS_MAX).contains(&distance));
     }
 }
 

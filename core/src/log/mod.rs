@@ -45,7 +45,7 @@ pub use segment::{
     SegmentVerifier, Verified, SET_ASIDE,
 };
 pub use tail::TailBatch;
-pub(crate) use transactions::AbortSearch;
+pub use transactions::AbortSearch;
 pub use truncate::Committed;
 pub use validate::{precheck_batch, validate_checked, AppendError, ValidatedBatch};
 

@@ -10,7 +10,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use seedlog_core::batch::{BatchHeader, ATTRIBUTE_CONTROL, HEADER_LEN};
 use seedlog_core::codec::Malformed;
-use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Borrowed};
 
@@ -23,6 +23,7 @@ use crate::logging::escape;
 use crate::logging::writer::report_error;
 use crate::offline::check::Fault;
 use crate::offline::export::{Catalog, Partition, Source, Topic};
+use crate::offline::outcomes::Outcome;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -31,7 +32,7 @@ pub struct Export {
     /// Data directory.
     #[arg(default_value = "./seedlog-data")]
     data: PathBuf,
-    /// Export only this topic; may be repeated. The default is all topics except __consumer_offsets.
+    /// Export only this topic; may be repeated. The default is all topics except the internal ones.
     #[arg(long = "topic", short = 't', value_name = "NAME")]
     topics: Vec<String>,
     /// Export only this partition of those topics.
@@ -40,6 +41,15 @@ pub struct Export {
     /// Write one file for each topic, DIR/TOPIC.jsonl, instead of standard output. No file is overwritten.
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
+    /// read_committed leaves out the records of aborted and open transactions, and read_uncommitted exports them.
+    #[arg(
+        long,
+        alias = "isolation-level",
+        value_name = "LEVEL",
+        default_value = "read_committed"
+    )]
+    #[arg(value_parser = ["read_committed", "read_uncommitted"])]
+    isolation: String,
 }
 
 /// Runs `export`. It fails at the end if anything was unreadable.
@@ -48,6 +58,7 @@ pub fn run(options: &Export) -> Result<(), CommandError> {
     let mut exporter = Exporter {
         source,
         only_partition: options.partition,
+        is_read_committed: options.isolation == "read_committed",
         damaged_places: 0,
         escapes: options.to.is_none() && io::stdout().is_terminal(),
         bar: ProgressBar::hidden(),
@@ -112,7 +123,9 @@ impl Export {
                 let why = match is_deleted {
                     _ if !self.topics.is_empty() => return self.topics.contains(name),
                     true => "the topic was deleted",
-                    false if name == OFFSETS_TOPIC => "the topic is internal",
+                    false if name == OFFSETS_TOPIC || name == TRANSACTIONS_TOPIC => {
+                        "the topic is internal"
+                    }
                     false => return true,
                 };
                 report_error(&format!(
@@ -165,6 +178,7 @@ fn prepare_dir(dir: &Path, data: &Path, topics: &[&Topic]) -> Result<(), Command
 struct Exporter {
     source: Source,
     only_partition: Option<u32>,
+    is_read_committed: bool,
     damaged_places: usize,
     /// The records go to a terminal.
     escapes: bool,
@@ -229,53 +243,66 @@ impl Exporter {
         partition: &Partition,
         out: &mut impl Write,
     ) -> io::Result<u64> {
-        let (mut count, mut uncommitted, mut odd_names) = (0, 0, 0);
-        let mut malformed = Vec::new();
-        let faults = self.source.each_batch(partition, |header, batch| {
-            let mut written = Ok(());
-            let decoded = each_record(header, &batch, |record| {
-                if record.offset < partition.start || written.is_err() {
-                    return;
+        let mut tally = Tally::default();
+        let faults = self
+            .source
+            .each_batch(partition, |header, batch, outcome| {
+                self.bar.inc(header.record_count as u64);
+                if outcome != Outcome::Committed && self.is_read_committed {
+                    tally.leave_out(header, outcome);
+                    return Ok(());
                 }
-                count += 1;
-                uncommitted += u64::from(record.offset >= partition.high_watermark);
-                odd_names += u64::from(
-                    record
-                        .headers
-                        .iter()
-                        .any(|it| str::from_utf8(it.0).is_err()),
-                );
-                let line = record_json::line_with_topic(Some(topic), index as i32, &record);
-                written = writeln!(
-                    out,
-                    "{}",
-                    if self.escapes {
+                let mut written = Ok(());
+                let decoded = each_record(header, &batch, |record| {
+                    if record.offset < partition.start || written.is_err() {
+                        return;
+                    }
+                    tally.add(&record, partition);
+                    let line = record_json::line_with_topic(Some(topic), index as i32, &record);
+                    let line = if self.escapes {
                         escape::json(&line)
                     } else {
                         line
-                    }
-                );
-            });
-            if let Err(Malformed(reason)) = decoded {
-                Fault::add(
-                    &mut malformed,
-                    header.base_offset,
-                    header.next_offset(),
-                    reason,
-                );
-            }
-            self.bar.inc(header.record_count as u64);
-            written
-        })?;
+                    };
+                    written = writeln!(out, "{line}");
+                });
+                if let Err(Malformed(reason)) = decoded {
+                    tally.add_fault(header, reason);
+                }
+                written
+            })?;
         let name = format!("{topic}/{index}");
-        for Fault { from, to, reason } in faults.into_iter().chain(malformed) {
+        for Fault { from, to, reason } in faults.iter().chain(&tally.faults) {
             self.damage(&format!("{name}, offsets {from} to {}: {reason}", to - 1));
         }
+        self.note_doubts(&name, partition, &tally);
+        Ok(tally.records)
+    }
+
+    fn note_doubts(&self, name: &str, partition: &Partition, tally: &Tally) {
+        let Tally {
+            uncommitted,
+            odd_names,
+            aborted,
+            open,
+            ..
+        } = *tally;
         if uncommitted > 0 {
             self.note(&format!(
                 "{name}: {uncommitted} records from offset {} on lie above the stored high watermark; they are \
                  exported, but may never have been acknowledged",
                 partition.high_watermark.max(partition.start)
+            ));
+        }
+        if aborted > 0 {
+            self.note(&format!(
+                "{name}: {aborted} records of aborted transactions are left out"
+            ));
+        }
+        if open > 0 {
+            self.note(&format!(
+                "{name}: {open} records of open transactions are left out, although their producers may have \
+                 committed; --isolation read_uncommitted exports them"
             ));
         }
         if partition.is_out_of_sync {
@@ -289,7 +316,50 @@ impl Exporter {
                 "{name}: {odd_names} records have a header name that is not UTF-8; its bad bytes became U+FFFD"
             ));
         }
-        Ok(count)
+    }
+}
+
+/// Counts the records of one partition.
+#[derive(Default)]
+struct Tally {
+    /// The exported ones. `uncommitted` and `odd_names` are among them.
+    records: u64,
+    uncommitted: u64,
+    odd_names: u64,
+    aborted: u64,
+    open: u64,
+    /// The intact batches that could not be exported.
+    faults: Vec<Fault>,
+}
+
+impl Tally {
+    fn add(&mut self, record: &Borrowed, partition: &Partition) {
+        let mut names = record.headers.iter().map(|it| str::from_utf8(it.0));
+        self.records += 1;
+        self.uncommitted += u64::from(record.offset >= partition.high_watermark);
+        self.odd_names += u64::from(names.any(|it| it.is_err()));
+    }
+
+    fn add_fault(&mut self, header: &BatchHeader, reason: &str) {
+        Fault::add(
+            &mut self.faults,
+            header.base_offset,
+            header.next_offset(),
+            reason,
+        );
+    }
+
+    fn leave_out(&mut self, header: &BatchHeader, outcome: Outcome) {
+        match outcome {
+            Outcome::Committed => {}
+            Outcome::Aborted => self.aborted += header.record_count as u64,
+            Outcome::Open => self.open += header.record_count as u64,
+            Outcome::Unreadable => self.add_fault(
+                header,
+                "the batch index that tells their transaction's outcome cannot be read; --isolation \
+                 read_uncommitted exports them",
+            ),
+        }
     }
 }
 

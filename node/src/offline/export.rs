@@ -16,6 +16,7 @@ use crate::disk::data_dir::{DataDir, Format};
 use crate::offline::check::offline_broker::OfflineBroker;
 use crate::offline::check::{metadata, old_format, replicas, CheckError, Fault, Refusal};
 use crate::offline::format2;
+use crate::offline::outcomes::{Outcome, Outcomes};
 
 /// A topic, and those of its partitions that the directory holds.
 #[derive(Debug, Default)]
@@ -75,16 +76,28 @@ impl Source {
         Ok((Source { data_dir, logs }, catalog))
     }
 
-    /// Passes each intact batch of a partition to `take`, and returns the ranges that cannot be read.
+    /// Passes each intact batch of a partition to `take`, with what became of its transaction. Returns the ranges that
+    /// cannot be read.
     pub fn each_batch<E>(
         &mut self,
         partition: &Partition,
-        take: impl FnMut(&BatchHeader, Bytes) -> Result<(), E>,
+        mut take: impl FnMut(&BatchHeader, Bytes, Outcome) -> Result<(), E>,
     ) -> Result<Vec<Fault>, E> {
         let id = &partition.id;
         match &mut self.logs {
-            Logs::Current(broker, logs) => replicas::each_batch(&logs[id], &mut broker.disk, take),
-            Logs::Format2(logs) => old_format::each_batch(&self.data_dir.path, &logs[id], take),
+            Logs::Current(broker, logs) => {
+                let mut outcomes = Outcomes::new(&logs[id]);
+                replicas::each_batch_with_disk(
+                    &logs[id],
+                    &mut broker.disk,
+                    |header, batch, disk| take(header, batch, outcomes.of(header, disk)),
+                )
+            }
+            Logs::Format2(logs) => {
+                old_format::each_batch(&self.data_dir.path, &logs[id], |header, batch| {
+                    take(header, batch, Outcome::Committed)
+                })
+            }
         }
     }
 

@@ -6,4 +6,5 @@ pub mod export;
 pub mod format2;
 pub mod inspect;
 pub mod migration;
+pub mod outcomes;
 pub mod recovery;

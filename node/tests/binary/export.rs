@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Output;
 
 use seedlog_core::api::*;
+use seedlog_core::batch::{build_batch, into_transactional, BatchSpec};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 use serde_json::{json, Value};
@@ -76,7 +77,18 @@ fn odd_records() -> Vec<Record> {
 }
 
 fn send_batch(broker: &Broker, topic: &str, index: i32, batch: bytes::Bytes) {
+    send_as(broker, None, topic, index, batch);
+}
+
+fn send_as(
+    broker: &Broker,
+    transactional_id: Option<String>,
+    topic: &str,
+    index: i32,
+    batch: bytes::Bytes,
+) {
     let request = Request::Produce(ProduceRequest {
+        transactional_id,
         acks: -1,
         timeout_ms: 30_000,
         zstd_allowed: true,
@@ -96,6 +108,134 @@ fn send_batch(broker: &Broker, topic: &str, index: i32, batch: bytes::Bytes) {
         panic!("another response");
     };
     assert_eq!(response.topics[0].partitions[0].error, ErrorCode::None);
+}
+
+/// A transactional producer of partition 0 of the topic `t`, in the protocol of KIP-890.
+struct Transactional<'a> {
+    broker: &'a Broker,
+    name: String,
+    id: i64,
+    epoch: i16,
+}
+
+impl Transactional<'_> {
+    fn new<'a>(broker: &'a Broker, name: &str) -> Transactional<'a> {
+        let find = Request::FindCoordinator(FindCoordinatorRequest {
+            key_type: 1,
+            keys: vec![name.into()],
+            ..Default::default()
+        });
+        let init = Request::InitProducerId(InitProducerIdRequest {
+            transactional_id: Some(name.into()),
+            transaction_timeout_ms: 600_000,
+            ..Default::default()
+        });
+        let mut given = InitProducerIdResponse::default();
+        let ask = || {
+            call(broker, &find);
+            if let Response::InitProducerId(response) = call(broker, &init) {
+                given = response;
+            }
+            given.error.name().into()
+        };
+        until(ask, |error| error == ErrorCode::None.name());
+        Transactional {
+            broker,
+            name: name.into(),
+            id: given.producer_id,
+            epoch: given.producer_epoch,
+        }
+    }
+
+    /// Sends the only record of a transaction.
+    fn send(&self, value: &str) {
+        let spec = BatchSpec {
+            base_sequence: 0,
+            ..BatchSpec::plain(1)
+        };
+        let batch = build_batch(spec, &[(None, value.as_bytes())]);
+        let batch = into_transactional(&batch, self.id, self.epoch);
+        send_as(self.broker, Some(self.name.clone()), "t", 0, batch);
+    }
+
+    fn end(&mut self, committed: bool) {
+        let request = Request::EndTxn(EndTxnRequest {
+            transactional_id: self.name.clone(),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            committed,
+            ..Default::default()
+        });
+        let Response::EndTxn(response) = call(self.broker, &request) else {
+            panic!("another response");
+        };
+        assert_eq!(response.error, ErrorCode::None);
+        self.epoch = response.producer_epoch;
+    }
+}
+
+#[test]
+fn aborted_and_open_transactions_are_left_out_unless_they_are_asked_for() {
+    let data = scratch_dir("export-transactions").join("data");
+    let mut broker = start(&data);
+    client(&broker, &words("topic create t -p 1 -c segment.ms=1"));
+    let mut producer = Transactional::new(&broker, "p");
+    // Each send waits for the marker before it, so the records have the offsets 0, 2, 4 and 6.
+    for (value, committed) in [("0", true), ("2", false), ("4", true)] {
+        producer.send(value);
+        producer.end(committed);
+    }
+    producer.send("6");
+    let segments = || {
+        // The broker creates the directories with the first segment.
+        let entries = |dir| {
+            fs::read_dir(dir)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|it| it.path())
+        };
+        let paths = entries(data.join("topics")).flat_map(entries);
+        let is_segment = |it: &str| it.contains("/t-0.") && it.ends_with(".log");
+        Vec::from_iter(paths.filter(|it| is_segment(&it.to_string_lossy())))
+    };
+    let inspected = || {
+        let inspect = |path| output_of(seedlog().args(["inspect", "segment"]).arg(path)).stdout;
+        String::from_utf8_lossy(&Vec::from_iter(segments().iter().flat_map(inspect))).into_owned()
+    };
+    let shown = until(inspected, |it| it.contains("offsets=6..6"));
+    assert!(
+        shown.contains(" control marker=commit coordinator-epoch="),
+        "{shown}"
+    );
+    assert!(shown.contains(" first-offset=2 crc=ok"), "{shown}");
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+
+    assert!(output_of(seedlog().arg("check").arg(&data))
+        .status
+        .success());
+    let (records, notes) = exported(&data, "");
+    assert_eq!(numbers(&records), [0, 4]);
+    for note in [
+        "t/0: 1 records of aborted transactions are left out",
+        "t/0: 1 records of open transactions are left out",
+        "__transaction_state: left out",
+    ] {
+        assert!(notes.contains(note), "{notes}");
+    }
+    let (records, _) = exported(&data, "--isolation read_uncommitted");
+    assert_eq!(numbers(&records), [0, 2, 4, 6]);
+
+    // Without the index entry of the abort, its record must not pass for committed.
+    for index in segments().iter().map(|it| it.with_extension("seal")) {
+        let mut entries = fs::read(&index).expect("an index");
+        let aborts = entries.chunks_mut(49).filter(|it| it[0] == 2);
+        aborts.for_each(|entry| entry[30] ^= 1);
+        fs::write(index, entries).expect("written");
+    }
+    let out = export(&data, "");
+    assert!(!numbers(&parsed(&out.stdout)).contains(&2));
+    assert!(failed(&out).contains("offsets 2 to 2: the batch index that tells"));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::log::{ColdRead, Log, OffsetRange};
 
 /// A search in progress. Its result is valid unless a segment was swapped or the log start has passed the range.
 #[derive(Clone, Debug)]
-pub(crate) struct AbortSearch {
+pub struct AbortSearch {
     /// The markers below this offset have been searched, or lie before the range.
     next: i64,
     /// The end of the range.
@@ -18,7 +18,7 @@ pub(crate) struct AbortSearch {
 }
 
 impl AbortSearch {
-    /// A search for a range below the last stable offset.
+    /// A search for the transactions that overlap this range, and whose abort marker is in the log.
     pub fn new(range: OffsetRange) -> AbortSearch {
         AbortSearch {
             next: range.from,

@@ -9,7 +9,7 @@
 mod aborted;
 mod table;
 
-pub(crate) use aborted::AbortSearch;
+pub use aborted::AbortSearch;
 pub(super) use table::Transactions;
 
 use super::validate::refused_by_log;

@@ -19,16 +19,25 @@ pub fn each_batch<E>(
     disk: &mut Overlay,
     mut take: impl FnMut(&BatchHeader, Bytes) -> Result<(), E>,
 ) -> Result<Vec<Fault>, E> {
-    let mut take = |batch: Bytes| {
+    each_batch_with_disk(log, disk, |header, batch, _| take(header, batch))
+}
+
+/// [`each_batch`] for a `take` that reads the disk too.
+pub fn each_batch_with_disk<E>(
+    log: &Log,
+    disk: &mut Overlay,
+    mut take: impl FnMut(&BatchHeader, Bytes, &mut Overlay) -> Result<(), E>,
+) -> Result<Vec<Fault>, E> {
+    let mut take = |batch: Bytes, disk: &mut Overlay| {
         let header = parse_bare_header(&batch).expect("the core has verified the batch");
-        take(&header, batch)
+        take(&header, batch, disk)
     };
     let mut faults: Vec<Fault> = Vec::new();
     let mut walk = SegmentVerifier::new(log.start(), READ_BYTES as u64);
     while let Some(read) = walk.next_read(log) {
         match walk.read_done(log, &read, disk.execute(&read.request())) {
             Verified::Nothing => {}
-            Verified::Whole(_, batches) => batches.into_iter().try_for_each(&mut take)?,
+            Verified::Whole(_, batches) => batches.into_iter().try_for_each(|it| take(it, disk))?,
             Verified::Faulty(range) => {
                 walk.skip_to(range.to);
                 Fault::add(&mut faults, range.from, range.to, read.file());
@@ -36,7 +45,7 @@ pub fn each_batch<E>(
         }
     }
     let mut tail = log.tail().iter().filter(|it| it.row.next > walk.offset());
-    tail.try_for_each(|it| take(it.pieces.concat().into()))?;
+    tail.try_for_each(|it| take(it.pieces.concat().into(), disk))?;
     Ok(faults)
 }
 

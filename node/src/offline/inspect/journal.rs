@@ -15,7 +15,7 @@ use seedlog_core::format::ring::{
     BlockHeader, BLOCK_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
 
-use super::segment::describe_batch;
+use super::segment::{describe_batch, describe_marker};
 
 /// Prints the journal. Returns the number of damaged places among the blocks that are still needed.
 pub fn show(file: &File, all: bool) -> io::Result<u64> {
@@ -121,7 +121,10 @@ fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
             JournalRecord::Batch {
                 committed, batch, ..
             } => match batch::verify(&batch) {
-                Ok(header) => format!("Batch {} committed={committed}", describe_batch(&header)),
+                Ok(header) => {
+                    let text = describe_batch(&header) + &describe_marker(&header, &batch);
+                    format!("Batch {text} committed={committed}")
+                }
                 Err(why) => return writeln!(out, "  DAMAGED batch: {why:?}").map(|()| false),
             },
             JournalRecord::Extent {

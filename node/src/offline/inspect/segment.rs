@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use seedlog_core::batch::{self, BatchHeader, HEADER_LEN};
+use seedlog_core::batch::{self, AbortedRange, BatchHeader, Marker, HEADER_LEN};
 use seedlog_core::group;
 use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::work::plain;
@@ -43,7 +43,9 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
         };
         let holds = batch::crc_holds(&bytes, header.size);
         let verdict = if holds { "ok" } else { "BAD" };
-        writeln!(out, "at={at}  {} crc={verdict}", describe_batch(&header))?;
+        let text = describe_batch(&header) + &describe_marker(&header, &bytes);
+        writeln!(out, "at={at}  {text} crc={verdict}")?;
+        let of_groups = of_groups && !header.is_control();
         damaged += u64::from(!holds);
         if holds && with_records && header.record_count > 0 {
             let inside = plain(
@@ -120,6 +122,22 @@ pub fn describe_batch(header: &BatchHeader) -> String {
     let flags = FLAGS.iter().filter(|(bit, _)| header.attributes & bit != 0);
     text.extend(flags.map(|(_, name)| *name));
     text
+}
+
+/// Formats the outcome in a whole batch that is a marker. It is empty for any other batch.
+pub(super) fn describe_marker(header: &BatchHeader, batch: &[u8]) -> String {
+    let Some(marker) = Marker::parse(batch) else {
+        return String::new();
+    };
+    let outcome = if marker.is_commit { "commit" } else { "abort" };
+    let aborted = AbortedRange::of(header, &batch[HEADER_LEN..]);
+    let first = aborted.map_or(String::new(), |it| {
+        format!(" first-offset={}", it.first_offset)
+    });
+    format!(
+        " marker={outcome} coordinator-epoch={}{first}",
+        marker.coordinator_epoch
+    )
 }
 
 fn record_line(record: &Record, of_groups: bool) -> String {
