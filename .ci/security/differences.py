@@ -16,6 +16,9 @@ class Known(NamedTuple):
 
 
 KNOWN = [
+    Known("Seedlog gives a refused producer's error also to the absent topics of its offsets",
+          r"TxnOffsetCommit v4 \S+", r"admin|transaction\.Write_group\.Read_topic\.Read",
+          r"Kafka .*-absent]\.partitions\[0]\.errorCode=3|Seedlog .*-absent]\.partitions\[0]\.errorCode=49"),
     Known("Seedlog reports no authorized operations for an absent topic",
           "DescribeTopicPartitions v0 names", ".*",
           r"Kafka .*-absent]\.topicAuthorizedOperations=\d+|Seedlog .*-absent]\.topicAuthorizedOperations=-2147483648"),
