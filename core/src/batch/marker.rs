@@ -126,6 +126,16 @@ impl AbortedRange {
 }
 
 impl BatchHeader {
+    /// Whether it belongs to a transaction. A marker does too.
+    pub fn is_transactional(&self) -> bool {
+        self.attributes & ATTRIBUTE_TRANSACTIONAL != 0
+    }
+
+    /// Whether it is a control batch, such as a [`Marker`].
+    pub fn is_control(&self) -> bool {
+        self.attributes & ATTRIBUTE_CONTROL != 0
+    }
+
     /// Whether it is an abort marker that ended a transaction. Only such a marker has this size.
     pub(crate) fn aborts_transaction(&self) -> bool {
         self.is_control() && self.size == ABORTING_MARKER_LEN

@@ -90,16 +90,6 @@ impl BatchHeader {
         self.producer_id >= 0
     }
 
-    /// Whether it belongs to a transaction. A marker does too.
-    pub fn is_transactional(&self) -> bool {
-        self.attributes & ATTRIBUTE_TRANSACTIONAL != 0
-    }
-
-    /// Whether it is a control batch, such as a [`Marker`].
-    pub fn is_control(&self) -> bool {
-        self.attributes & ATTRIBUTE_CONTROL != 0
-    }
-
     /// The largest timestamp of the records that a consumer gets from it, or -1 if there are none. A marker, and a
     /// batch that compaction has emptied, have a `max_timestamp` that no lookup may aim at.
     pub(crate) fn max_record_timestamp(&self) -> i64 {

@@ -12,8 +12,6 @@ mod isolation;
 mod pending;
 mod produce;
 mod query;
-#[cfg(all(test, feature = "work", feature = "planted"))]
-mod tests;
 mod transactions;
 
 pub use group_events::{send_coordinator_response, send_group_event};

@@ -15,6 +15,8 @@ mod peers;
 mod quorum;
 mod requests;
 mod settle;
+#[cfg(all(test, feature = "work", feature = "planted"))]
+mod tests;
 mod transactions;
 
 pub use crate::broker::{standalone_local_store, LOCAL_STORE, OTHER_VOTERS};

@@ -2,6 +2,8 @@
 //!
 //! A batch that fails verification is reported as a storage error. It is never skipped.
 
+use bytes::Bytes;
+
 use super::aborted::transactional_range;
 use super::records::fetched;
 use crate::api::PartitionFetched;
@@ -103,22 +105,37 @@ impl Requests {
             self.start_read(turn, DiskRead { read, ..pending });
             return None;
         };
-        let rows = match &pending.read {
+        match &pending.read {
             ColdRead::Rows { page, wanted, .. }
                 if replica
                     .log_mut()
                     .cache_index_page(page, *wanted, &bytes, turn.now.mono) =>
             {
                 self.read_again(turn, pending, replica);
-                return None;
+                None
             }
-            ColdRead::Rows { .. } => return self.faulty(turn, pending, replica),
-            ColdRead::Data { rows, .. } => rows,
+            ColdRead::Rows { .. } | ColdRead::Data { .. } => {
+                self.serve_batches(turn, pending, &bytes, replica)
+            }
+        }
+    }
+
+    /// Verifies the bytes of a read as batches, and serves them. Returns the same as [`Requests::read_done`].
+    fn serve_batches(
+        &mut self,
+        turn: &mut Turn,
+        pending: DiskRead,
+        bytes: &Bytes,
+        replica: &Replica,
+    ) -> Option<(OffsetRange, bool)> {
+        // An index page comes here only if it is damaged.
+        let ColdRead::Data { rows, .. } = &pending.read else {
+            return self.faulty(turn, pending, replica);
         };
         let log = replica.log();
-        let good = log.verify_batches(rows, &bytes);
+        let good = log.verify_batches(rows, bytes);
         let good = if planted!(turn, IgnoreIdentityChecksum) {
-            batches_ignoring_identity(rows, &bytes)
+            batches_ignoring_identity(rows, bytes)
         } else {
             good
         };

@@ -36,11 +36,11 @@ pub const PEER: NodeId = NodeId(1);
 
 /// What a turn borrows.
 pub struct Context {
-    pub now: Now,
-    pub config: Config,
-    pub image: Image,
-    pub out: Effects,
-    pub mailbox: VecDeque<ShardMessage>,
+    pub(super) now: Now,
+    pub(super) config: Config,
+    pub(super) image: Image,
+    pub(super) out: Effects,
+    pub(super) mailbox: VecDeque<ShardMessage>,
     next_op: u64,
 }
 
@@ -59,13 +59,13 @@ impl Context {
 }
 
 pub struct Broker {
-    pub context: Context,
-    pub storage: Storage,
-    pub requests: Requests,
-    pub disk: Disk,
-    pub topic: TopicConfig,
+    pub(super) context: Context,
+    pub(super) storage: Storage,
+    pub(super) requests: Requests,
+    pub(super) disk: Disk,
+    pub(super) topic: TopicConfig,
     /// The events since the test began.
-    pub events: Vec<ShardEvent>,
+    pub(super) events: Vec<ShardEvent>,
 }
 
 impl Broker {
