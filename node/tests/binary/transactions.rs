@@ -96,8 +96,11 @@ fn an_import_is_committed_whole_or_not_at_all() {
     bad_line.write("no separator");
     bad_line.assert_aborted(1, "line 2 of the input");
     // Ctrl-C ends the writer of the pipe too, so the input seems complete.
-    let interrupted = Import::begin(&broker, "x", "interrupted");
+    let mut interrupted = Import::begin(&broker, "x", "interrupted");
+    suspend(&interrupted.process);
+    drop(interrupted.process.stdin.take());
     send_to(&interrupted.process, "-INT");
+    send_to(&interrupted.process, "-CONT");
     interrupted.assert_aborted(130, "stopped before the end");
     let replaced = Import::begin(&broker, "x", "replaced");
     client_with(&broker, &words("produce t --transactional-id x"), b"a\nb\n");
@@ -279,7 +282,7 @@ fn an_import_outlives_its_leader_and_its_coordinator() {
         succeeds(&three, &format!("cluster elect {topic}"));
         wait_for_output(&three, &format!("cluster status --why {topic}"), "leader=1");
     }
-    let mut import = Import::begin(&one, "x", "first");
+    let mut import = Import::begin(&three, "x", "first");
     stop(&mut one, "-KILL");
     import.write("second");
     assert_eq!(import.end(), (Some(0), "2 records committed\n".into()));

@@ -114,10 +114,11 @@ pub fn abort(
         Verdict::Hanging => transactions::write_abort_marker(client, key, producer)?,
         Verdict::Ended => return Err(not_open()),
         Verdict::Coordinated(it) => {
+            // Any client may choose an id, so it must not be part of a command that the user pastes into a shell.
             let id = escape::name(&it.transactional_id);
             return Err(CommandError::failed(format!(
-                "the transaction does not hang: its coordinator has it in the state {}; abort it in all its \
-                 partitions with `seedlog txn abort {id}`",
+                "the transaction does not hang: it has the transactional id {id} and the state {}; abort it in all \
+                 its partitions with `seedlog txn abort ID`",
                 it.state
             )));
         }
