@@ -137,9 +137,25 @@ impl Storage {
     }
 
     /// Whether the journal has space for a batch that a broker has built or accepted. A marker may use the reserve.
-    pub(super) fn has_space_for_batch(&self, batch: &[u8]) -> bool {
+    fn has_space_for_batch(&self, batch: &[u8]) -> bool {
         self.has_space_for(batch.len(), false)
             || (Marker::parse(batch).is_some() && self.admin_space(false).is_some())
+    }
+
+    /// Whether a follower has space for its leader's batch. All of `__transaction_state` may use the reserve, because
+    /// replicas tend to fill their disks together, and an outcome needs min ISR.
+    pub(super) fn has_space_to_follow(&self, turn: &Turn, id: PartitionId, batch: &[u8]) -> bool {
+        let is_of_coordinator = || {
+            turn.image
+                .transactions_topic()
+                .is_some_and(|it| it.0 == id.topic)
+        };
+        self.has_space_for_batch(batch)
+            || (is_of_coordinator() && self.has_reserve_for(batch.len()))
+    }
+
+    fn has_reserve_for(&self, bytes: usize) -> bool {
+        self.admin_space(false) >= Some(bytes as u64)
     }
 
     /// [`Storage::is_too_much_to_carry`], except for a marker that ends a transaction. The number of those is bounded.
@@ -262,8 +278,7 @@ impl Storage {
         batches: &[Bytes],
     ) -> Result<(), ErrorCode> {
         let bytes: usize = batches.iter().map(Bytes::len).sum();
-        let fits =
-            self.has_space_for(bytes, false) || self.admin_space(false) >= Some(bytes as u64);
+        let fits = self.has_space_for(bytes, false) || self.has_reserve_for(bytes);
         if !fits || self.replica(id).is_some_and(Replica::is_under_min_isr) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }

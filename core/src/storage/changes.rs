@@ -156,7 +156,7 @@ impl Storage {
         after: i64,
         batch: &Bytes,
     ) -> Result<(), ErrorCode> {
-        if !self.has_space_for_batch(batch) || self.is_too_much_to_take(turn, id, batch) {
+        if !self.has_space_to_follow(turn, id, batch) || self.is_too_much_to_take(turn, id, batch) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());

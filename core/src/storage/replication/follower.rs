@@ -120,7 +120,7 @@ impl FetchedBatches {
     fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
         let id = self.response.position.id;
         while let Some((base, batch)) = self.batches.front() {
-            if !storage.has_space_for_batch(batch) {
+            if !storage.has_space_to_follow(turn, id, batch) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
                 return Err(if fits {
                     Stall::NoSpace

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 use seedlog_core::batch::{self, AbortedRange, BatchHeader, Marker, HEADER_LEN};
-use seedlog_core::group;
-use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_core::work::plain;
+use seedlog_core::{group, transaction};
 use seedlog_net::records::{self, Record};
 
 use crate::client::records::DECOMPRESSED_BYTES_MAX;
@@ -25,7 +25,7 @@ const FLAGS: [(i16, &str); 4] = [
 /// Prints the segment. Returns the number of damaged places.
 pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    let (len, of_groups) = (file.metadata()?.len(), is_of_groups(path));
+    let (len, topic) = (file.metadata()?.len(), topic_of(path));
     let (mut at, mut batches, mut count, mut damaged) = (0, 0, 0, 0);
     while at < len {
         let (header, bytes) = match batch_at(file, at, len - at)? {
@@ -45,7 +45,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
         let verdict = if holds { "ok" } else { "BAD" };
         let text = describe_batch(&header) + &describe_marker(&header, &bytes);
         writeln!(out, "at={at}  {text} crc={verdict}")?;
-        let of_groups = of_groups && !header.is_control();
+        let topic = topic.as_deref().filter(|_| !header.is_control());
         damaged += u64::from(!holds);
         if holds && with_records && header.record_count > 0 {
             let inside = plain(
@@ -56,7 +56,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
             .ok();
             match inside.and_then(|it| records::read(&header, it).ok()) {
                 Some(records) => (records.iter())
-                    .try_for_each(|it| writeln!(out, "  {}", record_line(it, of_groups)))?,
+                    .try_for_each(|it| writeln!(out, "  {}", record_line(it, topic)))?,
                 None => {
                     writeln!(out, "  DAMAGED: its records cannot be read")?;
                     damaged += 1;
@@ -73,11 +73,11 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
     out.flush().map(|()| damaged)
 }
 
-/// Whether the file is in a partition directory of `__consumer_offsets`. Those are named NAME-INDEX.ID.
-fn is_of_groups(path: &Path) -> bool {
-    let path = path.canonicalize().unwrap_or_default();
-    let dir = path.parent().and_then(Path::file_name).unwrap_or_default();
-    (dir.to_string_lossy().rsplit_once('-')).is_some_and(|(name, _)| name == OFFSETS_TOPIC)
+/// The topic of the partition directory that the file is in. Those are named NAME-INDEX.ID.
+fn topic_of(path: &Path) -> Option<String> {
+    let path = path.canonicalize().ok()?;
+    let dir = path.parent()?.file_name()?.to_string_lossy();
+    dir.rsplit_once('-').map(|(name, _)| name.into())
 }
 
 fn batch_at(
@@ -140,14 +140,29 @@ pub(super) fn describe_marker(header: &BatchHeader, batch: &[u8]) -> String {
     )
 }
 
-fn record_line(record: &Record, of_groups: bool) -> String {
+/// Formats a record of a coordinator's topic.
+fn decoded(topic: &str, key: &[u8], value: Option<&[u8]>) -> Option<String> {
+    match topic {
+        OFFSETS_TOPIC => {
+            let group::Record { group, change } = group::Record::decode(key, value).ok()?;
+            Some(format!("group={group:?} {change:?}"))
+        }
+        TRANSACTIONS_TOPIC => {
+            let transaction::Record { id, value } = transaction::Record::decode(key, value).ok()?;
+            Some(format!("transactional-id={id:?} {value:?}"))
+        }
+        _ => None,
+    }
+}
+
+fn record_line(record: &Record, topic: Option<&str>) -> String {
     let (key, value) = (record.key.as_deref(), record.value.as_deref());
     let mut text = format!("{}  time={}", record.offset, record.timestamp);
-    let decoded = key
-        .filter(|_| of_groups)
-        .map(|key| group::Record::decode(key, value));
-    if let Some(Ok(group::Record { group, change })) = decoded {
-        return format!("{text} group={group:?} {change:?}");
+    if let Some(fields) = topic
+        .zip(key)
+        .and_then(|(topic, key)| decoded(topic, key, value))
+    {
+        return format!("{text} {fields}");
     }
     let shown = |bytes: Option<&[u8]>| {
         bytes.map_or("null".into(), |it| format!("\"{}\"", it.escape_ascii()))
