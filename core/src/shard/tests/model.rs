@@ -105,7 +105,7 @@ impl History {
             let limits = &mut broker.context.config.limits;
             limits.through_bytes = u64::from(seed / 4 % 2);
             limits.row_bytes = [1, 1 << 20][usize::from(seed / 8 % 2)];
-            limits.key_bytes = [64, 1 << 20][usize::from(seed % 3 > 0)];
+            limits.key_bytes = [64, 1 << 20][usize::from(!seed.is_multiple_of(3))];
             broker.restart();
             broker
         });

@@ -67,7 +67,7 @@ impl Transaction {
         self,
         client: &mut Client,
         sent: Result<(), CommandError>,
-    ) -> Result<(), Uncommitted> {
+    ) -> Result<(), Box<Uncommitted>> {
         let cause = match sent.map(|()| self.has_begun.then(|| self.producer.end(client, true))) {
             Ok(None | Some(Ok(()))) => return Ok(()),
             Ok(Some(Err(EndError::InDoubt(cause)))) => {
@@ -76,18 +76,18 @@ impl Transaction {
                     "the commit may have taken effect: it has if `seedlog txn describe {id}` shows \
                      PrepareCommit or CompleteCommit"
                 );
-                return Err(Uncommitted {
+                return Err(Box::new(Uncommitted {
                     error: CommandError::from(cause).with_outcome(outcome),
                     is_in_doubt: true,
-                });
+                }));
             }
             Ok(Some(Err(EndError::Refused(cause)))) => cause.into(),
             Err(cause) => cause,
         };
-        Err(Uncommitted {
+        Err(Box::new(Uncommitted {
             error: cause.with_outcome(self.abort(client)),
             is_in_doubt: false,
-        })
+        }))
     }
 
     /// Aborts, so that readers need not wait for the timeout. Returns the outcome for the user.
