@@ -151,7 +151,8 @@ impl Producer {
 
     /// Records a batch that was appended at this wall time.
     pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
-        if header.is_transactional() && header.base_sequence < 0 {
+        // Compaction clears the transactional bit of such a batch.
+        if header.base_sequence < 0 {
             return self.record_unsequenced(header, now_ms);
         }
         if self.epoch != header.producer_epoch || self.window.last().is_some_and(|it| it.is_empty())
