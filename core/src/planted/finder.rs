@@ -16,4 +16,6 @@ pub enum Finder {
     Test(&'static str),
     /// The scenario at this path. `cargo test` runs it with and without the bug.
     Scenario(&'static str),
+    /// A seed of a cluster with transactions: `seedlog-sim cluster --planted`.
+    TransactionSeeds,
 }

@@ -377,19 +377,19 @@ bugs! {
     QuotaOfEachShard = 911, [ClusterSeeds], "The shards of a broker do not tell each other of a quota's use.";
     GrantOutlivesAcls = 912, [ClusterSeeds], "A connection keeps the rights that it has been given when the ACLs change.";
     // Transactions.
-    EndTxnFromAnyConnection = 920, [ClusterSeeds, Test("a_late_end_on_a_replaced_connection_is_refused")], "The coordinator takes an EndTxn from a connection that its producer has replaced (KAFKA-17754).";
-    BatchOpensWithoutGrant = 921, [ClusterSeeds, Test("a_batch_for_a_partition_that_was_not_added_is_refused")], "A batch opens a transaction without the coordinator's grant (KIP-890).";
-    GrantOutlivesMarker = 922, [ClusterSeeds], "A leader accepts a grant that arrives after its transaction's marker (KAFKA-14884).";
-    MarkerStampIgnored = 923, [ClusterSeeds], "A late marker ends the producer's next transaction (KAFKA-19446).";
-    RepeatedMarkerRefused = 924, [ClusterSeeds, Test("a_transaction_without_batches_completes")], "A leader does not confirm a marker that finds nothing open (KAFKA-19999).";
-    EarlierMarkedCounts = 925, [ClusterSeeds], "The confirmation of an earlier transaction's marker counts for the current one (KAFKA-16352).";
-    LastEpochIssued = 926, [ClusterSeeds, Test("no_id_and_epoch_is_issued_twice")], "A client gets the highest epoch, which nothing can fence (KAFKA-19367).";
-    AddAnsweredBeforeCommit = 927, [ClusterSeeds, Test("an_add_is_answered_only_when_it_is_durable")], "The coordinator answers and grants an add before its record is committed.";
-    DuplicateOfAbortedBatch = 928, [Test("a_retry_is_never_acknowledged_with_an_aborted_offset")], "A retry of an aborted batch is acknowledged with the aborted offset.";
-    ColdReadEndsAtWatermark = 929, [Test("a_cold_read_ends_at_the_last_stable_offset")], "A read_committed fetch that had to load an index page reads up to the high watermark.";
-    AbortsFromTailOnly = 930, [Test("a_fetch_lists_the_aborts_of_later_segments")], "Aborted transactions are found only while their marker is in the tail.";
-    MarkerKeyLookedUp = 931, [Test("a_record_with_a_markers_key_does_not_replace_the_marker")], "Compaction removes a marker because a later record has the same key.";
-    CompactionPassesStableOffset = 932, [Test("compaction_ends_at_the_last_stable_offset")], "Compaction takes the batches of an open transaction for committed.";
-    MarkerGoesBeforeAllCleaned = 933, [Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
-    PendingOffsetWinsByMarker = 934, [ClusterSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
+    EndTxnFromAnyConnection = 920, [TransactionSeeds, Test("a_late_end_on_a_replaced_connection_is_refused")], "The coordinator takes an EndTxn from a connection that its producer has replaced (KAFKA-17754).";
+    BatchOpensWithoutGrant = 921, [TransactionSeeds, Test("a_batch_for_a_partition_that_was_not_added_is_refused")], "A batch opens a transaction without the coordinator's grant (KIP-890).";
+    GrantOutlivesMarker = 922, [TransactionSeeds], "A leader accepts a grant that arrives after its transaction's marker (KAFKA-14884).";
+    MarkerStampIgnored = 923, [TransactionSeeds], "A late marker ends the producer's next transaction (KAFKA-19446).";
+    RepeatedMarkerRefused = 924, [TransactionSeeds, Test("a_transaction_without_batches_completes")], "A leader does not confirm a marker that finds nothing open (KAFKA-19999).";
+    EarlierMarkedCounts = 925, [TransactionSeeds], "The confirmation of an earlier transaction's marker counts for the current one (KAFKA-16352).";
+    LastEpochIssued = 926, [TransactionSeeds, Test("no_id_and_epoch_is_issued_twice")], "A client gets the highest epoch, which nothing can fence (KAFKA-19367).";
+    AddAnsweredBeforeCommit = 927, [TransactionSeeds, Test("an_add_is_answered_only_when_it_is_durable")], "The coordinator answers and grants an add before its record is committed.";
+    DuplicateOfAbortedBatch = 928, [TransactionSeeds, Test("a_retry_is_never_acknowledged_with_an_aborted_offset")], "A retry of an aborted batch is acknowledged with the aborted offset.";
+    ColdReadEndsAtWatermark = 929, [TransactionSeeds, Test("a_cold_read_ends_at_the_last_stable_offset")], "A read_committed fetch that had to load an index page reads up to the high watermark.";
+    AbortsFromTailOnly = 930, [TransactionSeeds, Test("a_fetch_lists_the_aborts_of_later_segments")], "Aborted transactions are found only while their marker is in the tail.";
+    MarkerKeyLookedUp = 931, [TransactionSeeds, Test("a_record_with_a_markers_key_does_not_replace_the_marker")], "Compaction removes a marker because a later record has the same key.";
+    CompactionPassesStableOffset = 932, [TransactionSeeds, Test("compaction_ends_at_the_last_stable_offset")], "Compaction takes the batches of an open transaction for committed.";
+    MarkerGoesBeforeAllCleaned = 933, [TransactionSeeds, Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
+    PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
 }

@@ -1,13 +1,14 @@
 //! At the end every replica's files are read, followers' too, and held against what was committed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records::Record;
 
 use super::findings::{require, Verdict};
-use super::history::{records_in, records_of};
+use super::history::{batches_of, is_commit_marker, records_in, records_of};
+use super::transactions::Fold;
 use super::world::World;
 use super::wounds::log_of;
 use crate::disk::{is_compacted, SimDisk};
@@ -25,10 +26,17 @@ impl World {
                     self.audit_forfeited(log, &node.disk).map_err(named)?;
                     continue;
                 }
+                self.audit_fates(log, &node.disk).map_err(named)?;
                 self.audit_log(log, &node.disk).map_err(named)?;
                 self.audit_producers(log).map_err(named)?;
             }
         }
+        let unmarked = self.history.outcomes.unmarked_offset();
+        require!(
+            unmarked.is_none(),
+            "atomicity",
+            "transaction {unmarked:?} is committed, and an offset of it is not"
+        );
         self.keeps_foreign_segments()
     }
 
@@ -90,19 +98,12 @@ impl World {
 
     /// Whatever it has been through, a replica knows each producer's last batch above its log start (P7).
     fn audit_producers(&self, log: &Log) -> Verdict {
-        let heads = self.monitor.commits[&log.id()]
-            .batches
-            .range(log.start()..)
-            .map(|(_, it)| it.0);
-        let mut folded: BTreeMap<i64, i64> = heads
-            .filter(|it| it.has_producer())
-            .map(|it| (it.producer_id, it.base_offset))
-            .collect();
         let lasts = log
             .producers()
             .remembered()
             .filter_map(|(id, _, batches)| Some((id, batches.last()?.2)));
         let known: BTreeMap<i64, i64> = lasts.filter(|it| it.1 >= log.start()).collect();
+        let mut folded = self.last_batches(log, &known);
         // A producer expires a day after its last batch.
         let expired_below = self.promises.ends_before_expiry.get(&log.id()).copied();
         folded.retain(|id, base| known.contains_key(id) || Some(*base) >= expired_below);
@@ -112,6 +113,27 @@ impl World {
             "{known:?}, and its batches say {folded:?}"
         );
         Ok(())
+    }
+
+    /// The base offset of the batch of each producer that a retry may repeat. `known` is what the replica says.
+    fn last_batches(&self, log: &Log, known: &BTreeMap<i64, i64>) -> BTreeMap<i64, i64> {
+        let batches = self.monitor.commits[&log.id()].batches.range(log.start()..);
+        let fold = self.transactions.fold(log.id());
+        let mut lasts = BTreeMap::new();
+        for head in batches.map(|(_, it)| it.0).filter(|it| it.has_producer()) {
+            let producer = head.producer_id;
+            if head.base_sequence >= 0 {
+                lasts.insert(producer, (head.base_offset, head.producer_epoch));
+            } else if let Some(&(base, epoch)) = lasts.get(&producer) {
+                let is_aborted = fold.is_some_and(|it| it.fate(base) == Some(false));
+                // A replica that has copied a compacted log has not seen every commit marker.
+                let may_miss = log.config().compacts && known.contains_key(&producer);
+                if is_aborted || (head.producer_epoch > epoch && !may_miss) {
+                    lasts.remove(&producer);
+                }
+            }
+        }
+        lasts.into_iter().map(|(id, it)| (id, it.0)).collect()
     }
 
     /// After an unclean election, all replicas end up with the same batches.
@@ -129,6 +151,28 @@ impl World {
         Ok(())
     }
 
+    /// By its own batches and markers alone, a replica gives each record the fate that the committed log gives it.
+    fn audit_fates(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let Some(committed) = self.transactions.fold(log.id()) else {
+            return Ok(());
+        };
+        let (mut own, mut offsets) = (Fold::default(), Vec::new());
+        for (head, records) in batches_of(&stored_bytes(log, disk))? {
+            let marker = head.is_control().then(|| is_commit_marker(&head, &records));
+            own.take(&head, marker.transpose()?);
+            offsets.extend(records.iter().map(|it| it.offset));
+        }
+        for offset in offsets.into_iter().filter(|it| *it >= log.start()) {
+            let (is, was) = (own.fate(offset), committed.fate(offset));
+            require!(
+                is == was,
+                "fates-differ",
+                "is offset {offset} committed? Its own files say {is:?}, and the committed log {was:?}"
+            );
+        }
+        Ok(())
+    }
+
     fn audit_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let pieces = stored_bytes(log, disk);
         let is_kept = |record: &Record| record.offset >= log.start();
@@ -138,10 +182,15 @@ impl World {
             .filter(is_kept)
             .peekable();
         let batches = self.monitor.commits[&log.id()].batches.values();
+        let markers = batches.clone().filter(|it| it.0.is_control());
+        let markers = BTreeSet::from_iter(markers.map(|it| it.0.base_offset));
+        let fold = self.transactions.fold(log.id());
+        let is_aborted = |it: &Record| fold.is_some_and(|fold| fold.fate(it.offset) == Some(false));
         let committed = batches.flat_map(|(head, body)| records_in(head, body).unwrap_or_default());
         let committed: Vec<Record> = committed.filter(is_kept).collect();
         let last: BTreeMap<_, _> = committed
             .iter()
+            .filter(|it| !is_aborted(it) && !markers.contains(&it.offset))
             .map(|it| (it.key.as_deref(), it.offset))
             .collect();
         let others = self
@@ -153,10 +202,16 @@ impl World {
             .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
             .fold(log.cleaned_to(), i64::max);
         for record in &committed {
-            let is_replaced = log.config().compacts && last[&record.key.as_deref()] > record.offset;
+            // The offset that compaction must have passed to remove it. Whether a marker may go is for `audit_fates`.
+            let removed_at = match record.offset {
+                offset if markers.contains(&offset) => Some(i64::MAX),
+                offset if is_aborted(record) => Some(offset),
+                offset => Some(last[&record.key.as_deref()]).filter(|it| *it > offset),
+            };
+            let is_replaced = log.config().compacts && removed_at.is_some();
             let is_there = stored.next_if_eq(record).is_some();
             // Else the tombstones that any replica lets go might be all that says that a value here is deleted.
-            let is_due = is_replaced && last[&record.key.as_deref()] < cleaned_to;
+            let is_due = is_replaced && removed_at < Some(cleaned_to);
             require!(
                 !(is_there && is_due),
                 "not-compacted",

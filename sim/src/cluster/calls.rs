@@ -11,6 +11,9 @@ use super::findings::{require, Verdict};
 use super::world::{Event, World};
 use crate::trace::words;
 
+/// A client gives up a held request so soon.
+const HELD_TIMEOUT_US: u64 = 30_000;
+
 impl World {
     fn scene(&mut self, index: usize) -> (&mut Client, Scene<'_>) {
         self.history
@@ -43,11 +46,20 @@ impl World {
             return self.judge_step();
         };
         let (node, now_us) = (first.0, self.now_us);
+        if self.clients[index].takes_new_connection() {
+            self.hang_up(index);
+        }
         let known = self.connection(index, node.0 as usize);
         let conn = known.or_else(|| self.connect(index, node.0 as usize));
         self.clients[index].call.begin(node, conn, now_us);
+        self.release_due(index);
+        let is_held = conn.is_some_and(|it| self.holds(index, it, &first.1));
         let (client, mut scene) = self.scene(index);
-        let (requests, timeout_us) = client.requests(first.1, &mut scene);
+        let (requests, mut timeout_us) = client.requests(first.1, &mut scene);
+        if is_held {
+            (client.call.is_held, client.call.is_patient) = (true, false);
+            timeout_us = HELD_TIMEOUT_US;
+        }
         let (number, expects_response) = (client.call.number, client.expects_response());
         let mut delay_us = 0;
         for (after_us, request, version) in requests {
@@ -135,7 +147,9 @@ impl World {
     fn judge_step(&mut self) -> Verdict {
         self.history.judge_load(&mut self.findings)?;
         for promise in std::mem::take(&mut self.history.promises) {
-            let verdict = self.promises.check(promise, &mut self.monitor);
+            let verdict = self
+                .promises
+                .check(promise, &mut self.monitor, &mut self.transactions);
             self.inside(verdict)?;
         }
         if let Some(blow) = self.history.take_blow() {

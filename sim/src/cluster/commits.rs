@@ -168,8 +168,10 @@ impl Commits {
                 // horizon replaces the base timestamp, which stays if a later pass clears the flag.
                 let had_horizon = head.base_timestamp != it.base_timestamp
                     && head.max_timestamp == it.max_timestamp;
+                // Compaction also makes a plain batch of a committed transaction's.
+                let is_plain_now = it.is_transactional() && !head.is_transactional();
                 let is_smaller = head.record_count < it.record_count
-                    || (had_horizon && head.record_count == it.record_count);
+                    || ((had_horizon || is_plain_now) && head.record_count == it.record_count);
                 is_smaller && head.leader_epoch == it.leader_epoch
             };
             let is_compacted =

@@ -19,6 +19,8 @@ use crate::load::hello::Hello;
 const IDLE_US: u64 = Limits::DEFAULT.idle_ms * 980;
 /// The broker closes a stalled connection at most so long after the stall has ended.
 const STALL_NOTICED_US: u64 = 700_000;
+/// No transaction stays open at one coordinator for longer.
+const TRANSACTION_MAX_US: u64 = 4_100_000;
 
 /// The client that has opened this connection.
 pub fn client_of(conn: ConnId) -> usize {
@@ -69,6 +71,7 @@ impl World {
             used_us: self.now_us,
             is_cut,
             has_unanswered: false,
+            has_response: false,
         };
         self.connections.insert(conn, connection);
         self.findings.count("connected");
@@ -100,7 +103,10 @@ impl World {
         connection.has_unanswered |= matches!(request, Request::Produce(it) if it.acks == 0);
         self.observe_request(client, (conn, CallId(correlation as u64)), node, request);
         self.show_request(conn, node, request);
-        self.host(node).put_on_link(conn, &bytes);
+        match self.held.get_mut(&conn) {
+            Some(held) => held.bytes.extend_from_slice(&bytes),
+            None => self.host(node).put_on_link(conn, &bytes),
+        }
     }
 
     /// Bytes reach a client, unless it is not reading now.
@@ -132,6 +138,7 @@ impl World {
             (connection.hello, bytes) = (None, rest);
         }
         let responses = connection.codec.receive(bytes.clone());
+        connection.has_response |= responses.as_ref().is_ok_and(|it| !it.is_empty());
         let verdict = self.security.receive(conn, &bytes);
         self.inside(verdict)?;
         for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
@@ -141,9 +148,10 @@ impl World {
         Ok(())
     }
 
-    /// The client closes its side.
+    /// The client closes its side. The broker does not learn that before a held request.
     pub fn close(&mut self, conn: ConnId) {
-        if let Some(connection) = self.connections.remove(&conn) {
+        let closed = self.connections.remove(&conn);
+        if let Some(connection) = closed.filter(|_| !self.held.contains_key(&conn)) {
             self.host(connection.node).close_link(conn);
         }
     }
@@ -183,7 +191,14 @@ impl World {
             CloseReason::NotLoggedIn | CloseReason::LoginsBusy | CloseReason::ConnectionRate => {
                 (false, "")
             }
-            CloseReason::LateEndTxn => (false, ""),
+            // A shard that stands still accepts a connection late, so that it seems newer than the client's next.
+            CloseReason::LateEndTxn => {
+                let began_us = self.now_us.saturating_sub(TRANSACTION_MAX_US);
+                (
+                    troubles.disturbed(began_us) & 1 << place.node != 0,
+                    "closed-late-end",
+                )
+            }
             CloseReason::StalledReader => (is_stalled(link) || has_stood, "closed-slow-reader"),
             // A request that waits for room in a small pool is not read either.
             CloseReason::StalledRequest => {
@@ -211,6 +226,11 @@ impl World {
         match kind {
             Kind::CutClients => self.nodes[node].cut_clients = (struck, until_us),
             Kind::SlowClients => self.nodes[node].slow_clients_until = until_us,
+            Kind::HoldRequest => {
+                let held_until = &mut self.nodes[node].holds_requests_until;
+                *held_until = until_us.max(*held_until);
+                return;
+            }
             _ => {}
         }
         let there = self.connections.iter().filter(|it| it.1.node == node);

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use seedlog_core::api::Response;
+use seedlog_core::batch::BatchHeader;
 use seedlog_core::group::{Change, Record};
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::OFFSETS_TOPIC;
 
-use super::findings::{require, Verdict};
-use super::history::records_in;
+use super::findings::{require, Verdict, Violation};
+use super::history::{is_commit_marker, records_in};
 use super::monitor::Monitor;
 
 /// What the committed records say of all groups.
@@ -18,12 +20,24 @@ pub struct StoredGroups {
     ends: BTreeMap<PartitionId, i64>,
     /// Every offset that any group has committed, with its topic and partition.
     offsets: BTreeSet<(String, i32, i64)>,
+    /// The records of open transactions, by partition and producer id.
+    pending: BTreeMap<(PartitionId, i64), Vec<Record>>,
     /// Groups with their members. The members of a classic group share one entry without an id.
     members: BTreeSet<(String, Option<String>)>,
 }
 
+/// The records in a batch of `__consumer_offsets` that is no marker.
+pub fn group_records(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
+    let decoded = records_in(head, body)?.into_iter().map(|it| {
+        let record = Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
+        record.map_err(|it| ("garbled", it.0.to_string()))
+    });
+    decoded.collect()
+}
+
 impl StoredGroups {
     /// An OffsetFetch returns only offsets whose records are committed, because a failover may lose the others.
+    /// In a transaction, that takes a commit marker.
     pub fn check_response(&mut self, response: &Response, monitor: &Monitor) -> Verdict {
         let Response::OffsetFetch(told) = response else {
             return Ok(());
@@ -67,14 +81,31 @@ impl StoredGroups {
         {
             let from = self.ends.insert(*id, commits.end).unwrap_or(0);
             for (_, (head, body)) in commits.batches.range(from..commits.end) {
-                for record in records_in(head, body)? {
-                    let key = record.key.unwrap_or_default();
-                    let record = Record::decode(&key, record.value.as_deref());
-                    self.apply(record.map_err(|it| ("garbled", it.0.to_string()))?);
-                }
+                let records = self.take(*id, head, body)?;
+                records.into_iter().for_each(|it| self.apply(it));
             }
         }
         Ok(())
+    }
+
+    /// Returns the records that take effect with this batch.
+    fn take(
+        &mut self,
+        id: PartitionId,
+        head: &BatchHeader,
+        body: &Bytes,
+    ) -> Result<Vec<Record>, Violation> {
+        let key = (id, head.producer_id);
+        if head.is_control() {
+            let is_commit = is_commit_marker(head, &records_in(head, body)?)?;
+            let ended = self.pending.remove(&key);
+            return Ok(ended.filter(|_| is_commit).unwrap_or_default());
+        }
+        let mut records = group_records(head, body)?;
+        if head.is_transactional() {
+            self.pending.entry(key).or_default().append(&mut records);
+        }
+        Ok(records)
     }
 
     fn apply(&mut self, record: Record) {

@@ -5,7 +5,7 @@ use std::fmt;
 use super::findings::Findings;
 
 /// The counts that a scenario can put a bound on.
-pub const COUNTS: [&str; 14] = [
+pub const COUNTS: [&str; 22] = [
     "acknowledged",
     "read-back",
     "deleted",
@@ -20,6 +20,14 @@ pub const COUNTS: [&str; 14] = [
     "truncated",
     "compacted",
     "repaired",
+    "transaction-committed",
+    "transaction-aborted",
+    "transaction-timed-out",
+    "transaction-fenced",
+    "aborted-dropped",
+    "copied",
+    "request-held",
+    "late-end-refused",
 ];
 
 pub const COMPARISONS: [&str; 3] = [">=", "<=", "="];

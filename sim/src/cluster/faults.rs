@@ -257,7 +257,7 @@ impl World {
             | Kind::StuckFull
             | Kind::Ruin => self.damage_disk(kind, index, draw),
             Kind::FalseHint => self.hint(index, 80),
-            Kind::Disconnect | Kind::CutClients | Kind::SlowClients => {
+            Kind::Disconnect | Kind::CutClients | Kind::SlowClients | Kind::HoldRequest => {
                 self.trouble_clients(kind, index, until_us, draw)
             }
             _ => self.trouble_links(kind, index as u64, until_us, draw),

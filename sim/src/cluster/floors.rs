@@ -90,6 +90,30 @@ const SECURITY_FLOORS: &[(&str, u64)] = &[
     ("throttled", 150),
     ("topic-left-out", 80),
 ];
+/// The same for forty seeds with transactions.
+const TRANSACTION_FLOORS: &[(&str, u64)] = &[
+    ("aborted-dropped", 200),
+    ("copied", 60),
+    ("end-repeated", 25),
+    ("late-end-refused", 1),
+    ("late-marker", 3),
+    ("ledger-replayed", 2_000),
+    ("new-producer-id", 20),
+    ("next-add", 3),
+    ("next-marker", 3),
+    ("next-prepare", 3),
+    ("offset-unstable", 3),
+    ("producer-vanished", 10),
+    ("read-committed", 400),
+    ("read-committed-from-follower", 80),
+    ("request-held", 50),
+    ("stable-offset-listed", 30),
+    ("transaction-aborted", 100),
+    ("transaction-committed", 300),
+    ("transaction-fenced", 25),
+    ("transaction-timed-out", 20),
+    ("void-grant", 1),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 4] = [
     DescribeClusterRequest::API.key,
@@ -109,14 +133,33 @@ fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
 
 /// What so many seeds have counted less often than they must.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
-    let names = Kind::ALL
+    let names = Kind::GENERAL
         .iter()
         .map(|it| it.name())
-        .chain(Cue::ALL.iter().map(|it| it.name()));
+        .chain(Cue::GENERAL.iter().map(|it| it.name()));
     let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
     let floors = floors.map(|(name, floor)| (name, floor * seeds / 40));
     let of_security = security_floors().map(|(name, floor)| (name, floor * (seeds / 280)));
-    let short = floors.chain(of_security).filter_map(|(name, floor)| {
+    let mut short = short_of(floors.chain(of_security), counters);
+    short.extend(too_few_transactions(counters));
+    short
+}
+
+/// What the seeds with transactions among them have counted less often than they must.
+pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+    let seeds = counters.get("with-transactions").copied().unwrap_or(0);
+    let floors = TRANSACTION_FLOORS.iter();
+    short_of(
+        floors.map(|(name, floor)| (*name, floor * (seeds / 40))),
+        counters,
+    )
+}
+
+fn short_of(
+    floors: impl Iterator<Item = (&'static str, u64)>,
+    counters: &BTreeMap<&str, u64>,
+) -> Vec<String> {
+    let short = floors.filter_map(|(name, floor)| {
         let count = counters.get(name).copied().unwrap_or(0);
         (count < floor).then(|| format!("{name}: {count} of {floor}"))
     });

@@ -1,6 +1,7 @@
 //! The black box: what clients have sent, and what they were told.
 
 mod retention;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,11 +15,15 @@ use seedlog_net::records::{self, Record};
 use super::facts::{Contradicted, Fact};
 use super::findings::{require, Verdict, Violation};
 use super::groups::Group;
+use super::outcomes::{Outcomes, Written};
 use super::tenancy::Tenancy;
 use super::troubles::Troubles;
 use crate::check;
 use crate::plan::HOUR_US;
 use crate::report::Records;
+
+/// The two keys of [`History::record`] whose bytes are those of an abort marker's and a commit marker's key.
+pub const MARKER_KEYS: [u8; 2] = [254, 255];
 
 /// The phases of a run, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,6 +59,10 @@ pub enum Promise {
     },
     /// Every replica that may lead the partition starts at this offset or later.
     Trimmed(PartitionId, i64),
+    /// Every transaction below this offset is decided.
+    Stable(PartitionId, i64),
+    /// No batch of this producer id is committed any more with an epoch below this one.
+    Fenced(i64, i16),
     Topic(TopicChange),
     /// The partition is moving to these replicas, or with `None` is not moving.
     Reassigned(PartitionId, Option<Vec<NodeId>>),
@@ -96,6 +105,12 @@ pub struct Known {
     numbers: BTreeMap<i64, usize>,
     /// Those that a reader of a compacted topic did not get.
     skipped: BTreeSet<i64>,
+    /// The offsets of the markers that were read.
+    markers: BTreeSet<i64>,
+    /// The highest last stable offset that was told.
+    pub stable: i64,
+    /// With transactions: the highest log end of any replica. Clients do not know how many markers there are.
+    pub appended_to: i64,
     /// Offsets by producer and record.
     ordered: BTreeMap<(i64, usize), i64>,
     /// Records that were sent, and whose offset no client has learnt.
@@ -147,6 +162,7 @@ pub struct History {
     pub decommissioned: BTreeSet<NodeId>,
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
+    pub outcomes: Outcomes,
     pub tenancy: Tenancy,
     pub troubles: Troubles,
     /// What the clients of the numbered topics know, and what their own judges take for the brokers' troubles.
@@ -175,8 +191,8 @@ pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Viola
     records::read(head, body).map_err(|it| ("garbled", it.0.to_string()))
 }
 
-/// The records of whole batches, and the offset after the last batch.
-pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
+/// Whole batches, each with its records.
+pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, Violation> {
     let garbled = |why: &str| ("garbled", why.to_string());
     let (mut found, mut next) = (Vec::new(), 0);
     for (head, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
@@ -185,10 +201,30 @@ pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
             "garbled",
             "{head:?} after {next}"
         );
-        found.extend(records_in(&head, &batch.slice(HEAD_LEN..))?);
+        found.push((head, records_in(&head, &batch.slice(HEAD_LEN..))?));
         next = head.next_offset();
     }
-    Ok((found, next))
+    Ok(found)
+}
+
+/// The records of whole batches, markers included, and the offset after the last batch.
+pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
+    let batches = batches_of(pieces)?;
+    let next = batches.last().map_or(0, |it| it.0.next_offset());
+    Ok((batches.into_iter().flat_map(|it| it.1).collect(), next))
+}
+
+/// Whether this control batch commits. Some clients fail on one without a record, so compaction must leave none.
+pub fn is_commit_marker(head: &BatchHeader, records: &[Record]) -> Result<bool, Violation> {
+    match Vec::from_iter(records.iter().map(|it| it.key.as_deref()))[..] {
+        [Some([0, 0, 0, kind @ (0 | 1)])] if head.is_transactional() => Ok(*kind == 1),
+        _ => Err(("garbled", format!("{head:?} is no marker: {records:?}"))),
+    }
+}
+
+/// What stands for this record among the writes of transactions.
+pub fn written(record: &Record) -> Written {
+    Written::Record(number_of(record).unwrap_or(usize::MAX))
 }
 
 fn number_of(record: &Record) -> Option<usize> {
@@ -201,6 +237,8 @@ impl History {
         self.done.clear();
         if phase == Phase::Writing {
             self.calm_us = Some(now_us);
+            // The brokers were at rest, so none still has a request that a client has given up.
+            self.outcomes.inits.values_mut().for_each(|it| it.open = 0);
         }
     }
 
@@ -222,7 +260,10 @@ impl History {
     /// A record like no other, which is about to be sent.
     pub fn record(&mut self, id: PartitionId, key: u8, size: usize, timestamp: i64) -> Record {
         let mut record = crate::load::records::record(self.sent.len() as u64, timestamp, size);
-        record.key = Some(vec![0, key].into());
+        record.key = Some(match MARKER_KEYS.iter().position(|it| *it == key) {
+            Some(kind) => vec![0, 0, 0, kind as u8].into(),
+            None => vec![0, key].into(),
+        });
         let (not_before, number) = (self.log(id).end(), self.sent.len());
         self.log(id).unplaced.insert(number);
         self.sent.push(Sent {
@@ -269,20 +310,24 @@ impl History {
 
     /// What has become of the acknowledged records. A partition that no longer `exists` was deleted with its records.
     pub fn records(&self, exists: impl Fn(PartitionId) -> bool) -> Records {
-        let acknowledged = || self.sent.iter().filter(|it| it.is_acknowledged);
         let mut last_of_key = BTreeMap::new();
-        for sent in &self.sent {
+        for (number, sent) in self.sent.iter().enumerate() {
             let last = last_of_key
                 .entry((sent.id, &sent.record.key))
                 .or_insert(None);
-            *last = sent.offset.max(*last);
+            *last = sent.offset.filter(|_| self.is_committed(number)).max(*last);
         }
         let mut records = self.load.records();
-        for sent in acknowledged() {
+        for (number, sent) in self
+            .sent
+            .iter()
+            .enumerate()
+            .filter(|it| it.1.is_acknowledged)
+        {
             let (log, offset) = (&self.logs[&sent.id], sent.offset.unwrap_or_default());
             let is_skipped = log.skipped.contains(&offset);
-            let is_compacted =
-                is_skipped && last_of_key[&(sent.id, &sent.record.key)] > sent.offset;
+            let is_replaced = last_of_key[&(sent.id, &sent.record.key)] > sent.offset;
+            let is_compacted = is_skipped && (is_replaced || !self.is_committed(number));
             records.acknowledged += 1;
             if sent.is_read_back {
                 records.read_back += 1;
@@ -293,6 +338,18 @@ impl History {
             }
         }
         records
+    }
+
+    /// The record of this number is in no transaction, or in one that is known to have committed.
+    fn is_committed(&self, number: usize) -> bool {
+        self.outcomes.fate(Written::Record(number)) == Some(true)
+    }
+
+    /// A broker has told this last stable offset.
+    pub fn told_stable(&mut self, id: PartitionId, offset: i64) {
+        let log = self.log(id);
+        log.stable = log.stable.max(offset);
+        self.promises.push(Promise::Stable(id, offset));
     }
 
     /// A broker has said that this record stands at its offset.
@@ -312,6 +369,11 @@ impl History {
             !sent.is_refused,
             "refused-is-there",
             "at {offset}: {sent:?}"
+        );
+        require!(
+            !log.markers.contains(&offset),
+            "changed",
+            "{id:?}: offset {offset} held a marker, and now holds record {number}"
         );
         log.unplaced.remove(&number);
         let known = *log.numbers.entry(offset).or_insert(number);
@@ -358,7 +420,22 @@ impl History {
         pieces: &[Bytes],
         compacts: bool,
     ) -> Result<i64, Violation> {
-        let (records, end) = records_of(pieces)?;
+        let (mut records, mut end, log) = (Vec::new(), 0, self.log(id));
+        for (head, found) in batches_of(pieces)? {
+            end = head.next_offset();
+            if !head.is_control() {
+                records.extend(found);
+                continue;
+            }
+            is_commit_marker(&head, &found)?;
+            let offset = head.base_offset;
+            require!(
+                !log.numbers.contains_key(&offset),
+                "changed",
+                "{id:?}: offset {offset} held a record, and now holds a marker"
+            );
+            log.markers.insert(offset);
+        }
         self.polled(id, from..end, &records, compacts)
             .map(|()| end.max(from))
     }
@@ -380,6 +457,8 @@ impl History {
             let sent = &mut self.sent[number_of(record).expect("it was sent")];
             sent.is_read_back |= self.phase == Phase::Reading;
         }
+        let markers = &self.log(id).markers;
+        skipped.retain(|it| !markers.contains(it));
         let missed = skipped.first().copied().unwrap_or(from);
         require!(
             self.contradicted
@@ -391,12 +470,13 @@ impl History {
         Ok(())
     }
 
-    /// Once all is read: compaction has taken no key's last record.
+    /// Once all is read: compaction has taken no key's last committed record.
     pub fn keeps_last_values(&self) -> Verdict {
         for (id, log) in &self.logs {
             let keys = log
                 .numbers
                 .iter()
+                .filter(|it| self.is_committed(*it.1))
                 .map(|(offset, it)| (self.sent[*it].record.key.as_deref(), offset));
             for offset in keys.collect::<BTreeMap<_, _>>().into_values() {
                 require!(

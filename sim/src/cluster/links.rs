@@ -1,11 +1,24 @@
 //! Directed links between brokers, control and bulk apart. They keep their order unless a fault says otherwise.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
 
 use super::plan::Kind;
 use crate::draws::Draws;
+
+/// `echo-transactions` repeats one of so many latest datagrams about a producer.
+const ECHOED_MAX: usize = 8;
+
+/// The first producer id in a datagram of transactions.
+fn producer_of(datagram: &Datagram) -> Option<i64> {
+    match &datagram.message {
+        PeerMessage::Enlist(it) => Some(it.producer_id),
+        PeerMessage::Enlisted(it) => Some(it.producer_id),
+        PeerMessage::Markers(it) | PeerMessage::Marked(it) => Some(it.markers.first()?.producer_id),
+        _ => None,
+    }
+}
 
 /// A fault of the links between two sets of brokers, each a bit mask.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +43,10 @@ impl Trouble {
             Kind::HoldMetadata => comes && is_log && !datagram.is_bulk(),
             Kind::CutBulk => (leaves || comes) && datagram.is_bulk(),
             Kind::CutControl => (leaves || comes) && !datagram.is_bulk(),
+            Kind::EchoTransactions | Kind::DelayTransactions => {
+                (leaves || comes) && datagram.is_of_transactions()
+            }
+            Kind::DelayGrants => leaves && matches!(datagram.message, PeerMessage::Enlisted(_)),
             _ => leaves || comes,
         }
     }
@@ -43,6 +60,8 @@ pub struct Links {
     pub us_per_byte: u64,
     /// When the last datagram of each link arrives.
     last_us: BTreeMap<u64, u64>,
+    /// The latest datagrams that `echo-transactions` has reached, by producer id.
+    echoed: BTreeMap<i64, VecDeque<Datagram>>,
 }
 
 impl Links {
@@ -70,6 +89,9 @@ impl Links {
             let is_hit = draw.chance(trouble.percent, 100);
             match trouble.kind {
                 Kind::Lose | Kind::Duplicate | Kind::Reorder | Kind::Echo if !is_hit => {}
+                Kind::EchoTransactions => {}
+                Kind::DelayTransactions => times[0] += draw.below(2) * draw.below(400_000),
+                Kind::DelayGrants => times[0] += draw.between(250_000, 500_000),
                 Kind::Duplicate => times.push(times[0] + draw.below(30_000)),
                 Kind::Reorder => times[0] += draw.below(150_000),
                 Kind::Echo => times.push(times[0] + draw.between(100_000, 6_000_000)),
@@ -78,5 +100,27 @@ impl Links {
             }
         }
         times
+    }
+
+    /// An earlier datagram about the same producer that arrives again now that this one is sent, and when.
+    ///
+    /// A repeat does harm only in the few milliseconds in which another transaction is at the same step.
+    pub fn echo(
+        &mut self,
+        datagram: &Datagram,
+        now_us: u64,
+        draws: &mut Draws,
+    ) -> Option<(Datagram, u64)> {
+        let mut troubles = self.troubles.iter().filter(|it| it.until_us > now_us);
+        troubles.find(|it| it.kind == Kind::EchoTransactions && it.reaches(datagram))?;
+        let latest = self.echoed.entry(producer_of(datagram)?).or_default();
+        if latest.len() == ECHOED_MAX {
+            latest.pop_front();
+        }
+        latest.push_back(datagram.clone());
+        let mut draw = draws.of("echo", 0);
+        let earlier = &latest[draw.below(latest.len() as u64) as usize];
+        let most_us = draw.pick(&[1_000, 10_000, 100_000]);
+        Some((earlier.clone(), now_us + draw.below(most_us)))
     }
 }

@@ -9,6 +9,7 @@
 //! - `monitor.rs`, `commits.rs`, `voters.rs`, `decisions.rs`, `coordinators.rs`, `promises.rs`, `audit.rs`: the white box
 //! - `clients/`, `history.rs`, `numbered.rs`, `groups.rs`, `ndjson.rs`: the black box; `troubles.rs`, `excuses.rs`: what explains an error
 //! - `tenancy.rs`, `secured.rs`, `security/`: users, ACLs and quotas, and their judge
+//! - `outcomes.rs`, `transactions/`: the black and the white box of transactions; `held.rs`: their late requests
 //! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
@@ -30,6 +31,7 @@ mod faults;
 mod findings;
 mod floors;
 mod groups;
+mod held;
 mod history;
 mod host;
 mod journals;
@@ -41,6 +43,7 @@ mod ndjson;
 mod node;
 mod numbered;
 mod ordeals;
+mod outcomes;
 mod phases;
 mod plan;
 pub mod planted;
@@ -54,6 +57,7 @@ mod shrink;
 mod stories;
 mod tenancy;
 mod timeline;
+mod transactions;
 mod troubles;
 mod turns;
 mod voters;

@@ -14,7 +14,9 @@ use seedlog_core::time::{Instant, Now};
 
 use super::plan::Plan;
 use super::tenancy::{LOGIN_TIMEOUT_MS, REAUTH_MS};
-use super::workload::{HEARTBEAT_MS, OFFSETS_PARTITIONS, SESSION_MS};
+use super::workload::{
+    COPIER_SESSION_MS, HEARTBEAT_MS, OFFSETS_PARTITIONS, SESSION_MS, TRANSACTION_PARTITIONS,
+};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
 use crate::kernel::{Machine, SMALL_POOLS};
@@ -59,6 +61,8 @@ pub struct Node {
     pub cut_clients: (u64, u64),
     /// Its clients read nothing before then.
     pub slow_clients_until: u64,
+    /// Transactional requests to it may be held before then.
+    pub holds_requests_until: u64,
     /// The network has lost an admin request that it forwarded, or the response. The request keeps its memory until then.
     pub forward_lost_until: u64,
     /// It still takes clients.
@@ -177,6 +181,7 @@ impl Node {
                 through_bytes: plan.through_bytes,
                 key_bytes: 2 << 10,
                 producer_id_block: 3,
+                producer_epoch_max: plan.epoch_max() as i16,
                 ..[Limits::DEFAULT, SMALL_POOLS][plan.small_pools as usize]
             },
             journal_initial_bytes: 128 << 10,
@@ -214,6 +219,19 @@ fn settings(plan: &Plan) -> Settings {
             false => Settings::DEFAULT,
         }
     };
+    if let Some(transactions) = plan.workload.transactions {
+        settings = Settings {
+            min_session_ms: COPIER_SESSION_MS,
+            consumer_session_ms: COPIER_SESSION_MS,
+            consumer_heartbeat_ms: settings.consumer_heartbeat_ms.min(COPIER_SESSION_MS / 5),
+            // It is also how often expired ids are looked for.
+            offsets_check_ms: 700,
+            transaction_partitions: TRANSACTION_PARTITIONS.into(),
+            transaction_segment_bytes: 4_096,
+            transactional_id_expiration_ms: transactions.id_expiration_ms,
+            ..settings
+        };
+    }
     if !plan.workload.groups.is_empty() {
         (
             settings.consumer_session_ms,

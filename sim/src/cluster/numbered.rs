@@ -128,6 +128,7 @@ impl History {
     /// This partition has a new leader epoch.
     pub fn note_election(&mut self, id: PartitionId) {
         self.load.life += 1;
+        self.outcomes.note_load(id);
         let named = self.troubles.topics.iter().find(|it| *it.1 == id.topic);
         if let Some(topic) = named.and_then(|it| topic_number(it.0)) {
             self.load.leader_changed((topic, id.index as i32));

@@ -1,6 +1,7 @@
 //! Liveness: what each phase of a run waits for, and for how long.
 
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 
@@ -101,7 +102,9 @@ impl World {
             }
             Phase::Healed | Phase::Idle => (self.has_converged(), Phase::Writing),
             Phase::Writing => (
-                self.takes_writes().and(self.clients_are_done()),
+                self.takes_writes()
+                    .and(self.inside(self.transactions.all_have_ended(&self.monitor)))
+                    .and(self.clients_are_done()),
                 Phase::Reading,
             ),
             Phase::Reading => (
@@ -235,6 +238,7 @@ impl World {
         );
         self.history.begin(phase, self.now_us);
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        self.release_all();
         // The network has recovered, and TCP ends the connections that it had given up.
         self.break_connections(|it| it.is_cut || phase == Phase::Resting);
         match phase {
@@ -266,6 +270,7 @@ impl World {
                     "{datagrams} datagrams in {spent_us} us of rest"
                 );
                 self.history.keeps_last_values()?;
+                self.history.is_copied_once(&self.plan.workload)?;
                 self.inside(self.audit())?;
                 self.inside(self.security.check_denials_held(&self.monitor))?;
             }
@@ -313,7 +318,9 @@ impl World {
     fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
         let image = self.monitor.newest();
         let is_shared = move |name: &str| {
-            name != OFFSETS_TOPIC && !self.plan.is_numbered(name) && !self.plan.is_of_tenants(name)
+            ![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
+                && !self.plan.is_numbered(name)
+                && !self.plan.is_of_tenants(name)
         };
         let all = self.monitor.partitions();
         all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))

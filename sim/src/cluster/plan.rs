@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::expect::{unmet, Expectation};
 use super::findings::Findings;
 use super::tenancy::is_tenant_topic;
-use super::workload::Workload;
+use super::workload::{TransactionsPlan, Workload};
 
 /// The length of a fault that lasts until all faults end.
 pub const UNTIL_END: u64 = u32::MAX as u64;
@@ -109,10 +109,21 @@ named! {
         SlowClients = "slow-clients",
         /// It crashes, and finds a segment that its journal does not list.
         ForeignSegment = "foreign-segment",
+        /// Some transactional requests to it arrive only after their clients have given up and gone on.
+        HoldRequest = "hold-request",
+        /// Datagrams of earlier transactions arrive again, at it or from it, in the middle of later ones.
+        EchoTransactions = "echo-transactions",
+        /// Half of the datagrams of transactions, to it or from it, are late.
+        DelayTransactions = "delay-transactions",
+        /// Every answer to a leader's question whether a producer may write is late, so that markers overtake it.
+        DelayGrants = "delay-grants",
     }
 }
 
 impl Kind {
+    /// The kinds that need no transactions. Seeds draw from this list, so a change of it changes every seed's plan.
+    pub const GENERAL: &[Kind] = Kind::ALL.split_at(Kind::HoldRequest as usize).0;
+
     pub fn loses_folder(self) -> bool {
         matches!(self, Kind::Wipe | Kind::Restore | Kind::JournalDamage)
     }
@@ -122,7 +133,14 @@ impl Kind {
         use Kind::*;
         !matches!(
             self,
-            Oracle | ClockJump | Duplicate | CutClients | Disconnect | SlowClients
+            Oracle
+                | ClockJump
+                | Duplicate
+                | CutClients
+                | Disconnect
+                | SlowClients
+                | HoldRequest
+                | EchoTransactions
         )
     }
 }
@@ -141,7 +159,15 @@ named! {
         Forwards = "next-forwarder",
         Starts = "next-start",
         ChangesVoters = "next-voter-change",
+        Adds = "next-add",
+        Prepares = "next-prepare",
+        Marks = "next-marker",
     }
+}
+
+impl Cue {
+    /// The cues that need no transactions. See [`Kind::GENERAL`].
+    pub const GENERAL: &[Cue] = Cue::ALL.split_at(Cue::Adds as usize).0;
 }
 
 /// Whom a fault strikes.
@@ -196,6 +222,12 @@ impl Fault {
             for_ms,
             value,
         }
+    }
+
+    /// Without transactions it would strike nothing.
+    pub fn needs_transactions(&self) -> bool {
+        !Kind::GENERAL.contains(&self.kind)
+            || matches!(self.target, Target::Next(cue) if !Cue::GENERAL.contains(&cue))
     }
 }
 
@@ -341,6 +373,12 @@ impl Plan {
         unmet(&self.expected, found)
     }
 
+    /// Adds a fault in the order of time.
+    pub(super) fn insert(&mut self, fault: Fault) {
+        let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
+        self.faults.insert(place, fault);
+    }
+
     /// It damages what only a scrubber may find.
     pub(super) fn has_rot(&self) -> bool {
         self.faults
@@ -360,6 +398,28 @@ impl Plan {
 
     pub(super) fn has_members(&self) -> bool {
         self.members + self.classic_members > 0
+    }
+
+    pub(super) fn has_transactions(&self) -> bool {
+        self.workload.transactions.is_some()
+    }
+
+    /// The producer epoch that no client gets.
+    pub(super) fn epoch_max(&self) -> u64 {
+        let transactions = self.workload.transactions;
+        transactions.unwrap_or(TransactionsPlan::DEFAULT).epoch_max
+    }
+
+    /// A coordinator may forget a transactional id within a run.
+    pub(super) fn expires_ids(&self) -> bool {
+        let transactions = self.workload.transactions;
+        transactions
+            .is_some_and(|it| it.id_expiration_ms < TransactionsPlan::DEFAULT.id_expiration_ms)
+    }
+
+    /// How many internal topics its clients have created. Each keeps the replication factor that it gets then.
+    pub(super) fn internal_topics(&self) -> usize {
+        1 + usize::from(self.has_transactions())
     }
 
     /// Every broker's wall clock shows the right time throughout.

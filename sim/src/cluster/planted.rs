@@ -4,6 +4,7 @@ use seedlog_core::planted::{Bug, Finder};
 
 use super::driver::run;
 use super::plan::Plan;
+use super::shape::transaction_seeds;
 use super::world::Options;
 
 /// A bug that so many seeds do not show is missed.
@@ -22,18 +23,31 @@ pub fn all() -> Vec<Options> {
     };
     found_by(Finder::ClusterSeeds, false)
         .chain(found_by(Finder::ClusterClients, true))
+        .chain(found_by(Finder::TransactionSeeds, false))
         .collect()
+}
+
+/// The seeds that are searched for this bug, in their order.
+pub fn seeds(bug: u16) -> Vec<u64> {
+    let mut bugs = Bug::ALL.iter().filter(|it| it.number() == bug);
+    match bugs.any(|it| it.finders().contains(&Finder::TransactionSeeds)) {
+        true => transaction_seeds().take(SEEDS_MAX as usize).collect(),
+        false => (0..SEEDS_MAX).collect(),
+    }
 }
 
 /// The plan of the first seed that breaks a rule with this bug and none without it, and that rule.
 pub fn search(options: Options) -> Option<(Plan, &'static str)> {
-    (0..SEEDS_MAX).map(Plan::of_seed).find_map(|plan| {
-        let rule = run(&plan, options).rule()?;
-        run(&plan, Options::default())
-            .rule()
-            .is_none()
-            .then_some((plan, rule))
-    })
+    seeds(options.bug)
+        .into_iter()
+        .map(Plan::of_seed)
+        .find_map(|plan| {
+            let rule = run(&plan, options).rule()?;
+            run(&plan, Options::default())
+                .rule()
+                .is_none()
+                .then_some((plan, rule))
+        })
 }
 
 /// Whether a planted bug has this number.

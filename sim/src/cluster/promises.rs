@@ -8,6 +8,7 @@ use seedlog_core::metadata::Image;
 use super::findings::{require, Verdict};
 use super::history::{Promise, TopicChange};
 use super::monitor::{setting, Monitor};
+use super::transactions::Judge;
 use super::workload::{FIRST_TAG, TAG};
 
 /// What administrators have asked for and were told.
@@ -25,8 +26,18 @@ pub struct Promises {
 }
 
 impl Promises {
-    pub fn check(&mut self, promise: Promise, monitor: &mut Monitor) -> Verdict {
+    pub fn check(
+        &mut self,
+        promise: Promise,
+        monitor: &mut Monitor,
+        transactions: &mut Judge,
+    ) -> Verdict {
         match promise {
+            Promise::Stable(id, offset) => transactions.check_stable(id, offset, monitor),
+            Promise::Fenced(producer, epoch) => {
+                transactions.fence(producer, epoch, monitor);
+                Ok(())
+            }
             Promise::Trimmed(id, start) => monitor.trimmed(id, start),
             Promise::Committed(id, end) => monitor.acknowledged(id, end),
             Promise::Deleted {

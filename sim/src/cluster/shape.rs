@@ -1,8 +1,11 @@
 //! The plan of a seed. Each seed has only some kinds of faults (swarm testing), and they come in bursts: what breaks a
 //! protocol is the second fault, while it deals with the first.
 
+mod transactions;
+
 use super::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::choices::Choices;
+pub use transactions::transaction_seeds;
 
 /// One seed in so many runs its shards as madsim's tasks.
 const TASKS_ONE_IN: u64 = 16;
@@ -74,7 +77,7 @@ impl Plan {
         let mut plan = Plan::without_faults(seed, &mut draw);
         let brokers = plan.brokers;
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
-        kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::ALL)));
+        kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
         // Where one copy may be the only one, no folder can be spared.
         kinds.retain(|kind| !kind.loses_folder());
         if plan.least_copies > 1 && draw.chance(1, 2) {
@@ -117,12 +120,15 @@ impl Plan {
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
+        if transactions::has_transactions(seed) {
+            plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
+        }
         plan
     }
 
     /// Seeds take the kinds of faults in turn, so that a short campaign has each.
     fn add_kind_in_turn(&mut self, draw: &mut Choices) {
-        let kind = Kind::ALL[self.seed as usize % Kind::ALL.len()];
+        let kind = Kind::GENERAL[self.seed as usize % Kind::GENERAL.len()];
         if kind == Kind::Oracle || (kind.loses_folder() && self.least_copies == 1) {
             return;
         }
@@ -152,11 +158,6 @@ impl Plan {
             let (target, for_ms) = (Target::Node(node as usize), draw.between(1_500, 3_000));
             self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
         }
-    }
-
-    fn insert(&mut self, fault: Fault) {
-        let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
-        self.faults.insert(place, fault);
     }
 
     /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
@@ -416,6 +417,6 @@ fn target(draw: &mut Choices, brokers: u64) -> Target {
         4 | 5 => Target::Leader,
         6 => Target::Follower,
         7 => Target::Same,
-        _ => Target::Next(draw.pick(Cue::ALL)),
+        _ => Target::Next(draw.pick(Cue::GENERAL)),
     }
 }

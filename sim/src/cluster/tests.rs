@@ -10,10 +10,11 @@ use seedlog_net::records::{self, Record};
 use super::commits::Commits;
 use super::driver::run;
 use super::findings::{Findings, Violation};
-use super::floors::too_few;
+use super::floors::{too_few, too_few_transactions};
 use super::history::{History, Phase, Promise};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
+use super::shape::transaction_seeds;
 use super::workload::{PLAIN, TRIMMED};
 use super::world::{Options, World};
 use super::wounds::{Harm, Wound};
@@ -260,6 +261,21 @@ fn seeds_hold_and_are_not_vacuous() {
         *counters.entry(name).or_default() += count;
     }
     assert_eq!(too_few(&counters, 48), [""; 0]);
+}
+
+#[test]
+fn seeds_with_transactions_hold_and_are_not_vacuous() {
+    let mut counters = BTreeMap::from([("with-transactions", 40)]);
+    assert!(!too_few_transactions(&counters).is_empty());
+    counters.clear();
+    // The floors are those of forty seeds.
+    for seed in transaction_seeds().take(20) {
+        for (name, count) in holds(&Plan::of_seed(seed)).counters {
+            *counters.entry(name).or_default() += 2 * count;
+        }
+    }
+    assert_eq!(counters["with-transactions"], 40);
+    assert_eq!(too_few_transactions(&counters), [""; 0]);
 }
 
 #[test]

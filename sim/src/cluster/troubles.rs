@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{METADATA, OFFSETS_TOPIC};
 
-use super::workload::OFFSETS_PARTITIONS;
+use super::workload::{OFFSETS_PARTITIONS, TRANSACTION_PARTITIONS};
 
 /// Two sessions on the slowest clock: a former controller grants leases while its own lasts.
 pub const LEASE_US: u64 = 3_070_000;
@@ -188,6 +189,12 @@ impl Troubles {
         self.leads(id, node) || replaced_us.is_none_or(|it| it + LEASE_US < now_us)
     }
 
+    /// Since then, some node may have taken itself for this partition's leader, and been wrong.
+    pub fn may_have_former_leader(&self, id: PartitionId, since_us: u64) -> bool {
+        let partition = self.partitions.get(&id);
+        partition.is_none_or(|it| it.elected_us + LEASE_US >= since_us)
+    }
+
     /// Since then, this node's disk has failed it, or its replica of this partition has been damaged.
     pub fn has_failed(&self, node: usize, id: PartitionId, since_us: u64) -> bool {
         let untils = [
@@ -206,6 +213,11 @@ impl Troubles {
     /// The partition that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
         self.partition(OFFSETS_TOPIC, partition_of(group, OFFSETS_PARTITIONS))
+    }
+
+    /// The partition that holds this transactional id.
+    pub fn coordinator_of(&self, id: &str) -> PartitionId {
+        self.partition(TRANSACTIONS_TOPIC, partition_of(id, TRANSACTION_PARTITIONS))
     }
 
     /// The controller's disk has failed it since then, or a former controller's.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use seedlog_core::codec::{Form, Reader, Writer};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
-use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note};
+use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note, TransactionEvent};
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
 use seedlog_core::metadata::{Image, METADATA};
 use seedlog_core::time::Instant;
@@ -45,10 +45,35 @@ impl World {
         for (_, _, response) in &out.replies {
             verdict = verdict.and(self.stored_groups.check_response(response, &self.monitor));
         }
+        let verdict = verdict.and(self.look_at_transactions(place));
         self.observe_turn(place);
         let verdict = verdict.and(self.leases_are_earned(place, out));
         let verdict = verdict.and(self.show_turn(place, out));
         self.inside(verdict)
+    }
+
+    fn look_at_transactions(&mut self, place: Place) -> Verdict {
+        if !self.plan.has_transactions() {
+            return Ok(());
+        }
+        let (shard, findings) = (
+            &self.nodes[place.node].shards[place.shard],
+            &mut self.findings,
+        );
+        for log in shard.replicas().map(|it| it.log()) {
+            let known = self.history.log(log.id());
+            known.appended_to = known.appended_to.max(log.end());
+        }
+        let verdict = self
+            .transactions
+            .look((place, shard), &mut self.monitor, findings);
+        if self.options.clients_only {
+            return verdict;
+        }
+        let outcomes = &mut self.history.outcomes;
+        self.transactions
+            .tell_fates(outcomes, findings)
+            .and(verdict)
     }
 
     /// If this shard is the controller, records who has trouble while it decides.
@@ -112,7 +137,7 @@ impl World {
     }
 
     pub fn send(&mut self, datagram: &Datagram) -> Verdict {
-        let Datagram { from, to, message } = datagram;
+        let Datagram { to, message, .. } = datagram;
         let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
         require!(is_voter, "datagram", "to nobody: {datagram:?}");
         self.datagrams += 1;
@@ -126,11 +151,20 @@ impl World {
         let times =
             self.links
                 .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
-        self.observe_datagram(datagram, &times);
         if times.is_empty() {
             self.note_lost(datagram);
         }
-        self.inside(verdict)?;
+        self.transmit(datagram, &times);
+        if let Some((earlier, at_us)) = self.links.echo(datagram, self.now_us, &mut self.draws) {
+            self.transmit(&earlier, &[at_us]);
+        }
+        self.inside(verdict)
+    }
+
+    /// A copy of this datagram arrives at each of these times.
+    fn transmit(&mut self, datagram: &Datagram, times: &[u64]) {
+        let Datagram { from, to, message } = datagram;
+        self.observe_datagram(datagram, times);
         let kind = match message {
             PeerMessage::Status(_) => "status",
             _ if datagram.is_bulk() => "bulk",
@@ -146,9 +180,8 @@ impl World {
         datagram.write(&mut writer);
         let bytes = writer.into_bytes();
         for at_us in times {
-            self.queue.push(at_us, Event::Datagram(bytes.clone()));
+            self.queue.push(*at_us, Event::Datagram(bytes.clone()));
         }
-        Ok(())
     }
 
     pub fn receive(&mut self, bytes: Bytes) -> Verdict {
@@ -203,6 +236,7 @@ impl World {
             Note::Restored if node.is_restored => self.findings.count("restored"),
             Note::Stalled(Some(_)) => self.findings.count("stalled"),
             Note::HandedOver => self.shut_down(place.node),
+            Note::Transaction(event) => return self.note_transaction(place, event),
             Note::Compacted => self.findings.count("compacted"),
             Note::Carried => {
                 self.findings.count("carried");
@@ -245,6 +279,22 @@ impl World {
             }
             _ => {}
         }
+        Ok(())
+    }
+
+    fn note_transaction(&mut self, place: Place, event: &TransactionEvent) -> Verdict {
+        self.findings.count(match event {
+            TransactionEvent::Committed => "transaction-committed",
+            TransactionEvent::Aborted => "transaction-aborted",
+            TransactionEvent::TimedOut { .. } => "transaction-timed-out",
+            TransactionEvent::Fenced { .. } => "transaction-fenced",
+            TransactionEvent::NewProducerId => "new-producer-id",
+            TransactionEvent::LateEndTxn { .. } => "late-end-refused",
+            TransactionEvent::LateMarker => "late-marker",
+            TransactionEvent::VoidGrant => "void-grant",
+            // No marker and no coordinator's record is ever lost here.
+            _ => return self.inside(Err(("alarm", format!("{place:?}: {event:?}")))),
+        });
         Ok(())
     }
 }

@@ -21,6 +21,55 @@ pub const SESSION_MS: u64 = 10_000;
 /// Their heartbeat interval.
 pub const HEARTBEAT_MS: u64 = 1_000;
 
+/// Partitions of `__transaction_state`.
+pub const TRANSACTION_PARTITIONS: u32 = 2;
+/// The groups of the transactional clients: the writers', and the copiers' in the consumer and the classic protocol.
+pub const TRANSACTION_GROUPS: [&str; 3] = ["writers", "copiers", "classic-copiers"];
+/// The session timeout of the copiers, unless a scenario declares groups.
+pub const COPIER_SESSION_MS: u64 = 1_000;
+
+/// The line `with transactions`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionsPlan {
+    pub writers: u64,
+    /// Copiers in a group of the consumer protocol, and in one of the classic protocol.
+    pub copiers: u64,
+    pub classic_copiers: u64,
+    pub readers: u64,
+    /// The producer epoch that no client gets.
+    pub epoch_max: u64,
+    pub id_expiration_ms: u64,
+}
+
+impl TransactionsPlan {
+    pub const DEFAULT: TransactionsPlan = TransactionsPlan {
+        writers: 5,
+        copiers: 2,
+        classic_copiers: 0,
+        readers: 2,
+        epoch_max: i16::MAX as u64,
+        id_expiration_ms: 604_800_000,
+    };
+
+    /// Each key of the line with its field and its range.
+    pub fn settings(&mut self) -> [(&'static str, &mut u64, u64, u64); 6] {
+        let most = TransactionsPlan::DEFAULT;
+        [
+            ("writers", &mut self.writers, 1, 10),
+            ("copiers", &mut self.copiers, 0, 4),
+            ("classic_copiers", &mut self.classic_copiers, 0, 4),
+            ("readers", &mut self.readers, 1, 4),
+            ("epoch_max", &mut self.epoch_max, 2, most.epoch_max),
+            (
+                "id_expiration_ms",
+                &mut self.id_expiration_ms,
+                1_000,
+                most.id_expiration_ms,
+            ),
+        ]
+    }
+}
+
 /// A topic that a scenario declares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPlan {
@@ -63,6 +112,7 @@ pub struct Workload {
     /// Consumers outside any group.
     pub consumers: u64,
     pub groups: Vec<GroupPlan>,
+    pub transactions: Option<TransactionsPlan>,
 }
 
 impl Default for Workload {
@@ -72,6 +122,7 @@ impl Default for Workload {
             producers: 2,
             consumers: 2,
             groups: Vec::new(),
+            transactions: None,
         }
     }
 }

@@ -21,6 +21,7 @@ use super::plan::{Fault, Plan};
 use super::promises::Promises;
 use super::security::Judge;
 use super::timeline::Timeline;
+use super::transactions;
 use super::wounds::Damage;
 use crate::draws::Draws;
 use crate::kernel::queue::Queue;
@@ -53,6 +54,8 @@ pub enum Event {
     Timeout(usize, u64),
     /// A client has decoded a response. Without one, its connection is gone.
     Answer(ConnId, Option<(CallId, Response)>),
+    /// The request that a fault has held on this connection goes on.
+    Release(ConnId),
     /// The power-cut oracle, with a value for its draws.
     Fork(u64),
     /// See whether the phase is over.
@@ -72,6 +75,17 @@ pub struct Connection {
     pub is_cut: bool,
     /// It has carried a Produce with acks=0.
     pub has_unanswered: bool,
+    /// The broker has answered a request on it.
+    pub has_response: bool,
+}
+
+/// What a client has sent on a connection since the fault `hold-request` has struck that.
+#[derive(Clone)]
+pub struct HeldRequest {
+    pub node: usize,
+    pub bytes: Vec<u8>,
+    /// It arrives with the client's call of this number.
+    pub due_call: u64,
 }
 
 #[derive(Clone)]
@@ -88,6 +102,7 @@ pub struct World {
     pub links: Links,
     pub clients: Vec<Client>,
     pub connections: BTreeMap<ConnId, Connection>,
+    pub held: BTreeMap<ConnId, HeldRequest>,
     /// Faults that wait for their cue.
     pub lurking: Vec<Fault>,
     pub last_struck: usize,
@@ -111,6 +126,7 @@ pub struct World {
     pub stored_groups: StoredGroups,
     pub promises: Promises,
     pub security: Judge,
+    pub transactions: transactions::Judge,
     pub history: History,
     pub findings: Findings,
     /// Kept only for a run that is to be explained.
@@ -148,11 +164,13 @@ impl World {
             steady_epoch: None,
             damage: Damage::default(),
             connections: BTreeMap::new(),
+            held: BTreeMap::new(),
             controller: None,
             decisions: Decisions::default(),
             stored_groups: StoredGroups::default(),
             promises: Promises::default(),
             security: Judge::default(),
+            transactions: transactions::Judge::default(),
             history: History::of(plan),
             timeline: None,
             findings: Findings {
@@ -171,6 +189,10 @@ impl World {
             world.after(fault.at_ms * 1_000, Event::Fault(*fault));
         }
         world.after(0, Event::Look);
+        let has_transactions = plan.has_transactions().into();
+        world
+            .findings
+            .count_many("with-transactions", has_transactions);
         world
     }
 
@@ -220,6 +242,7 @@ impl World {
             Event::Act(client) => self.act(client)?,
             Event::Send(conn, request, version) => self.send_call(conn, &request, version),
             Event::Timeout(client, call) => self.time_out(client, call)?,
+            Event::Release(conn) => self.release(conn),
             Event::Fork(value) => self.fork(value)?,
             Event::Answer(conn, response) => self.answer(conn, response)?,
             Event::Look => self.look()?,

@@ -37,7 +37,34 @@ struct Marks {
     /// Where it was seen.
     shard: ShardId,
     /// When the watermark moved last, and where to.
-    moves: VecDeque<(u64, i64)>,
+    moves: Moves,
+    /// The same for the last stable offset.
+    stable_moves: Moves,
+}
+
+/// When an offset of a log has moved, and where to.
+type Moves = VecDeque<(u64, i64)>;
+
+fn note_move(moves: &mut Moves, now_us: u64, offset: i64) {
+    if moves.back().is_none_or(|(_, last)| *last != offset) {
+        moves.push_back((now_us, offset));
+        while moves
+            .get(1)
+            .is_some_and(|(at, _)| at + REMEMBERED_US < now_us)
+        {
+            moves.pop_front();
+        }
+    }
+}
+
+/// When it first was beyond `offset`, from this time on.
+fn passed(moves: &Moves, offset: i64, from_us: u64) -> Option<u64> {
+    let then = moves.iter().rev().find(|(at, _)| *at <= from_us);
+    if then.is_some_and(|(_, end)| *end > offset) {
+        return Some(from_us);
+    }
+    let mut later = moves.iter().filter(|(at, _)| *at > from_us);
+    later.find(|(_, end)| *end > offset).map(|(at, _)| *at)
 }
 
 impl Marks {
@@ -53,32 +80,18 @@ impl Marks {
             unsynced: None,
             gone: false,
             shard,
-            moves: VecDeque::new(),
+            moves: Moves::new(),
+            stable_moves: Moves::new(),
         }
     }
 
     fn note_watermark(&mut self, now_us: u64, watermark: i64) {
-        if self.moves.back().is_none_or(|(_, last)| *last != watermark) {
-            self.moves.push_back((now_us, watermark));
-            while self
-                .moves
-                .get(1)
-                .is_some_and(|(at, _)| at + REMEMBERED_US < now_us)
-            {
-                self.moves.pop_front();
-            }
-        }
+        note_move(&mut self.moves, now_us, watermark);
     }
 
     /// See [`Monitor::visible`].
     fn visible(&self, offset: i64, from_us: u64) -> Option<u64> {
-        let then = self.moves.iter().rev().find(|(at, _)| *at <= from_us);
-        if then.is_some_and(|(_, watermark)| *watermark > offset) {
-            return Some(from_us);
-        }
-        let mut later = self.moves.iter().filter(|(at, _)| *at > from_us);
-        let passed = later.find(|(_, watermark)| *watermark > offset);
-        passed.map(|(at, _)| *at)
+        passed(&self.moves, offset, from_us)
     }
 
     /// What is visible and not durable is looked at again.
@@ -228,12 +241,17 @@ impl Monitor {
                     return Some(("config", text));
                 }
             }
-            self.marks.entry(replica.log().id()).or_insert_with(|| {
+            let marks = self.marks.entry(replica.log().id()).or_insert_with(|| {
                 let flush_us = u64::try_from(replica.log().config().flush_ms);
                 let flush_us = flush_us.map_or(u64::MAX, |ms| ms.saturating_mul(1000));
                 let opted_out = replica.log().config().opts_out_of_syncing();
                 Marks::new(part_of(replica.log().dir()), at, opted_out, flush_us)
             });
+            note_move(
+                &mut marks.stable_moves,
+                now_us,
+                replica.last_stable_offset(),
+            );
             if let Some(text) = self.moved(now_us, at, replica.log().id(), now.1) {
                 return Some(("P2", text));
             }
@@ -306,6 +324,20 @@ impl Monitor {
     /// When the record at this offset first was below the high watermark, from this time on.
     pub fn visible(&self, id: PartitionId, offset: i64, from_us: u64) -> Option<u64> {
         self.marks.get(&id)?.visible(offset, from_us)
+    }
+
+    /// When a fetch with this isolation level could first read the record at this offset, from this time on.
+    pub fn readable(
+        &self,
+        isolation: i8,
+        (id, offset): (PartitionId, i64),
+        from_us: u64,
+    ) -> Option<u64> {
+        let visible = self.visible(id, offset, from_us)?;
+        match isolation {
+            0 => Some(visible),
+            _ => passed(&self.marks.get(&id)?.stable_moves, offset, visible),
+        }
     }
 
     /// Partitions of this shard where something acknowledged has not been synced: since when, and for how

@@ -124,12 +124,19 @@ fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
 
 /// When the records of an answer had become as many as the client waits for. None if they are fewer,
 /// or it is not known since when they could be read.
-fn enough_at(machine: &Machine, response: &FetchResponse, least: u64, begun: u64) -> Option<u64> {
+fn enough_at(
+    machine: &Machine,
+    request: &FetchRequest,
+    response: &FetchResponse,
+    begun: u64,
+) -> Option<u64> {
     let came = batches(response).map(|(id, base, bytes)| {
-        let at = machine.monitor.visible(id, base, begun)?;
+        let at = machine
+            .monitor
+            .readable(request.isolation, (id, base), begun)?;
         Some((at, bytes))
     });
-    reached(came.collect::<Option<Vec<_>>>()?, least)
+    reached(came.collect::<Option<Vec<_>>>()?, request.min_bytes as u64)
 }
 
 /// The same of what could be read, as far as clients know which batches there are: an answer may hold
@@ -150,7 +157,10 @@ fn enough_there_at(
             .flat_map(|known| known.sizes.range(offset..));
         let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
         for (base, bytes) in sizes {
-            let Some(at) = machine.monitor.visible(id, *base, begun) else {
+            let Some(at) = machine
+                .monitor
+                .readable(request.isolation, (id, *base), begun)
+            else {
                 break;
             };
             let counted = left.min(*bytes);
@@ -195,9 +205,9 @@ fn due_since(
     let (machine, monitor) = (host.machine(), &host.machine().monitor);
     let visible = match request.min_bytes > 1 {
         false => asked(request, response)
-            .filter_map(|(id, offset)| monitor.visible(id, offset, begun))
+            .filter_map(|at| monitor.readable(request.isolation, at, begun))
             .min(),
-        true => enough_at(machine, response, request.min_bytes as u64, begun)
+        true => enough_at(machine, request, response, begun)
             .or_else(|| enough_there_at(machine, host.load(), request, response, begun)),
     };
     let removed = unknown(request, response)

@@ -69,7 +69,8 @@ fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Optio
             base,
             head.next_offset(),
             head.size,
-            if head.record_count > 0 {
+            // A lookup by time finds no marker.
+            if head.record_count > 0 && !head.is_control() {
                 head.max_timestamp
             } else {
                 -1

@@ -188,7 +188,7 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
             say(&format!("| {name} | NO |\n"));
             return false;
         };
-        let seeds = plan.seed + 1;
+        let seeds = planted::seeds(options.bug).partition_point(|it| *it <= plan.seed);
         let small = asked
             .shrink
             .then(|| cluster::shrink_failure(plan, options))

@@ -6,7 +6,6 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
-use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
@@ -23,7 +22,7 @@ const REFUSALS: &[ErrorCode] = &[
 pub struct Balancer {
     /// It marks these nodes no more, so that the judge knows which replicas were placed under a mark.
     cancelled: BTreeSet<NodeId>,
-    has_offsets: bool,
+    internal_topics: usize,
     /// What counts the last request if it succeeds.
     counter: &'static str,
 }
@@ -73,8 +72,9 @@ impl Script for Balancer {
         if scene.history.phase != Phase::Chaos {
             return None;
         }
-        // The offsets keep the replication factor that they are created with.
-        let (resource_name, configs) = match self.has_offsets && scene.draw.chance(1, 2) {
+        // Internal topics keep the replication factor that they are created with.
+        let has_internal_topics = self.internal_topics >= scene.plan.internal_topics();
+        let (resource_name, configs) = match has_internal_topics && scene.draw.chance(1, 2) {
             true => self.of_node(scene)?,
             false => self.of_cluster(scene),
         };
@@ -91,7 +91,7 @@ impl Script for Balancer {
     }
 
     fn learn(&mut self, told: &MetadataResponse) {
-        self.has_offsets = told.topics.iter().any(|it| it.name() == OFFSETS_TOPIC);
+        self.internal_topics = told.topics.iter().filter(|it| it.is_internal).count();
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {

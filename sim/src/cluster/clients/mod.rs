@@ -20,6 +20,7 @@ mod scene;
 mod scripted;
 mod security_admin;
 mod tenant;
+mod transactional;
 mod trimmer;
 mod unclean;
 
@@ -130,6 +131,28 @@ impl Client {
                 ));
             }
         }
+        all.extend(Client::of_transactions(plan));
+        all
+    }
+
+    /// The clients that the line `with transactions` adds.
+    fn of_transactions(plan: &Plan) -> Vec<Client> {
+        let (Some(counts), mut all) = (plan.workload.transactions, Vec::new()) else {
+            return Vec::new();
+        };
+        for nth in 0..counts.writers {
+            let script = transactional::Writer::new(nth, plan.seed);
+            all.push(Client::new(format!("writer {nth}"), script, 2));
+        }
+        for nth in 0..counts.copiers + counts.classic_copiers {
+            let name = format!("copier {nth}");
+            let script = transactional::Copier::new(&name, nth, nth >= counts.copiers, plan);
+            all.push(Client::new(name, script, 1));
+        }
+        for nth in 0..counts.readers {
+            let script = transactional::Reader::new(nth == 0);
+            all.push(Client::new(format!("reader {nth}"), script, 1));
+        }
         all
     }
 
@@ -239,6 +262,14 @@ impl Client {
         self.script.peer()
     }
 
+    pub fn takes_new_connection(&mut self) -> bool {
+        self.script.takes_new_connection()
+    }
+
+    pub fn may_be_held(&self) -> bool {
+        self.script.may_be_held()
+    }
+
     pub fn keeps_order(&self) -> bool {
         self.script.keeps_order()
     }
@@ -259,10 +290,11 @@ impl Client {
             0
         };
         self.is_producing = matches!(first, Request::Produce(_)) && !self.script.is_numbered();
-        let mut requests = vec![(0, first, self.script.version())];
+        let version = self.script.version();
+        let mut requests = vec![(0, first, version)];
         if !is_metadata {
             let behind = self.script.behind(scene).into_iter();
-            requests.extend(behind.map(|(after_us, request)| (after_us, request, None)));
+            requests.extend(behind.map(|(after_us, request)| (after_us, request, version)));
         }
         let is_answered =
             |request: &Request| !matches!(request, Request::Produce(it) if it.acks == 0);

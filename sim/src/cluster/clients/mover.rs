@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
 use super::answers::Subject;
@@ -89,7 +90,8 @@ impl Mover {
         // A late request may have been meant for an earlier topic of another one's name.
         let lasting = scene.plan.workload.topic_names();
         let name = &self.partitions[&self.id].0[..];
-        let is_lasting = lasting.contains(&name) || name == OFFSETS_TOPIC;
+        let is_lasting =
+            lasting.contains(&name) || [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name);
         // With a balancer, the controller may have moved it on already.
         if *open == 0 && is_lasting && scene.plan.balancer == 0 {
             let promise = Promise::Reassigned(self.id, self.target.clone());

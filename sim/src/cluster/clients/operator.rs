@@ -8,7 +8,6 @@ use seedlog_core::api::{
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
@@ -25,9 +24,9 @@ pub struct Operator {
     is_voter: BTreeMap<NodeId, bool>,
     /// What any response has implied last.
     seems_voter: BTreeMap<NodeId, bool>,
-    /// By the last metadata: the unfenced brokers, and whether the offsets topic exists.
+    /// By the last metadata: the unfenced brokers, and the number of internal topics.
     brokers: Vec<NodeId>,
-    has_offsets: bool,
+    internal_topics: usize,
 }
 
 impl Script for Operator {
@@ -47,8 +46,9 @@ impl Script for Operator {
         let node = away.unwrap_or(NodeId(scene.draw.below(plan.brokers) as i32));
         let is_founder = node.0 as u64 >= plan.observers;
         let adds = !self.seems_voter.get(&node).copied().unwrap_or(is_founder);
-        // The offsets keep the replicas that they get, and a registration is what tells a restored folder.
-        let may_unregister = self.has_offsets && !plan.loses_folders();
+        // Internal topics keep the replicas that they get, and a registration is what tells a restored folder.
+        let may_unregister =
+            self.internal_topics >= plan.internal_topics() && !plan.loses_folders();
         if may_unregister && ((adds && away == Some(node)) || scene.draw.chance(1, 10)) {
             scene.history.unregistered.insert(node);
             return Some((
@@ -75,7 +75,7 @@ impl Script for Operator {
 
     fn learn(&mut self, told: &MetadataResponse) {
         self.brokers = told.brokers.iter().map(|it| it.node).collect();
-        self.has_offsets = told.topics.iter().any(|it| it.name() == OFFSETS_TOPIC);
+        self.internal_topics = told.topics.iter().filter(|it| it.is_internal).count();
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {

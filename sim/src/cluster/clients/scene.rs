@@ -104,11 +104,13 @@ pub struct LastCall {
     pub is_open: bool,
     /// The client waits for longer than a healthy broker takes.
     pub is_patient: bool,
+    /// A fault holds its request.
+    pub is_held: bool,
 }
 
 impl LastCall {
     pub fn begin(&mut self, node: NodeId, conn: Option<ConnId>, sent_us: u64) {
-        (self.number, self.is_open) = (self.number + 1, true);
+        (self.number, self.is_open, self.is_held) = (self.number + 1, true, false);
         (self.node, self.conn, self.sent_us) = (node, conn, sent_us);
     }
 }
@@ -149,17 +151,24 @@ pub trait Script: Boxed + Send {
         Vec::new()
     }
 
-    /// The version of its last call's first request, if that matters.
+    /// The version of its last call's requests, if that matters.
     fn version(&self) -> Option<i16> {
         None
     }
 
     /// How long it waits for the responses to its last call.
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        match scene.history.phase {
-            Phase::Chaos => scene.draw.pick(&[150_000, 400_000, 400_000, 2_000_000]),
-            _ => 2_000_000,
-        }
+        usual_timeout_us(scene)
+    }
+
+    /// It closes its connections before its last call is sent.
+    fn takes_new_connection(&mut self) -> bool {
+        false
+    }
+
+    /// The fault `hold-request` may strike its last call.
+    fn may_be_held(&self) -> bool {
+        false
     }
 
     /// No more responses to its last call will come.
@@ -196,6 +205,13 @@ pub trait Script: Boxed + Send {
     /// It has been served as this phase demands.
     fn is_done(&self, _phase: Phase) -> bool {
         true
+    }
+}
+
+pub fn usual_timeout_us(scene: &mut Scene) -> u64 {
+    match scene.history.phase {
+        Phase::Chaos => scene.draw.pick(&[150_000, 400_000, 400_000, 2_000_000]),
+        _ => 2_000_000,
     }
 }
 
@@ -236,6 +252,19 @@ impl Scene<'_> {
     /// The partition that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
         self.history.troubles.home_of(group)
+    }
+
+    /// The partition that holds this transactional id.
+    pub fn coordinator_of(&self, id: &str) -> PartitionId {
+        self.history.troubles.coordinator_of(id)
+    }
+
+    /// Transactional producers work in this phase.
+    pub fn runs_transactions(&self) -> bool {
+        matches!(
+            self.history.phase,
+            Phase::Chaos | Phase::Minority | Phase::Writing
+        )
     }
 
     pub fn any_of<T: Copy>(&mut self, all: impl Iterator<Item = T>) -> Option<T> {

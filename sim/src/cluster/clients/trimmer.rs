@@ -13,6 +13,8 @@ use crate::cluster::workload::TRIMMED;
 #[derive(Clone, Default)]
 pub struct Trimmer {
     asked: (PartitionId, i64),
+    /// A transaction may be open below that offset, which keeps the log start from passing it.
+    may_be_open: bool,
 }
 
 impl Script for Trimmer {
@@ -23,6 +25,7 @@ impl Script for Trimmer {
         let offset = (log.end() - scene.draw.pick(&[0, 1, 4, 12])).max(0);
         log.start_asked = log.start_asked.max(offset);
         self.asked = (route.id, offset);
+        self.may_be_open = scene.plan.has_transactions() && log.stable < offset;
         Some((route.leader, route.delete_before(offset)))
     }
 
@@ -33,9 +36,16 @@ impl Script for Trimmer {
         let (told, (id, offset)) = (told.topics[0].partitions[0], self.asked);
         if told.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
-            let later = Vec::from_iter((!scene.has_led(id)).then_some(ErrorCode::OffsetOutOfRange));
+            let later = (!scene.has_led(id)).then_some(ErrorCode::OffsetOutOfRange);
+            let unstable = self.may_be_open.then_some(ErrorCode::OffsetNotAvailable);
+            let refusals = Vec::from_iter(later.into_iter().chain(unstable));
             return scene
-                .allows("DeleteRecords", Subject::Partition(id), told.error, &later)
+                .allows(
+                    "DeleteRecords",
+                    Subject::Partition(id),
+                    told.error,
+                    &refusals,
+                )
                 .map(|()| false);
         }
         require!(

@@ -8,6 +8,8 @@ use crate::plan::Clock;
 
 /// A record takes at most so many bytes of a segment beside its value: a batch header of its own, its key and its lengths.
 const OVERHEAD: u64 = HEADER_LEN as u64 + 32;
+/// A marker takes at most so many bytes of a segment.
+const MARKER_BYTES: u64 = OVERHEAD + 32;
 
 impl Known {
     /// The highest log start that leaves every record with a timestamp from `kept_ms` on.
@@ -15,7 +17,8 @@ impl Known {
         let is_kept = |number: &usize| sent[*number].record.timestamp >= kept_ms;
         let first_kept = self.numbers.iter().find(|it| is_kept(it.1));
         let expired = || self.unplaced.iter().filter(|it| !is_kept(it)).count() as i64;
-        first_kept.map_or_else(|| self.end() + expired(), |it| *it.0)
+        let end = || self.appended_to.max(self.end() + expired());
+        first_kept.map_or_else(end, |it| *it.0)
     }
 
     /// The highest log start that can leave `kept_bytes`.
@@ -25,14 +28,26 @@ impl Known {
             OVERHEAD + value.map_or(0, |it| it.len() as u64)
         };
         let mut bytes: u64 = self.unplaced.iter().map(size).sum();
-        if bytes >= kept_bytes {
-            return self.end() + self.unplaced.len() as i64;
+        // With transactions, each offset without a known record may hold a marker.
+        let mut above = self
+            .appended_to
+            .max(self.end() + self.unplaced.len() as i64);
+        let marker_bytes = MARKER_BYTES * u64::from(self.appended_to > 0);
+        for (offset, number) in self.numbers.iter().rev() {
+            bytes += marker_bytes * (above - offset - 1) as u64;
+            if bytes >= kept_bytes {
+                return above;
+            }
+            bytes += size(number);
+            if bytes >= kept_bytes {
+                return *offset;
+            }
+            above = *offset;
         }
-        let first_kept = self.numbers.iter().rev().find(|it| {
-            bytes += size(it.1);
-            bytes >= kept_bytes
-        });
-        first_kept.map_or(0, |it| *it.0)
+        match bytes + marker_bytes * above as u64 >= kept_bytes {
+            true => above,
+            false => 0,
+        }
     }
 }
 

@@ -1,10 +1,12 @@
-//! Reads the lines `topic`, `clients`, `group` and `expect`.
+//! Reads the lines `topic`, `clients`, `group`, `with` and `expect`.
 
 use super::time;
 use crate::cluster::expect::{Expectation, COMPARISONS, COUNTS};
 use crate::cluster::plan::Plan;
 use crate::cluster::rules::RULES;
-use crate::cluster::workload::{GroupPlan, TopicPlan, RETENTION_BYTES, RETENTION_MS};
+use crate::cluster::workload::{
+    GroupPlan, TopicPlan, TransactionsPlan, RETENTION_BYTES, RETENTION_MS, TRANSACTION_GROUPS,
+};
 use crate::plan::line::{Line, TextError};
 
 /// These bounds keep a run within the hundred clients that the world can tell apart.
@@ -14,12 +16,13 @@ const CLIENTS_MAX: u64 = 8;
 const PARTITIONS_MAX: u64 = 16;
 
 /// The numeric topic configs that the checkers can judge, with their ranges.
-const CONFIGS: [(&str, u64, u64); 7] = [
+const CONFIGS: [(&str, u64, u64); 8] = [
     ("min.insync.replicas", 1, 7),
     (RETENTION_MS, 1, u32::MAX as u64),
     (RETENTION_BYTES, 1, 1 << 30),
     ("segment.ms", 1, u32::MAX as u64),
     ("internal.segment.bytes", 1_024, 1 << 30),
+    ("delete.retention.ms", 0, u32::MAX as u64),
     ("min.compaction.lag.ms", 0, u32::MAX as u64),
     ("max.compaction.lag.ms", 1, u32::MAX as u64),
 ];
@@ -142,12 +145,30 @@ pub fn clients(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
     Ok(())
 }
 
+/// Reads the rest of the line `with transactions`.
+pub fn transactions(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
+    choice(line, "feature", &["transactions"])?;
+    let transactions = plan.workload.transactions.insert(TransactionsPlan::DEFAULT);
+    let mut settings = transactions.settings();
+    let mut pairs = Pairs::of(&settings.each_ref().map(|it| it.0));
+    while let Some((key, value)) = pairs.next(line)? {
+        for (_, field, low, high) in settings.iter_mut().filter(|it| it.0 == key) {
+            **field = line.parse(value, key, *low, *high)?;
+        }
+    }
+    Ok(())
+}
+
 pub fn group(line: &mut Line, plan: &mut Plan, end_ms: u64) -> Result<(), TextError> {
     if plan.workload.groups.len() == GROUPS_MAX {
         return Err(line.error(format!("a scenario has at most {GROUPS_MAX} groups")));
     }
+    let of_transactions = TRANSACTION_GROUPS
+        .iter()
+        .filter(|_| plan.has_transactions());
+    let reserved = Vec::from_iter(STANDARD_GROUPS.iter().chain(of_transactions).copied());
     let mut group = GroupPlan {
-        name: new_name(line, plan, &STANDARD_GROUPS)?,
+        name: new_name(line, plan, &reserved)?,
         topic: plan.workload.first_topic().into(),
         members: 1,
         start_ms: 0,

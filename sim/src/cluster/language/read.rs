@@ -11,7 +11,7 @@ use crate::cluster::workload::RETENTION_MS;
 use crate::plan::line::{Line, TextError};
 
 /// The words that begin a line in `sim 3`, beside the header keys and `at`.
-const WORDS: [&str; 5] = ["duration", "topic", "clients", "group", "expect"];
+const WORDS: [&str; 6] = ["duration", "topic", "clients", "group", "with", "expect"];
 /// Header keys that add clients of the standard topics.
 const STANDARD_CLIENTS: [&str; 7] = [
     "pipeliners",
@@ -106,6 +106,7 @@ fn read_header(text: &str) -> Result<Plan, TextError> {
             }
             "duration" => plan.chaos_ms = time::read(&mut line, DURATION_MAX_MS)?,
             "clients" => declarations::clients(&mut line, &mut plan)?,
+            "with" => declarations::transactions(&mut line, &mut plan)?,
             "expect" => plan.expected.push(declarations::expectation(&mut line)?),
             _ => match plan.setting(key) {
                 Some((field, range)) => *field = line.number(key, *range.start(), *range.end())?,

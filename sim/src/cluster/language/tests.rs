@@ -5,6 +5,7 @@ use super::format_scenario;
 use super::read::read;
 use crate::cluster::expect::COUNTS;
 use crate::cluster::plan::{Cue, Kind, Plan};
+use crate::cluster::shape::transaction_seeds;
 
 const HEAD: &str = "sim 3\ntopic orders partitions=3\ngroup billing members=4\n";
 
@@ -42,6 +43,10 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
         ("topic a cleanup.policy=compat", 9, "'compact'?"),
         ("group g topic=sales", 9, "one of orders"),
         ("clients producers=0", 9, "from 1 to 8"),
+        ("with transaction", 6, "'transactions'?"),
+        ("with transactions writers=0", 19, "from 1 to 10"),
+        ("at 1s hold-request n0", 7, "`with transactions`"),
+        ("at 1s crash next-marker", 13, "`with transactions`"),
         ("members 2", 9, "standard topics"),
         ("chaos_ms 9000", 1, "`duration 9s`"),
         ("expect acknowledged > 5", 21, "'>='"),
@@ -63,7 +68,10 @@ fn a_scenario_is_read_as_it_is_written() {
     let plan = read(&format!("{HEAD}{lines}")).expect("it is valid");
     assert_eq!((plan.faults.len(), plan.chaos_ms), (7, 10_000));
     assert_eq!(read(&plan.to_string()), Ok(plan));
-    for plan in (0..200).map(Plan::of_seed) {
+    for plan in (0..200)
+        .chain(transaction_seeds().take(50))
+        .map(Plan::of_seed)
+    {
         let is_sim_3 = true;
         assert_eq!(read(&plan.to_scenario()), Ok(Plan { is_sim_3, ..plan }));
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{faults, read, time};
 use crate::cluster::plan::{Fault, Kind, Plan, Target, UNTIL_END};
-use crate::cluster::workload::Workload;
+use crate::cluster::workload::{TransactionsPlan, Workload};
 use crate::plan::line::Line;
 
 /// Prints a plan in the form that it was read in. A seed's plan is a `.plan`, with every header key.
@@ -98,6 +98,13 @@ fn declarations(workload: &Workload) -> Vec<String> {
         lines.push(format!(
             "clients producers={producers} consumers={consumers}"
         ));
+    }
+    if let Some(mut transactions) = workload.transactions {
+        let mut defaults = TransactionsPlan::DEFAULT;
+        let settings = transactions.settings().into_iter().zip(defaults.settings());
+        let set = settings.filter(|(it, default)| it.1 != default.1);
+        let pairs = String::from_iter(set.map(|(it, _)| format!(" {}={}", it.0, it.1)));
+        lines.push(format!("with transactions{pairs}"));
     }
     for group in &workload.groups {
         let (name, topic, members) = (&group.name, &group.topic, group.members);

@@ -7,6 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{PartitionId, Uuid};
 
 use super::event::{name_of, Event, Kind, METADATA_NAME};
+use super::transactions;
 use crate::cluster::facts::Fact;
 use crate::cluster::history::records_of;
 
@@ -20,12 +21,14 @@ struct Words<'a> {
 fn group_of(request: &Request) -> Option<&str> {
     match request {
         Request::ConsumerGroupHeartbeat(it) => Some(&it.group_id),
-        Request::FindCoordinator(it) => it.keys.first().map(|it| &it[..]),
+        Request::FindCoordinator(it) if it.key_type == 0 => it.keys.first().map(|it| &it[..]),
         Request::Heartbeat(it) => Some(&it.group_id),
         Request::JoinGroup(it) => Some(&it.group_id),
         Request::OffsetCommit(it) => Some(&it.group_id),
         Request::OffsetFetch(it) => it.groups.first().map(|it| &it.group_id[..]),
         Request::SyncGroup(it) => Some(&it.group_id),
+        Request::AddOffsetsToTxn(it) => Some(&it.group_id),
+        Request::TxnOffsetCommit(it) => Some(&it.group_id),
         _ => None,
     }
 }
@@ -57,13 +60,15 @@ fn offsets(from: i64, to: i64) -> String {
 impl<'a> Words<'a> {
     fn new(request: &Request, names: &'a BTreeMap<Uuid, String>) -> Words<'a> {
         let of_admin = admin_topic(request).map(|_| METADATA_NAME);
+        let mut subjects = Vec::from_iter(group_of(request).or(of_admin).map(String::from));
+        subjects.extend(transactions::subjects(request));
         let event = Event {
             kind: Kind::Call,
-            subjects: Vec::from_iter(group_of(request).or(of_admin).map(String::from)),
+            subjects,
             is_routine: true,
             ..Event::default()
         };
-        let phrases = Vec::new();
+        let phrases = Vec::from_iter(transactions::asked(request));
         Words {
             names,
             phrases,
@@ -142,9 +147,10 @@ impl<'a> Words<'a> {
             .first()
             .map_or("no record".into(), |it| offsets(it.offset, end));
         let (start, watermark) = (told.log_start_offset, told.high_watermark);
+        let isolation = transactions::isolation(told);
         self.about(
             id,
-            format!("{read}, log start {start}, high watermark {watermark}"),
+            format!("{read}, log start {start}, high watermark {watermark}{isolation}"),
         );
         let first = records.first();
         self.event
@@ -263,12 +269,14 @@ impl<'a> Words<'a> {
             Response::JoinGroup(it) => (it.error, format!("generation {}", it.generation_id)),
             Response::SyncGroup(it) => (it.error, done()),
             Response::Heartbeat(it) => (it.error, done()),
-            Response::InitProducerId(it) => (it.error, format!("producer id {}", it.producer_id)),
+            Response::InitProducerId(it) if it.producer_epoch == 0 => {
+                (it.error, format!("producer id {}", it.producer_id))
+            }
             Response::CreateTopics(it) => (it.topics.first()?.error, done()),
             Response::CreatePartitions(it) => (it.topics.first()?.error, done()),
             Response::DeleteTopics(it) => (it.topics.first()?.error, done()),
             Response::IncrementalAlterConfigs(it) => (it.results.first()?.error, done()),
-            _ => return None,
+            _ => transactions::told(response)?,
         };
         self.outcome(error, success);
         Some(())

@@ -10,6 +10,7 @@ use seedlog_core::metadata::METADATA;
 use seedlog_net::records;
 
 use super::event::{name_of, Event, Kind};
+use super::transactions;
 
 /// Phrases about partitions, each without the partition's name.
 type Phrases = Vec<(PartitionId, String)>;
@@ -115,7 +116,7 @@ fn phrases(message: &PeerMessage) -> Phrases {
         PeerMessage::Enlist(_)
         | PeerMessage::Enlisted(_)
         | PeerMessage::Markers(_)
-        | PeerMessage::Marked(_) => Vec::new(),
+        | PeerMessage::Marked(_) => transactions::sent(message),
         PeerMessage::HighWatermarksWanted(it) => {
             let ids = it.partitions.iter().map(|it| it.id);
             ids.map(|id| (id, "send the high watermark".into()))

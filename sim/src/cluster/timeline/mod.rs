@@ -12,6 +12,7 @@ mod observe;
 mod page;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 pub use event::Timeline;
 pub use explanation::{explain, Explanation};

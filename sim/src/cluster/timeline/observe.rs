@@ -7,7 +7,7 @@ use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::image::{Image, PartitionState};
 
 use super::event::{name_of, Arrival, Event, Kind, Lane, METADATA_NAME};
-use super::{calls, messages};
+use super::{calls, messages, transactions};
 use crate::cluster::commits::Marks;
 use crate::cluster::facts::Fact;
 use crate::cluster::history::Phase;
@@ -114,6 +114,7 @@ fn note_text(note: &Note, shard: usize) -> (String, bool) {
         Note::HandedOver => ("has handed over its leaderships".into(), false),
         Note::Stalled(Some(shard)) => (format!("finds its shard {} stalled", shard.0), false),
         Note::Stalled(None) => ("finds no shard stalled any more".into(), false),
+        Note::Transaction(event) => transactions::noted(event),
         Note::DuplicateSequence => ("recognises a producer's retry".into(), true),
         Note::Carried
         | Note::Compacted

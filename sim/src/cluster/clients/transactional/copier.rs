@@ -1,0 +1,289 @@
+//! A consume-transform-produce application (KIP-447). It reads the first topic as a member of a group, and writes a copy
+//! of each record in the transaction that commits its offset.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+
+use super::dialect::Dialect;
+use super::member::{Member, OF_MEMBERSHIP};
+use super::producer::Producer;
+use super::reader::{Fetching, READ_COMMITTED};
+use super::steps::{any_ending, is_copy, Batch, Offset, Step};
+use crate::cluster::clients::answers::Subject;
+use crate::cluster::clients::scene::{usual_timeout_us, Call, Route, Routes, Scene, Script};
+use crate::cluster::findings::Violation;
+use crate::cluster::history::Phase;
+use crate::cluster::outcomes::Input;
+use crate::cluster::plan::Plan;
+use crate::cluster::workload::COPIER_SESSION_MS;
+
+#[derive(Clone)]
+pub struct Copier {
+    producer: Producer,
+    member: Member,
+    coordinator: Option<NodeId>,
+    /// The next offset to read in each assigned partition, once the committed one is known.
+    positions: BTreeMap<PartitionId, i64>,
+    fetching: Fetching,
+    /// The records that it has read and is about to copy.
+    inputs: Vec<Input>,
+    /// It has just committed, or has found nothing to copy.
+    may_pause: bool,
+    /// Its last call waits for the other members.
+    is_rebalancing: bool,
+    /// Its last call goes to the current coordinator. A former one may return an old offset.
+    is_current: bool,
+    /// The last phase in which it has committed, or has found nothing to copy.
+    served_in: Phase,
+}
+
+impl Copier {
+    /// Every other one speaks v1.
+    pub fn new(name: &str, nth: u64, is_classic: bool, plan: &Plan) -> Copier {
+        let dialect = [Dialect::V2, Dialect::V1][(nth % 2) as usize];
+        let id = name.replace(' ', "-");
+        Copier {
+            producer: Producer::new(&id, dialect, false),
+            member: Member::new(&id, plan.workload.first_topic(), is_classic),
+            coordinator: None,
+            positions: BTreeMap::new(),
+            fetching: Fetching::default(),
+            inputs: Vec::new(),
+            may_pause: false,
+            is_rebalancing: false,
+            is_current: false,
+            served_in: Phase::Chaos,
+        }
+    }
+
+    fn is_served(&self, phase: Phase) -> bool {
+        self.served_in == phase && !self.producer.is_open() && self.inputs.is_empty()
+    }
+
+    fn begin(&mut self, routes: &Routes, scene: &mut Scene) -> Option<()> {
+        let lasting = scene.plan.workload.topic_names();
+        let output = scene.any_of(routes.values().filter(|it| lasting.contains(&&it.name[..])))?;
+        let (group, input) = (self.member.group, self.fetching.route.clone());
+        let (id, offset) = (input.id, self.positions[&input.id]);
+        let batch = Batch::new(output, self.inputs.drain(..).map(Some).collect());
+        let mut steps = vec![
+            Step::Add(vec![output.clone()]),
+            Step::Produce(vec![batch]),
+            Step::AddGroup(group),
+            Step::CommitOffset(Offset {
+                group,
+                member: Some(self.member.identity()),
+                route: input,
+                offset,
+                number: 0,
+            }),
+        ];
+        match scene.history.phase {
+            Phase::Chaos => {
+                // Its group may give the partition to another member before it commits the offset.
+                if scene.draw.chance(1, 20) {
+                    steps.insert(2, Step::Stall(scene.draw.below(COPIER_SESSION_MS * 2_000)));
+                }
+                steps.extend(any_ending(scene));
+            }
+            _ => steps.push(Step::End(true)),
+        }
+        let number = self.producer.begin(steps, scene);
+        scene.history.outcomes.transactions[number].consumed_to = Some((group, id, offset));
+        Some(())
+    }
+
+    /// After anything but a commit, it goes back to the committed offsets.
+    fn note_end(&mut self, scene: &mut Scene) {
+        match self.producer.has_committed.take() {
+            Some(true) => {
+                scene.findings.count("copied");
+                (self.served_in, self.may_pause) = (scene.history.phase, true);
+            }
+            Some(false) => self.positions.clear(),
+            None => {}
+        }
+    }
+
+    fn fetch_offset(&self, route: &Route) -> Request {
+        let topic = TopicIndexes {
+            topic: route.by_name(),
+            partitions: vec![route.id.index as i32],
+        };
+        let group = GroupOffsetQuery {
+            group_id: self.member.group.into(),
+            topics: Some(vec![topic]),
+            ..Default::default()
+        };
+        Request::OffsetFetch(OffsetFetchRequest {
+            groups: vec![group],
+            require_stable: true,
+            ..Default::default()
+        })
+    }
+
+    fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let Some(coordinator) = self.coordinator else {
+            return Some(scene.find_coordinator(self.member.group));
+        };
+        if let Some(request) = self.member.request(scene.findings.now_us) {
+            self.is_rebalancing = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
+            return Some((coordinator, request));
+        }
+        let Member {
+            topic, assigned, ..
+        } = &self.member;
+        if assigned.is_empty() {
+            self.served_in = scene.history.phase;
+            return None;
+        }
+        let is_own = |it: &&Route| it.name == topic.0 && assigned.contains(&(it.id.index as i32));
+        let Some(route) = scene.any_of(routes.values().filter(is_own)) else {
+            return Some(scene.fetch_metadata());
+        };
+        let Some(position) = self.positions.get(&route.id) else {
+            self.fetching.route = route.clone();
+            self.is_current = scene.must_be_current(scene.home_of(self.member.group), coordinator);
+            return Some((coordinator, self.fetch_offset(route)));
+        };
+        self.fetching = Fetching::new(route, *position, READ_COMMITTED);
+        Some(self.fetching.call(route.leader, scene))
+    }
+
+    fn fetched(&mut self, response: &Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let Some((records, next)) = self.fetching.hear(response, scene)? else {
+            return Ok(false);
+        };
+        let (group, id) = (self.member.group, self.fetching.route.id);
+        if self.positions.insert(id, next) == Some(next) {
+            (self.served_in, self.may_pause) = (scene.history.phase, true);
+        }
+        let inputs = records.iter().filter(|it| !is_copy(it));
+        self.inputs = inputs.map(|it| (group, id, it.offset)).collect();
+        Ok(true)
+    }
+
+    fn fetched_offset(&mut self, told: &GroupOffsets, scene: &mut Scene) -> ErrorCode {
+        if told.error != ErrorCode::None {
+            return told.error;
+        }
+        let told = &told.topics[0].partitions[0];
+        match told.error {
+            ErrorCode::None if self.is_current => {
+                self.positions
+                    .insert(self.fetching.route.id, told.offset.max(0));
+            }
+            ErrorCode::None => self.coordinator = None,
+            ErrorCode::UnstableOffsetCommit => scene.findings.count("offset-unstable"),
+            error => return error,
+        }
+        ErrorCode::None
+    }
+
+    fn heard_group(&mut self, response: &Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let home = scene.home_of(self.member.group);
+        let (subject, error) = match response {
+            Response::FindCoordinator(told) => {
+                self.coordinator = Some(told.coordinators[0].node);
+                (Subject::Coordinator(home), told.coordinators[0].error)
+            }
+            Response::OffsetFetch(told) => (
+                Subject::Group(home),
+                self.fetched_offset(&told.groups[0], scene),
+            ),
+            _ => {
+                let before = (self.member.identity(), self.member.assigned.clone());
+                let error = self.member.hear(response, scene.findings.now_us)?;
+                if before != (self.member.identity(), self.member.assigned.clone()) {
+                    self.positions.clear();
+                }
+                (Subject::Group(home), error)
+            }
+        };
+        // Where waiting requests hold too much memory, the oldest is sent away.
+        let is_shed = std::mem::take(&mut self.is_rebalancing)
+            && scene.plan.small_pools > 0
+            && error == ErrorCode::CoordinatorNotAvailable;
+        if !is_shed {
+            scene.allows("a copier", subject, error, OF_MEMBERSHIP)?;
+        }
+        let is_there = error == ErrorCode::None || OF_MEMBERSHIP.contains(&error);
+        self.coordinator.take_if(|_| !is_there);
+        Ok(is_there)
+    }
+}
+
+impl Script for Copier {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let phase = scene.history.phase;
+        self.may_pause = false;
+        if !scene.runs_transactions() || (phase != Phase::Chaos && self.is_served(phase)) {
+            return None;
+        }
+        if self.member.topic.2 == 0
+            || (!self.inputs.is_empty() && self.begin(routes, scene).is_none())
+        {
+            return Some(scene.fetch_metadata());
+        }
+        if self.producer.is_ready() {
+            return self.consume(routes, scene);
+        }
+        let call = self.producer.ask(routes, scene);
+        self.note_end(scene);
+        call
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        if self.producer.is_asking() || matches!(response, Response::Produce(_)) {
+            let is_well = self.producer.hear(response, scene)?;
+            self.note_end(scene);
+            return Ok(is_well);
+        }
+        match response {
+            Response::Fetch(_) => self.fetched(&response, scene),
+            _ => self.heard_group(&response, scene),
+        }
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        (self.coordinator, self.is_rebalancing) = (None, false);
+        self.producer.missed(scene);
+    }
+
+    fn learn(&mut self, told: &MetadataResponse) {
+        let (name, id, partitions) = &mut self.member.topic;
+        if let Some(topic) = told.topics.iter().find(|it| it.name() == name) {
+            (*id, *partitions) = (topic.id, topic.partitions.len());
+        }
+    }
+
+    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+        match self.is_rebalancing {
+            true => 4_000 * COPIER_SESSION_MS,
+            false => usual_timeout_us(scene),
+        }
+    }
+
+    fn version(&self) -> Option<i16> {
+        self.producer.version()
+    }
+
+    fn takes_new_connection(&mut self) -> bool {
+        self.producer.takes_new_connection()
+    }
+
+    fn may_be_held(&self) -> bool {
+        self.producer.may_be_held()
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        match phase {
+            Phase::Chaos => self.may_pause,
+            Phase::Writing => self.is_served(phase),
+            _ => true,
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! The request versions of one generation of clients, and the errors that those versions know.
+
+use seedlog_core::api::Request;
+use seedlog_core::error_code::ErrorCode;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// v1, from before PRODUCER_FENCED. It cannot ask for a new epoch of its own.
+    Old,
+    /// v1: it adds partitions itself, and keeps its epoch.
+    V1,
+    /// v2: a Produce adds its partition, and each end raises the epoch (KIP-890).
+    V2,
+    /// Flink's sink: it produces as v2, and ends as v1.
+    Mixed,
+}
+
+impl Dialect {
+    pub fn adds_partitions(self) -> bool {
+        matches!(self, Dialect::Old | Dialect::V1)
+    }
+
+    pub fn version(self, request: &Request) -> Option<i16> {
+        let versions = match request {
+            Request::InitProducerId(_) => [1, 4, 5, 5],
+            Request::AddPartitionsToTxn(_) => [1, 3, 3, 3],
+            Request::AddOffsetsToTxn(_) => [1, 4, 4, 4],
+            Request::Produce(_) => [8, 11, 13, 13],
+            Request::TxnOffsetCommit(_) => [3, 4, 5, 5],
+            Request::EndTxn(_) => [1, 4, 5, 4],
+            _ => return None,
+        };
+        Some(versions[self as usize])
+    }
+
+    /// What the coordinator answers to an old epoch.
+    pub fn fenced(self) -> ErrorCode {
+        match self {
+            Dialect::Old => ErrorCode::InvalidProducerEpoch,
+            _ => ErrorCode::ProducerFenced,
+        }
+    }
+
+    /// What a leader answers if its partition is not in the transaction.
+    pub fn not_added(self) -> ErrorCode {
+        match self {
+            Dialect::Old => ErrorCode::InvalidTxnState,
+            _ => ErrorCode::TransactionAbortable,
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The clients of `with transactions`.
+//!
+//! - `producer.rs`, `steps.rs`, `dialect.rs`, `session.rs`: what a client library does; `member.rs`: its side of a group
+//! - `writer.rs`, `copier.rs`, `reader.rs`: the applications
+
+mod copier;
+mod dialect;
+mod member;
+mod producer;
+mod reader;
+mod session;
+mod steps;
+mod writer;
+
+pub use copier::Copier;
+pub use reader::Reader;
+pub use writer::Writer;

@@ -1,0 +1,166 @@
+//! An application that writes to several partitions in each transaction. It commits, aborts, stalls and vanishes.
+
+use seedlog_core::api::{Request, Response};
+
+use super::dialect::Dialect;
+use super::producer::Producer;
+use super::steps::{any_ending, Batch, Offset, Step};
+use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
+use crate::cluster::findings::Violation;
+use crate::cluster::history::Phase;
+use crate::cluster::workload::TRANSACTION_GROUPS;
+
+/// All writers commit offsets of this group, which has no members. So their pending offsets share one key.
+const GROUP: &str = TRANSACTION_GROUPS[0];
+
+#[derive(Clone)]
+pub struct Writer {
+    producer: Producer,
+    /// The phase in which it began its last transaction, and the last in which it has committed one.
+    began_in: Phase,
+    committed_in: Phase,
+}
+
+impl Writer {
+    /// Of each five, the first speaks v1, the second v2, and the third acts like Flink. The last two share an id.
+    pub fn new(nth: u64, seed: u64) -> Writer {
+        let v1 = [Dialect::V1, Dialect::V1, Dialect::Old][(seed % 3) as usize];
+        let dialect = [v1, Dialect::V2, Dialect::Mixed, Dialect::V1, Dialect::V2][nth as usize % 5];
+        let id = format!("writer-{}", nth - u64::from(nth % 5 == 4));
+        Writer {
+            producer: Producer::new(&id, dialect, dialect.adds_partitions()),
+            began_in: Phase::Chaos,
+            committed_in: Phase::Chaos,
+        }
+    }
+
+    fn choose_partitions(&self, routes: &Routes, scene: &mut Scene) -> Vec<Route> {
+        let doubtful = self
+            .producer
+            .session()
+            .into_iter()
+            .flat_map(|it| &it.doubtful);
+        let mut chosen = Vec::from_iter(doubtful.filter_map(|it| routes.get(it)).cloned());
+        for _ in 0..scene.draw.between(1, 3) {
+            let route = scene.any_of(routes.values());
+            let is_new = |route: &&Route| chosen.iter().all(|it| it.id != route.id);
+            chosen.extend(route.filter(is_new).cloned());
+        }
+        chosen
+    }
+
+    fn writes(&self, chosen: &[Route], scene: &mut Scene) -> Vec<Step> {
+        let lasting = scene.plan.workload.topic_names();
+        let adds_at_once = scene.draw.chance(1, 2);
+        let mut steps = Vec::from_iter(adds_at_once.then(|| Step::Add(chosen.to_vec())));
+        for route in chosen {
+            steps.extend((!adds_at_once).then(|| Step::Add(vec![route.clone()])));
+            // A v1 Produce names its topic, and the history could not tell which topic of that name has got the batch.
+            if self.producer.dialect.adds_partitions() && !lasting.contains(&&route.name[..]) {
+                continue;
+            }
+            let count = scene.draw.pick(&[1, 1, 1, 2, 3]);
+            let batch = |_| Batch::new(route, vec![None; scene.draw.between(1, 2) as usize]);
+            steps.push(Step::Produce((0..count).map(batch).collect()));
+        }
+        steps
+    }
+
+    fn offsets(routes: &Routes, scene: &mut Scene) -> Option<Vec<Step>> {
+        let first_topic = scene.plan.workload.first_topic();
+        let route = routes.values().find(|it| it.name == first_topic)?;
+        let offset = |scene: &mut Scene| Offset {
+            group: GROUP,
+            member: None,
+            route: route.clone(),
+            offset: scene.draw.below(1 << 40) as i64,
+            number: 0,
+        };
+        let mut steps = vec![Step::AddGroup(GROUP), Step::CommitOffset(offset(scene))];
+        match scene.draw.below(4) {
+            0 => steps.push(Step::CommitOutside(offset(scene))),
+            1 => steps.push(Step::CommitOffset(offset(scene))),
+            _ => {}
+        }
+        Some(steps)
+    }
+
+    fn plan(&self, routes: &Routes, scene: &mut Scene) -> Vec<Step> {
+        let chosen = self.choose_partitions(routes, scene);
+        let mut steps = self.writes(&chosen, scene);
+        if scene.history.phase != Phase::Chaos {
+            steps.push(Step::End(true));
+            return steps;
+        }
+        let (dialect, ending) = (self.producer.dialect, any_ending(scene));
+        let aborts = matches!(ending.last(), Some(Step::End(false)));
+        if let Some(Step::Produce(batches)) = steps.last_mut() {
+            let is_lost = aborts && dialect.adds_partitions() && scene.draw.chance(1, 4);
+            batches
+                .last_mut()
+                .into_iter()
+                .for_each(|it| it.is_response_lost = is_lost);
+        }
+        if dialect != Dialect::Mixed && scene.draw.chance(1, 4) {
+            steps.extend(Writer::offsets(routes, scene).unwrap_or_default());
+        }
+        steps.extend(ending);
+        // Flink commits from a new producer after a restart, and cannot know whether it has done so before.
+        if let Some(end) = steps.pop_if(|it| dialect == Dialect::Mixed && it.is_end()) {
+            steps.extend([Step::Reconnect, end.clone(), Step::Reconnect, end]);
+        }
+        steps
+    }
+}
+
+impl Script for Writer {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let phase = scene.history.phase;
+        // One commit is enough for each phase after the faults.
+        if !scene.runs_transactions() || (phase != Phase::Chaos && self.committed_in == phase) {
+            return None;
+        }
+        if self.producer.is_ready() && !routes.is_empty() {
+            self.began_in = phase;
+            self.producer.begin(self.plan(routes, scene), scene);
+        }
+        self.producer.ask(routes, scene)
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let is_well = self.producer.hear(response, scene)?;
+        if self.producer.has_committed.take() == Some(true) {
+            self.committed_in = self.began_in;
+        }
+        Ok(is_well)
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        self.producer.missed(scene);
+    }
+
+    fn version(&self) -> Option<i16> {
+        self.producer.version()
+    }
+
+    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+        self.producer.behind(scene)
+    }
+
+    fn takes_new_connection(&mut self) -> bool {
+        self.producer.takes_new_connection()
+    }
+
+    fn may_be_held(&self) -> bool {
+        self.producer.may_be_held()
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        match phase {
+            // It pauses only between transactions.
+            Phase::Chaos => !self.producer.is_open(),
+            Phase::Writing => self.committed_in == phase,
+            _ => true,
+        }
+    }
+}

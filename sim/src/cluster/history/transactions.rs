@@ -1,0 +1,129 @@
+//! What a read_committed consumer makes of a response, and what the copiers must have achieved.
+
+use std::collections::BTreeSet;
+
+use seedlog_core::api::PartitionFetched;
+use seedlog_core::ids::PartitionId;
+use seedlog_net::records::Record;
+
+use super::{batches_of, is_commit_marker, written, History};
+use crate::cluster::facts::Fact;
+use crate::cluster::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::outcomes::{Witness, Written};
+use crate::cluster::workload::Workload;
+
+/// Each record of a response that is no marker, and whether a consumer delivers it.
+///
+/// Like Kafka's clients, this goes by the response alone. A producer's batches are dropped from the first offset of an
+/// aborted transaction up to the producer's next abort marker.
+fn filter(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
+    let mut listed = Vec::from_iter(told.aborted.iter().flatten());
+    let (mut aborting, mut found) = (BTreeSet::new(), Vec::new());
+    for (head, records) in batches_of(&told.records)? {
+        let begun = listed.extract_if(.., |it| it.first_offset <= head.last_offset());
+        aborting.extend(begun.map(|it| it.producer_id));
+        if !head.is_control() {
+            let is_dropped = head.is_transactional() && aborting.contains(&head.producer_id);
+            found.extend(records.into_iter().map(|it| (it, !is_dropped)));
+        } else if !is_commit_marker(&head, &records)? {
+            aborting.remove(&head.producer_id);
+        }
+    }
+    Ok(found)
+}
+
+impl History {
+    /// Judges a read_committed response to a fetch from this offset, and returns the records that it delivers.
+    pub fn read_committed(
+        &mut self,
+        (id, from): (PartitionId, i64),
+        told: &PartitionFetched,
+        findings: &mut Findings,
+    ) -> Result<Vec<Record>, Violation> {
+        let stable = told.last_stable_offset;
+        require!(
+            stable <= told.high_watermark,
+            "stable-offset",
+            "{id:?} is stable up to {stable}, beyond its high watermark {}",
+            told.high_watermark
+        );
+        self.told_stable(id, stable);
+        let mut delivered = Vec::new();
+        for (record, is_delivered) in filter(told)? {
+            let offset = record.offset;
+            require!(
+                offset < stable,
+                "aborted-read",
+                "{id:?}: a read_committed fetch returns offset {offset}, and the last stable offset is {stable}"
+            );
+            if offset < from {
+                continue;
+            }
+            let (what, seen) = (written(&record), (is_delivered, Witness::Reader));
+            let verdict = self.outcomes.observe((what, id, offset), seen, findings);
+            self.contradicted
+                .unless(verdict.is_ok(), || Fact::record(id, offset));
+            verdict?;
+            match is_delivered {
+                true => delivered.push(record),
+                false => findings.count("aborted-dropped"),
+            }
+        }
+        Ok(delivered)
+    }
+
+    /// Once all is read: each committed input below a copier group's offset has one committed copy, and no other has any.
+    pub fn is_copied_once(&self, workload: &Workload) -> Verdict {
+        let copies = self.outcomes.copies();
+        for ((group, id, offset), count) in &copies {
+            require!(
+                *count <= 1,
+                "exactly-once",
+                "{id:?}: group {group} has committed {count} copies of offset {offset}"
+            );
+        }
+        let compacts = workload.is_compacted(workload.first_topic());
+        for ((group, id), end) in self.outcomes.consumed() {
+            let log = &self.logs[&id];
+            for (offset, number) in log.numbers.range(log.start_asked.min(end)..end) {
+                let write = self.outcomes.writes.get(&Written::Record(*number));
+                let is_input = self.is_committed(*number)
+                    && write.is_none_or(|it| it.input.is_none())
+                    && !(compacts && log.skipped.contains(offset));
+                require!(
+                    !is_input || copies.contains_key(&(group, id, *offset)),
+                    "exactly-once",
+                    "{id:?}: group {group} has committed offset {end}, and no copy of offset {offset}"
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_input_with_two_copies_or_none_is_rejected() {
+        let rules = [0, 1, 2].map(|copies| {
+            let (mut history, id) = (History::default(), PartitionId::default());
+            let input = history.record(id, 0, 20, 0);
+            assert_eq!(history.stands(id, &input), Ok(()));
+            let outcomes = &mut history.outcomes;
+            let number = outcomes.begin("copier", id);
+            outcomes.transactions[number].is_commit_sent = true;
+            outcomes.transactions[number].consumed_to = Some(("g", id, 1));
+            for copy in 1..=copies {
+                let write = outcomes.write(Written::Record(copy), number);
+                (write.input, write.is_acknowledged) = (Some(("g", id, 0)), true);
+            }
+            let commit = (true, Witness::Coordinator);
+            let decided = outcomes.decide(number, commit, String::new, &mut Findings::default());
+            let verdict = decided.and(history.is_copied_once(&Workload::default()));
+            verdict.err().map(|it| it.0)
+        });
+        assert_eq!(rules, [Some("exactly-once"), None, Some("exactly-once")]);
+    }
+}

@@ -1,0 +1,275 @@
+//! The rules of transactions that need a look into the brokers.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::group::Change;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::Shard;
+
+use super::ledgers::Ledgers;
+use super::partition::Fold;
+use crate::cluster::commits::Commits;
+use crate::cluster::coordinators::group_records;
+use crate::cluster::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::history::{is_commit_marker, records_in, written};
+use crate::cluster::monitor::Monitor;
+use crate::cluster::node::Place;
+use crate::cluster::outcomes::{Outcomes, Witness, Written};
+use crate::cluster::plan::Cue;
+
+/// A replica as it was last seen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Seen {
+    start: i64,
+    stable: i64,
+    watermark: i64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Judge {
+    folds: BTreeMap<PartitionId, Fold>,
+    ledgers: Ledgers,
+    /// What markers have ended, until the black box takes it: what and where, and whether it is committed.
+    marked: Vec<((Written, PartitionId, i64), bool)>,
+    /// By producer id: the epoch that an InitProducerId has returned last.
+    least_epochs: BTreeMap<i64, i16>,
+    /// By node, life and partition.
+    replicas: BTreeMap<(usize, u64, PartitionId), Seen>,
+    /// The log end at which a coordinator's state was last compared, by the same key.
+    compared: BTreeMap<(usize, u64, PartitionId), (i32, i64)>,
+}
+
+/// What a batch of a transaction holds, with the offsets.
+fn writes_in(
+    (head, body): &(BatchHeader, Bytes),
+    is_of_groups: bool,
+) -> Result<Vec<(Written, i64)>, Violation> {
+    if !is_of_groups {
+        let records = records_in(head, body)?;
+        return Ok(records.iter().map(|it| (written(it), it.offset)).collect());
+    }
+    let numbers = group_records(head, body)?
+        .into_iter()
+        .map(|it| match it.change {
+            Change::Offset(_, _, Some(value)) => value.metadata.parse().ok(),
+            _ => None,
+        });
+    let numbers =
+        numbers.map(|it| it.ok_or(("never-sent", format!("{head:?} has no client's offset"))));
+    numbers
+        .map(|it| Ok((Written::Offset(it?), head.base_offset)))
+        .collect()
+}
+
+/// A leader may commit in the turn in which it is reassigned away, where nobody sees its watermark. The model then lags
+/// until the successor commits the same.
+fn may_lag(commits: &Commits) -> bool {
+    let mut gone = commits.wiped.iter().map(|it| it.1.marks);
+    gone.any(|it| it.leads.is_some() && it.end > commits.end)
+}
+
+impl Judge {
+    /// The fold of this partition's committed batches, in a run with transactions.
+    pub fn fold(&self, id: PartitionId) -> Option<&Fold> {
+        self.folds.get(&id)
+    }
+
+    /// Folds what a shard's turn has committed, and checks its replicas and coordinators.
+    pub fn look(
+        &mut self,
+        (place, shard): (Place, &Shard),
+        monitor: &mut Monitor,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let mut has_advanced = false;
+        for id in shard.replicas().map(|it| it.log().id()) {
+            has_advanced |= self.catch_up(id, monitor)?;
+        }
+        if has_advanced {
+            self.none_hangs(monitor)?;
+        }
+        for replica in shard.replicas().filter(|_| shard.has_recovered()) {
+            let id = replica.log().id();
+            let commits = monitor.commits.get(&id);
+            if let Some(commits) = commits.filter(|_| !monitor.forfeited.contains(&id)) {
+                self.look_at_replica(place, replica)?;
+                self.compare_ledger((place, shard), replica, commits, findings)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the black box what the markers have decided.
+    pub fn tell_fates(&mut self, outcomes: &mut Outcomes, findings: &mut Findings) -> Verdict {
+        let mut marked = self.marked.drain(..);
+        marked
+            .try_for_each(|(what, fate)| outcomes.observe(what, (fate, Witness::Marker), findings))
+    }
+
+    /// Returns whether there were new batches.
+    fn catch_up(&mut self, id: PartitionId, monitor: &mut Monitor) -> Result<bool, Violation> {
+        let (fold, commits) = (self.folds.entry(id).or_default(), monitor.commits.get(&id));
+        let Some(commits) = commits.filter(|it| it.end > fold.end) else {
+            return Ok(false);
+        };
+        let name = monitor.names.get(&id.topic).map_or("", String::as_str);
+        for (_, batch) in commits.batches.range(fold.end..commits.end) {
+            let (head, body) = batch;
+            let marker = match head.is_control() {
+                true => Some(is_commit_marker(head, &records_in(head, body)?)?),
+                false => None,
+            };
+            let least = self.least_epochs.get(&head.producer_id);
+            require!(
+                marker.is_some() || least.is_none_or(|it| head.producer_epoch >= *it),
+                "fencing",
+                "{id:?}: offset {} is committed with epoch {} of producer {}, after InitProducerId has returned {least:?}",
+                head.base_offset,
+                head.producer_epoch,
+                head.producer_id
+            );
+            for base in fold.take(head, marker) {
+                let writes = writes_in(&commits.batches[&base], name == OFFSETS_TOPIC)?;
+                let marked = |(what, offset)| ((what, id, offset), marker == Some(true));
+                self.marked.extend(writes.into_iter().map(marked));
+            }
+            monitor.cues.extend(marker.map(|_| Cue::Marks));
+            if name == TRANSACTIONS_TOPIC {
+                monitor.cues.extend(self.ledgers.take(id, batch)?);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The open transactions of the partitions that exist: the partition, the producer id and the first offset.
+    fn open<'a>(
+        &'a self,
+        monitor: &'a Monitor,
+    ) -> impl Iterator<Item = (PartitionId, i64, i64)> + 'a {
+        let folds = self.folds.iter().filter(|it| !it.1.open.is_empty());
+        let folds = folds.filter(|it| monitor.newest().partition(*it.0).is_some());
+        folds.flat_map(|(id, fold)| {
+            fold.open
+                .iter()
+                .map(|(producer, it)| (*id, *producer, it[0]))
+        })
+    }
+
+    fn may_lag(monitor: &Monitor) -> bool {
+        let mut all = monitor.commits.iter();
+        all.any(|(id, it)| may_lag(it) && monitor.newest().partition(*id).is_some())
+    }
+
+    /// Each transaction that is open in a partition has a coordinator that will end it there.
+    fn none_hangs(&self, monitor: &Monitor) -> Verdict {
+        for (id, producer, first) in self.open(monitor) {
+            let mut unfinished = self.ledgers.unfinished().map(|it| it.1);
+            let is_known = unfinished
+                .any(|it| it.producer_id == producer && it.partitions().any(|it| it == id));
+            require!(
+                is_known || Judge::may_lag(monitor),
+                "hanging-transaction",
+                "{id:?}: producer {producer} has a transaction open from offset {first}, and no coordinator's record has it"
+            );
+        }
+        Ok(())
+    }
+
+    /// No transaction is left, in a partition or at a coordinator.
+    pub fn all_have_ended(&self, monitor: &Monitor) -> Verdict {
+        let (open, unfinished) = (self.open(monitor).next(), self.ledgers.unfinished().next());
+        require!(
+            open.is_none() && unfinished.is_none(),
+            "hanging-transaction",
+            "(partition, producer, first offset) {open:?} is open, and {unfinished:?} is not complete"
+        );
+        Ok(())
+    }
+
+    fn look_at_replica(&mut self, place: Place, replica: &Replica) -> Verdict {
+        let (log, node) = (replica.log(), place.node);
+        let seen = Seen {
+            start: log.start().max(log.pending_start()),
+            stable: replica.last_stable_offset(),
+            watermark: replica.high_watermark(),
+        };
+        let (id, fold) = (log.id(), &self.folds[&log.id()]);
+        let before = self.replicas.insert((node, place.life, id), seen);
+        if before == Some(seen) || seen.watermark > fold.end {
+            return Ok(());
+        }
+        // A replica that was moved away and back begins anew.
+        let before = before.filter(|it| it.watermark <= seen.watermark);
+        require!(
+            before.is_none_or(|it| it.stable <= seen.stable),
+            "stable-offset",
+            "{id:?} on n{node} goes back from {before:?} to {seen:?}"
+        );
+        let (exact, decided) = (fold.stable_at(seen.watermark), fold.stable_at(fold.end));
+        require!(
+            seen.start <= decided,
+            "stable-offset",
+            "{id:?} on n{node} starts at {}, and a transaction is open from {decided}",
+            seen.start
+        );
+        // A follower cannot know of a transaction whose batches are deleted or compacted. Those are all decided.
+        let most = match log.config().compacts {
+            true => decided.min(seen.watermark),
+            false if exact < seen.start => fold.stable_from(seen.start, seen.watermark),
+            false => exact,
+        };
+        require!(
+            (exact.max(log.start())..=most.max(seen.start)).contains(&seen.stable),
+            "stable-offset",
+            "{id:?} on n{node} has {seen:?}, and its batches say {exact}"
+        );
+        Ok(())
+    }
+
+    fn compare_ledger(
+        &mut self,
+        (place, shard): (Place, &Shard),
+        replica: &Replica,
+        commits: &Commits,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let (id, state) = (
+            replica.log().id(),
+            (replica.leader_epoch(), replica.log().end()),
+        );
+        let (key, fold) = ((place.node, place.life, id), &self.folds[&id]);
+        let is_level = state.0 >= 0 && state.1 == fold.end && replica.high_watermark() == fold.end;
+        if is_level
+            && self.compared.get(&key) != Some(&state)
+            && self.ledgers.compare((shard, id), commits, fold)?
+        {
+            self.compared.insert(key, state);
+            findings.count("ledger-replayed");
+        }
+        Ok(())
+    }
+
+    /// A client was told this last stable offset.
+    pub fn check_stable(&self, id: PartitionId, offset: i64, monitor: &Monitor) -> Verdict {
+        let decided = self.folds.get(&id).map_or(0, |it| it.stable_at(it.end));
+        let is_deleted = monitor.newest().partition(id).is_none();
+        require!(
+            offset <= decided || is_deleted || Judge::may_lag(monitor),
+            "stable-offset",
+            "{id:?}: a client is told {offset}, and only the offsets below {decided} are decided"
+        );
+        Ok(())
+    }
+
+    /// InitProducerId has returned this epoch, so no batch of an older one may be committed from now on.
+    pub fn fence(&mut self, producer: i64, epoch: i16, monitor: &Monitor) {
+        if !Judge::may_lag(monitor) {
+            let least = self.least_epochs.entry(producer).or_default();
+            *least = epoch.max(*least);
+        }
+    }
+}
