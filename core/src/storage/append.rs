@@ -125,7 +125,12 @@ impl Storage {
             return Err(error.code);
         }
         let batch = replica.log().marker_batch(marker, turn.now.wall_ms);
-        if !self.has_space_for_batch(&batch) || self.is_too_much_to_take(turn, id, &batch) {
+        // A client can cause any number of markers that end nothing, so those must leave the reserve alone.
+        let has_space = match replica.log().open_transaction(marker.producer_id) {
+            Some(_) => self.has_space_for_batch(&batch),
+            None => self.has_space_for(batch.len(), false),
+        };
+        if !has_space || self.is_too_much_to_take(turn, id, &batch) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let validated = ValidatedBatch::own(&batch).map_err(|error| error.code)?;

@@ -17,8 +17,10 @@ use crate::timers::Timers;
 pub struct Parked {
     pub ticket: Ticket,
     pub command: Command,
-    /// It fails at this time.
+    /// It fails at this time of the ledger's clock.
     pub until: Instant,
+    /// The same time on the monotonic clock, which never stops. Its caller waits no longer.
+    pub abandoned_at: Instant,
 }
 
 /// An id that has a transaction or parked requests.

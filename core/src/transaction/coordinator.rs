@@ -33,7 +33,7 @@ pub enum Reply {
     LateEndTxn,
     /// To a leader. The position lacks the coordinator's partition and epoch, which a ledger does not know.
     Enlisted(Enlisted),
-    /// The request is over, and needs no response.
+    /// The request is over without a result. A client gets COORDINATOR_NOT_AVAILABLE.
     Done,
 }
 
@@ -193,6 +193,9 @@ impl Deciding<'_> {
                 self.decision.replies.push((ticket, Reply::Done));
             }
             Command::Due(_) => match self.soft.activity.unpark(id) {
+                Some(it) if it.abandoned_at <= self.context.turn.now.mono => {
+                    self.decision.replies.push((it.ticket, Reply::Done))
+                }
                 Some(request) => self.answer_or_park(id, request, true),
                 None => self.apply(id, true, |it| it.time_out()),
             },
@@ -203,6 +206,7 @@ impl Deciding<'_> {
                     ticket,
                     command,
                     until,
+                    abandoned_at: self.context.turn.now.mono.plus_millis(wait_ms),
                 };
                 self.answer_or_park(id, request, false);
             }

@@ -28,7 +28,7 @@ pub(crate) use marker_sender::MarkerSender;
 pub(crate) use marker_writer::MarkerWriter;
 pub(crate) use network::{coordinator_of, is_for_this_shard, send};
 pub use record::{Record, TransactionState, TransactionTopic, TransactionValue};
-pub(crate) use requests::Command;
+pub(crate) use requests::{id_of, Command};
 pub(crate) use routing::{join, split};
 pub use state::Transactions;
 pub(crate) use verifier::{Released, Verifier, Write};

@@ -98,7 +98,9 @@ impl<'a> Transition<'a> {
             last_epoch: held.epoch,
             ..TransactionValue::default()
         };
-        self.check_memory(bytes_of(self.id, &value))?;
+        // New ids leave an eighth of the bound to the transactions of existing ones.
+        let kept = self.context.turn.config.limits.transaction_bytes / 8;
+        self.check_memory(bytes_of(self.id, &value) + kept)?;
         Ok(value)
     }
 
@@ -167,7 +169,7 @@ impl<'a> Transition<'a> {
         let is_same_outcome = current.state.is_commit() == Some(request.committed);
         let is_same_producer =
             current.was_held(held) || (held == current.producer() && !request.raises_epoch);
-        if is_same_outcome && is_same_producer && !current.is_forced {
+        if is_same_outcome && is_same_producer && !current.is_forced && !self.is_behind {
             return Ok(current.next_producer());
         }
         self.wait_for_markers()?;

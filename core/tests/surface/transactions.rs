@@ -360,6 +360,7 @@ fn at_the_memory_bound_new_ids_wait_until_old_ones_expire_early() {
     });
     let (refused, error) = errors.find(|it| it.1 != OK).expect("a refusal");
     assert_eq!(error, CoordinatorNotAvailable);
+    open.write(broker, 1);
     assert_eq!(open.end(broker, true), OK);
     broker.pass(12_000);
     Producer::start(broker, &format!("{refused}"), true);
@@ -458,4 +459,35 @@ fn open_transactions_end_although_the_disk_and_the_journal_are_full() {
         ["CompleteCommit", "CompleteAbort"]
     );
     (0..2).for_each(|index| assert_eq!(read_committed(broker, index), [0]));
+}
+
+#[test]
+fn a_parked_request_times_out_while_nothing_commits_and_then_has_no_effect() {
+    let broker = &mut broker();
+    Producer::start(broker, "x", true).write(broker, 0);
+    let told = broker.with_stalled_disk(|broker| {
+        let call = broker.send(0, Request::InitProducerId(init_of("x")));
+        broker.pass(5_000);
+        broker.take_response(call)
+    });
+    assert!(
+        matches!(told, Some(Response::InitProducerId(it)) if it.error == CoordinatorNotAvailable)
+    );
+    broker.pass(1_000);
+    let after = described(broker, "x");
+    assert_eq!(
+        (&after.state[..], after.producer_epoch),
+        ("CompleteAbort", 1)
+    );
+}
+
+#[test]
+fn a_produce_may_not_mix_transactional_producers() {
+    let broker = &mut broker();
+    let [mut one, mut other] = ["x", "y"].map(|id| Producer::start(broker, id, true));
+    let mut request = one.produce_of(broker, 0);
+    request.topics.extend(other.produce_of(broker, 1).topics);
+    let told = ask!(broker, Produce, request);
+    let errors = Vec::from_iter(told.topics[0].partitions.iter().map(|it| it.error));
+    assert_eq!(errors, [InvalidProducerIdMapping; 2]);
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::partial::PartitionApi;
 use crate::api::*;
-use crate::batch::is_zstd;
+use crate::batch::{is_zstd, parse_header, BatchHeader};
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::log::precheck_batch;
@@ -33,6 +33,7 @@ impl RequestOptions {
         match request {
             Request::Produce(request) => RequestOptions {
                 by_id: request.by_id,
+                whole: mixed_producers(request),
                 bad_acks: !(-1..=1).contains(&request.acks),
                 no_zstd: !request.zstd_allowed,
                 no_internal: true,
@@ -75,6 +76,21 @@ impl RequestOptions {
             _ => error,
         })
     }
+}
+
+/// The error for a Produce whose transactional batches are of several producers, as in Kafka. Each producer would cost
+/// a question to the coordinator.
+fn mixed_producers(request: &ProduceRequest) -> Option<ErrorCode> {
+    request.transactional_id.as_ref()?;
+    let parts = request.topics.iter().flat_map(|it| &it.partitions);
+    let headers = parts.filter_map(|it| parse_header(it.records.as_deref()?).ok());
+    let mut producers = headers
+        .filter(BatchHeader::is_transactional)
+        .map(|it| (it.producer_id, it.producer_epoch));
+    let first = producers.next()?;
+    producers
+        .any(|it| it != first)
+        .then_some(ErrorCode::InvalidProducerIdMapping)
 }
 
 fn bad_isolation(level: i8) -> Option<ErrorCode> {

@@ -16,7 +16,7 @@ use crate::group::{refusal, split};
 use crate::ids::{PartitionId, ShardId, Uuid};
 use crate::image::OFFSETS_TOPIC;
 use crate::metadata::shard_of;
-use crate::transaction::join;
+use crate::transaction::{id_of, join};
 use crate::turn::Turn;
 
 impl GroupRequest {
@@ -171,7 +171,10 @@ impl Gateway {
             return self.drop_timed_out(turn, token);
         };
         groups.is_parked = true;
-        self.drop_deadline(token);
+        // A rebalance may take minutes. A wait for markers keeps its deadline, because a coordinator's clock can stop.
+        if groups.open.values().all(|it| id_of(it).is_none()) {
+            self.drop_deadline(token);
+        }
         match self.is_leaving(conn) {
             true => self.respond_now(turn, token),
             false => self.park(turn, token),
