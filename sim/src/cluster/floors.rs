@@ -95,7 +95,6 @@ const TRANSACTION_FLOORS: &[(&str, u64)] = &[
     ("aborted-dropped", 200),
     ("copied", 60),
     ("end-repeated", 25),
-    ("late-end-refused", 1),
     ("late-marker", 3),
     ("ledger-replayed", 2_000),
     ("new-producer-id", 20),
@@ -112,8 +111,9 @@ const TRANSACTION_FLOORS: &[(&str, u64)] = &[
     ("transaction-committed", 300),
     ("transaction-fenced", 25),
     ("transaction-timed-out", 20),
-    ("void-grant", 1),
 ];
+/// What few of those seeds have. It must happen once in 120 of them.
+const RARE_IN_TRANSACTIONS: [&str; 2] = ["late-end-refused", "void-grant"];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 4] = [
     DescribeClusterRequest::API.key,
@@ -149,10 +149,9 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
 pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-transactions").copied().unwrap_or(0);
     let floors = TRANSACTION_FLOORS.iter();
-    short_of(
-        floors.map(|(name, floor)| (*name, floor * (seeds / 40))),
-        counters,
-    )
+    let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 40)));
+    let rare = RARE_IN_TRANSACTIONS.map(|name| (name, seeds / 120));
+    short_of(floors.chain(rare), counters)
 }
 
 fn short_of(

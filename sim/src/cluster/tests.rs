@@ -268,13 +268,13 @@ fn seeds_with_transactions_hold_and_are_not_vacuous() {
     let mut counters = BTreeMap::from([("with-transactions", 40)]);
     assert!(!too_few_transactions(&counters).is_empty());
     counters.clear();
-    // The floors are those of forty seeds.
+    // Some floors apply only from 120 seeds on.
     for seed in transaction_seeds().take(20) {
         for (name, count) in holds(&Plan::of_seed(seed)).counters {
-            *counters.entry(name).or_default() += 2 * count;
+            *counters.entry(name).or_default() += 6 * count;
         }
     }
-    assert_eq!(counters["with-transactions"], 40);
+    assert_eq!(counters["with-transactions"], 120);
     assert_eq!(too_few_transactions(&counters), [""; 0]);
 }
 
