@@ -1,5 +1,9 @@
-"""A rolling upgrade from feature level 3 to the newest and back, under real clients: rolling.py OLD NEW"""
+"""A rolling upgrade to the newest feature level and back, under real clients: rolling.py OLD NEW
 
+OLD has level 3 or 4. A second upgrade ends with a transaction, which rules out the way back.
+"""
+
+import json
 import logging
 import os
 import signal
@@ -13,6 +17,8 @@ from faults import Voter, create, found, settled_leaders
 from history import judge
 from traffic import PARTITIONS, TOPIC, Traffic, settings
 
+NAMED_LISTENERS_SINCE = 4
+
 
 class Rollout:
     """Three brokers under traffic, which are replaced one at a time."""
@@ -22,11 +28,19 @@ class Rollout:
         self.brokers: list[Voter] = found(old, root)
         self.options = {it.node: list(it.options) for it in self.brokers}
         create(self.brokers[0], TOPIC, len(PARTITIONS))
+        create(self.brokers[0], "imports", 1)
+        self.old_level: int = json.loads(self.seedlog("cluster status -o json").stdout)["feature_level"]
         self.traffic = Traffic(",".join(it.addr for it in self.brokers))
 
+    def seedlog(self, command: str, text: str = "") -> subprocess.CompletedProcess[str]:
+        argv = [self.new, *command.split(), "-b", self.brokers[0].addr]
+        return subprocess.run(argv, input=text, capture_output=True, text=True, check=False, timeout=120)
+
     def changes_level(self, command: str) -> bool:
-        argv = [self.new, "cluster", *command.split(), "-b", self.brokers[0].addr]
-        return subprocess.run(argv, capture_output=True, check=False).returncode == 0
+        return self.seedlog(f"cluster {command}").returncode == 0
+
+    def transact(self, value: str) -> subprocess.CompletedProcess[str]:
+        return self.seedlog("produce imports --transactional-id import", value)
 
     def replace(self, broker: Voter, binary: str, options: list[str]) -> None:
         broker.stop(signal.SIGTERM)
@@ -49,19 +63,37 @@ def upgrade(rollout: Rollout) -> None:
         assert not rollout.changes_level("upgrade"), "the level rose above an old build"
         ports.append(free_port())
         rollout.replace(broker, rollout.new, ["--listener", f"inside://127.0.0.1:{ports[-1]}"])
-    assert advertised_ports(ports[0]) == {ports[0]}, "level 3 has no named listeners"
+    if rollout.old_level < NAMED_LISTENERS_SINCE:
+        assert advertised_ports(ports[0]) == {ports[0]}, "level 3 has no named listeners"
+    refused = rollout.transact("early")
+    assert refused.returncode != 0 and "seedlog cluster upgrade" in refused.stderr, refused
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
     rollout.traffic.goes_on("at the newest level")
 
 
 def downgrade(rollout: Rollout, old: str) -> None:
-    for broker in rollout.brokers:
-        assert not rollout.changes_level("downgrade --to 3"), "a downgrade lost named listeners"
-        rollout.replace(broker, rollout.new, [])
-    wait_until("level 3", lambda: rollout.changes_level("downgrade --to 3"))
+    command = f"downgrade --to {rollout.old_level}"
+    if rollout.old_level < NAMED_LISTENERS_SINCE:
+        for broker in rollout.brokers:
+            assert not rollout.changes_level(command), "a downgrade lost named listeners"
+            rollout.replace(broker, rollout.new, [])
+    wait_until("the old level", lambda: rollout.changes_level(command))
     for broker in rollout.brokers:
         rollout.replace(broker, old, [])
+
+
+def upgrade_for_good(rollout: Rollout) -> None:
+    for broker in rollout.brokers:
+        rollout.replace(broker, rollout.new, [])
+    wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
+    done = rollout.transact("committed")
+    assert done.returncode == 0, done
+    reading = "consume imports --until-end --isolation read_committed"
+    wait_until("the committed record alone", lambda: rollout.seedlog(reading).stdout == "committed\n")
+    refused = rollout.seedlog(f"cluster downgrade --to {rollout.old_level}")
+    assert refused.returncode != 0 and "transaction" in refused.stderr, refused
+    rollout.traffic.goes_on("after a transaction")
 
 
 def main(old: str, new: str, root: str) -> None:
@@ -71,7 +103,9 @@ def main(old: str, new: str, root: str) -> None:
         rollout.traffic.goes_on("at first")
         upgrade(rollout)
         downgrade(rollout, old)
-        print(f"   level 3 to the newest and back | {judge(rollout.traffic.finish(), root)} | held")
+        upgrade_for_good(rollout)
+        verdict = judge(rollout.traffic.finish(), root)
+        print(f"   level {rollout.old_level} to the newest, back, and up to a transaction | {verdict} | held")
     except BaseException:
         subprocess.run(["tail", "-n", "20", *(it.path("err") for it in rollout.brokers)], check=False)
         raise
