@@ -17,6 +17,7 @@ import tempfile
 import time
 
 from broker import Broker, bound
+from replicated import REPLICATED, Cluster
 from secured import SecuredBroker, is_secured
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -95,6 +96,8 @@ def run_case(binary, case):
             broker = SecuredBroker(binary, os.path.join(folder, "broker"), options, case)
             client_settings += broker.client_settings
             environment |= {"KAFKA_PATH": HERE, "SEEDLOG": binary}
+        elif case[:4] in REPLICATED:
+            broker = Cluster(binary, os.path.join(folder, "broker"), options)
         else:
             broker = Broker(binary, os.path.join(folder, "broker"), options=options)
         with open(os.path.join(folder, "test.conf"), "w") as conf:
