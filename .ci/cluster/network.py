@@ -10,7 +10,9 @@ from typing import NamedTuple
 from faults import NODES, Voter
 
 CLIENTS = 0
-HOSTS = {node: f"10.9.0.{10 + node}" for node in (CLIENTS, *NODES)}
+# Hosts for clients that are cut off one at a time.
+WORKERS = (4, 5)
+HOSTS = {node: f"10.9.0.{10 + node}" for node in (CLIENTS, *NODES, *WORKERS)}
 METRICS_PORT = 9094
 
 
@@ -37,7 +39,7 @@ class NamespacedVoter(Voter):
 
 
 def inside(node: int, *command: str) -> list[str]:
-    return ["nsenter", f"--net=/run/netns/broker{node}", *command]
+    return ["nsenter", f"--net=/run/netns/host{node}", *command]
 
 
 def run(*command: str) -> str:
@@ -52,8 +54,8 @@ def create() -> None:
         ip link set dev lo up
         ip link add name bridge0 up type bridge
         ip address add {HOSTS[CLIENTS]}/24 dev bridge0""")
-    for node in NODES:
-        name = f"broker{node}"
+    for node in (*NODES, *WORKERS):
+        name = f"host{node}"
         run("bash", "-ec", f"""ip netns add {name}
             ip link add name {name} type veth peer name eth0 netns {name}
             ip link set dev {name} master bridge0 up

@@ -46,20 +46,11 @@ class Clicks:
         return watermarks is not None and all(start > 0 for start, _ in watermarks)
 
 
-def refuse_exactly_once(bed: Testbed) -> None:
-    changes = {"at_least_once": "exactly_once_v2", "id=views": "id=exact", "/var/lib/views": "exact"}
-    bed.start_java("exactly-once", "kafka", "Views", bed.write_config("streams.properties", changes, {}))
-    bed.tools["exactly-once"].wait(120)
-    assert "TransactionalIdAuthorizationException" in bed.log("exactly-once"), "exactly_once_v2 is not refused"
-    del bed.tools["exactly-once"]
-
-
 def run(bed: Testbed) -> str:
     (bed.folder / "Views.java").write_text(recipe("Views.java", {}))
     bed.start("javac", ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{JARS}/kafka/*", "Views.java"])
     bed.finish("javac")
     clicks, state = Clicks(bed), bed.folder / "state"
-    refuse_exactly_once(bed)
     config = bed.write_config("streams.properties", {"/var/lib/views": str(state)}, TIMERS)
 
     bed.start_java("streams", "kafka", "Views", config)

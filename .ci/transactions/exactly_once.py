@@ -1,0 +1,197 @@
+"""Two copiers and a Streams application process one input exactly once, while brokers and workers fail.
+
+A worker is a JVM with one instance of each application. Each round makes one fault of a broker and one of a worker. The
+faults last until every application has committed input that was written after they began.
+"""
+import itertools
+import logging
+import os
+import random
+import signal
+import subprocess
+import sys
+import time
+import traceback
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from pathlib import Path
+
+import network
+from bed import LIMIT_SECONDS, STATE_TOPIC, Cluster, Daemon, cluster, daemon, java
+from broker import bound, wait_until
+from confluent_kafka import Consumer, Producer, TopicPartition
+from faults import NODES, is_settled
+from network import CLIENTS, WORKERS, Drop, NamespacedVoter
+from outputs import STREAMS, judge, number
+from topics import PARTITIONS, Reader, is_stable, read
+from traffic import settings
+
+APPLICATIONS = ("copier-classic", "copier-consumer", STREAMS)
+SETTINGS: dict[str, object] = {
+    # Each broker leads one partition of each topic.
+    "transaction.state.log.num.partitions": len(PARTITIONS),
+    "offsets.topic.num.partitions": len(PARTITIONS),
+    "group.consumer.min.session.timeout.ms": 6000,
+    "group.consumer.session.timeout.ms": 6000,
+    "group.consumer.min.heartbeat.interval.ms": 500,
+    "group.consumer.heartbeat.interval.ms": 500,
+}
+# Four rounds have each fault once, and twenty have each pair.
+BROKER_FAULTS = ("killed", "paused", "cut off", "cut off from its peers", None)
+WORKER_FAULTS = ("paused", "cut off", "killed", None)
+# A value in the state topic has its state after its version, producer id, epoch and timeout.
+STATE_AT, PREPARE_COMMIT, PREPARE_ABORT = 16, 2, 3
+
+
+class Story:
+    def __init__(self, brokers: Cluster, workers: dict[int, Daemon]) -> None:
+        self.brokers, self.workers = brokers, workers
+        self.producer = Producer(settings(brokers.addresses) | {"enable.idempotence": True, "message.timeout.ms": 0})
+        self.readers = {it: Reader(brokers.addresses, it) for it in APPLICATIONS}
+        self.inputs = 0
+
+    def wait(self, what: str, condition: Callable[[], object], writes: bool = True) -> None:
+        """Writes about 30 inputs a second meanwhile."""
+        def look() -> object:
+            for worker in self.workers.values():
+                worker.check()
+            for partition in PARTITIONS if writes else ():
+                self.producer.produce("input", b"%d" % self.inputs, partition=partition)
+                self.inputs += 1
+            self.producer.poll(0)
+            time.sleep(0.08)
+            for reader in self.readers.values():
+                reader.poll()
+            return condition()
+
+        logging.info("waiting for %s", what)
+        wait_until(what, look, LIMIT_SECONDS)
+
+    def goes_on(self, when: str) -> None:
+        """Waits until each application has committed an input of each partition that is not written yet."""
+        first = self.inputs
+        marks = {name: len(it.records) for name, it in self.readers.items()}
+
+        def has_passed(name: str) -> bool:
+            fresh = (number(it) for it in self.readers[name].records[marks[name]:])
+            return len({it % len(PARTITIONS) for it in fresh if it >= first}) == len(PARTITIONS)
+
+        for name in APPLICATIONS:
+            self.wait(f"the output of {name} {when}", partial(has_passed, name))
+
+    def recovers(self, when: str) -> None:
+        """Waits for full ISRs and for copies from both workers, so that the next faults hit parts that work."""
+        def has_full_isrs() -> bool:
+            time.sleep(0.3)
+            views = [self.brokers.brokers[1].partitions(it) for it in ("input", STATE_TOPIC, "__consumer_offsets")]
+            return all(views) and all(is_settled([row]) for view in views for row in view)
+
+        def both_copy() -> bool:
+            return all(len({it.key for it in self.readers[name].records[mark:]}) == 2 for name, mark in marks.items())
+
+        self.wait(f"three brokers {when}", lambda: all([it.is_ready() for it in self.brokers.brokers.values()]))
+        marks = {name: len(it.records) for name, it in self.readers.items() if name != STREAMS}
+        self.wait(f"copies from both workers {when}", both_copy)
+        self.wait(f"full ISRs {when}", has_full_isrs)
+        self.goes_on(when)
+
+    @contextmanager
+    def failing(self, node: int, fault: str | None) -> Iterator[None]:
+        victim = self.workers[node] if node in WORKERS else self.brokers.brokers[node]
+        if fault == "killed":
+            assert victim.process.poll() is None, f"host {node} has ended by itself"
+            victim.process.kill()
+            victim.process.wait()
+        elif fault == "paused":
+            victim.process.send_signal(signal.SIGSTOP)
+        elif fault and node in WORKERS:
+            network.cut(Drop(node, it) for it in NODES)
+        elif fault:
+            others = [it for it in NODES if it != node] + ([CLIENTS, *WORKERS] if fault == "cut off" else [])
+            network.cut([*(Drop(it, node) for it in others), *(Drop(node, it) for it in others if it in NODES)])
+        yield
+        if fault == "killed":
+            victim.start()
+        elif fault == "paused":
+            victim.process.send_signal(signal.SIGCONT)
+
+    def suffer(self, seconds: float) -> Counter[str]:
+        """Returns how often each fault was made."""
+        end, made = time.monotonic() + seconds, Counter[str]()
+        rounds = zip(itertools.cycle(BROKER_FAULTS), itertools.cycle(WORKER_FAULTS))
+        for count, (broker_fault, worker_fault) in enumerate(rounds):
+            if count >= len(WORKER_FAULTS) and time.monotonic() > end:
+                break
+            broker, worker, began = random.choice(NODES), random.choice(WORKERS), time.monotonic()
+            what = f"broker {broker} is {broker_fault or 'well'} and worker {worker} is {worker_fault or 'well'}"
+            with self.failing(broker, broker_fault), self.failing(worker, worker_fault):
+                self.goes_on(f"while {what}")
+                counters, stall = network.dropped_packets(), time.monotonic() - began
+                assert not counters or any(counters), f"no packet is dropped while {what}"
+                network.heal()
+            self.recovers(f"after {what}")
+            made.update(f"{who} {it}" for who, it in (("broker", broker_fault), ("worker", worker_fault)) if it)
+            print(f"   {what}: all commit again after {stall:.0f} s", flush=True)
+        return made
+
+    def finish(self) -> None:
+        """Kills the workers once they have processed all input. No transaction may then stay open."""
+        def is_complete() -> bool:
+            return all(len(set(map(number, it.records))) >= self.inputs for it in self.readers.values())
+
+        self.wait("an output for each input", is_complete, writes=False)
+        for worker in self.workers.values():
+            worker.kill()
+        for topic in (*APPLICATIONS, "streams-by-key-repartition", STATE_TOPIC, "__consumer_offsets"):
+            self.wait(f"the last stable offsets of {topic}", partial(is_stable, self.brokers.addresses, topic), False)
+
+    def verdict(self, name: str) -> str:
+        addresses = self.brokers.addresses
+        committed, uncommitted = read(addresses, name), read(addresses, name, "read_uncommitted")
+        rejected = judge(name, self.inputs, committed, uncommitted)
+        assert sorted(self.readers[name].poll()) == committed, f"{name}: a reader saw other outputs during the faults"
+        with closing(Consumer(settings(addresses) | {"group.id": name, "socket.timeout.ms": 60_000})) as consumer:
+            offsets = consumer.committed([TopicPartition("input", it) for it in PARTITIONS], LIMIT_SECONDS)
+        assert sum(it.offset for it in offsets) == self.inputs, f"{name} would process inputs again: {offsets}"
+        states = Counter(it.value[STATE_AT] for it in read(addresses, STATE_TOPIC) if name.encode() in it.key)
+        return (f"{self.inputs} inputs with one output each, {states[PREPARE_COMMIT]} commits, "
+                f"{states[PREPARE_ABORT]} aborts, {len(uncommitted) - len(committed)} aborted outputs, "
+                f"{rejected} doctored results rejected")
+
+
+def play(binary: str, folder: Path, seconds: float) -> None:
+    with cluster(binary, folder, SETTINGS, NamespacedVoter) as brokers, ExitStack() as stack:
+        def start(host: int) -> Daemon:
+            options = [f"-Djava.io.tmpdir={folder}", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
+            argv = java(*options, "Worker", brokers.addresses, str(host), f"{folder}/state{host}")
+            return stack.enter_context(daemon(network.inside(host, *argv), folder / f"worker{host}.log"))
+
+        for topic in ("input", *APPLICATIONS):
+            brokers.create(topic, len(PARTITIONS))
+        story = Story(brokers, {it: start(it) for it in WORKERS})
+        story.recovers("at first")
+        made = story.suffer(seconds)
+        story.finish()
+        print(f"   {made.total()} faults: {', '.join(f'{name} {count}' for name, count in sorted(made.items()))}")
+        for name in APPLICATIONS:
+            print(f"   {name} | {story.verdict(name)} | held", flush=True)
+
+
+def run(binary: str, folder: Path) -> None:
+    namespaces = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
+    subprocess.run(bound([*namespaces, sys.executable, __file__, binary, str(folder)]), check=True)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(filename=f"{sys.argv[2]}/clients.log", level=logging.INFO, format="%(asctime)s %(message)s")
+    network.create()
+    try:
+        play(sys.argv[1], Path(sys.argv[2]), float(os.environ.get("FAULT_SECONDS", 0)))
+    except BaseException:
+        traceback.print_exc(file=sys.stdout)
+        sys.stdout.flush()
+        os._exit(1)
+    # A normal exit waits for the clients, which may never close without brokers.
+    os._exit(0)
