@@ -60,6 +60,7 @@ pub(crate) struct Requests {
     /// The callers that have a controller request in `blocked_admin`.
     blocked_callers: BTreeSet<Caller>,
     fetch_waiters: FetchWaiters,
+    parked_deletes: query::deletes::ParkedDeletes,
     next_work: u64,
     search_jobs: BTreeMap<WorkId, SearchJob>,
     lookups: Lookups,
@@ -199,6 +200,7 @@ impl Requests {
             pending.is_cancelled |= all;
         }
         self.drop_lookups(turn, request, all);
+        self.resume_deletes_of(request);
         Some(request)
     }
 
@@ -279,6 +281,9 @@ impl Requests {
     /// Acknowledges the batches below the high watermark, and wakes fetches if it has moved.
     pub fn visible(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, moved: bool) {
         self.release(turn, id, now, ErrorCode::NotLeaderOrFollower);
+        if !self.parked_deletes.is_empty() {
+            self.resume_deletes(id);
+        }
         if now.epoch < 0 {
             let waiting = self.fetch_waiters.of(id);
             self.wake(turn, waiting);
@@ -308,6 +313,7 @@ impl Requests {
 
     /// Fails the batches and wakes the fetches of a partition that was removed.
     pub fn gone(&mut self, turn: &mut Turn, id: PartitionId) {
+        self.resume_deletes(id);
         self.release(
             turn,
             id,
@@ -404,6 +410,7 @@ impl Requests {
             blocked_admin,
             blocked_callers,
             fetch_waiters,
+            parked_deletes,
             search_jobs,
             lookups,
             validator,
@@ -421,7 +428,7 @@ impl Requests {
                 awaiting_metadata.len() + pending.len() + queue.len(),
             ),
             ("numbers of asks", by_caller.len()),
-            ("waits", commit_waiters.count()),
+            ("waits", commit_waiters.count() + parked_deletes.len()),
             (
                 "stalled calls",
                 blocked_admin.iter().map(VecDeque::len).sum::<usize>() + blocked_callers.len(),

@@ -351,6 +351,9 @@ impl Shard {
             }
             Blocked::DeleteRecords { at, id, offset } => {
                 let replica = self.storage.replica(id);
+                if replica.is_some_and(|it| self.requests.parks_delete(at, offset, it)) {
+                    return;
+                }
                 if let Some((start, waiter)) = self.requests.delete(turn, at, id, offset, replica) {
                     self.storage
                         .stage_log_start(id, start, waiter.map(|it| (it.request, it.slot)));

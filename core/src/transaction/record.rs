@@ -102,7 +102,7 @@ schema! {
         topics: Option<Vec<TransactionTopic>>;
         /// When this was written, in ms since 1970.
         updated_ms: i64;
-        /// When the last transaction began, in ms since 1970; -1 if none has, or if it had no partition.
+        /// When the last transaction began, in ms since 1970; -1 if this record neither belongs to one nor ends one.
         started_ms: i64 = -1;
         /// The producer id before this one, whose epochs were used up.
         previous_producer_id: i64 = -1, tag(0);

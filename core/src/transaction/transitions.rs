@@ -166,13 +166,20 @@ impl<'a> Transition<'a> {
     ) -> Result<ProducerIdAndEpoch, ErrorCode> {
         let held = ProducerIdAndEpoch::new(request.producer_id, request.producer_epoch);
         let current = self.current.ok_or(ErrorCode::InvalidProducerIdMapping)?;
-        let is_same_outcome = current.state.is_commit() == Some(request.committed);
-        let is_same_producer =
-            current.was_held(held) || (held == current.producer() && !request.raises_epoch);
-        if is_same_outcome && is_same_producer && !current.is_forced && !self.is_behind {
+        let is_repeat = current.state.is_commit() == Some(request.committed) && !current.is_forced;
+        if is_repeat && current.was_held(held) && !self.is_behind {
             return Ok(current.next_producer());
         }
         self.wait_for_markers()?;
+        if is_repeat && held == current.producer() && !request.raises_epoch {
+            // The request may be meant for a later transaction at a newer coordinator. Only a commit proves that there
+            // is none. Without a start time the record stays out of the journal's reserve.
+            self.written = Some(TransactionValue {
+                started_ms: -1,
+                ..current.clone()
+            });
+            return Ok(held);
+        }
         if current.was_held(held) && current.state != Empty {
             return self.end_again(current, request, spare_id);
         }

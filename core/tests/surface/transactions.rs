@@ -12,7 +12,7 @@ use seedlog_core::limits::Limits;
 use seedlog_core::metadata::shard_of;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, Broker};
+use super::broker::{ask, named, Broker};
 use super::transactional::*;
 use crate::driver::assert_finds;
 
@@ -490,4 +490,50 @@ fn a_produce_may_not_mix_transactional_producers() {
     let told = ask!(broker, Produce, request);
     let errors = Vec::from_iter(told.topics[0].partitions.iter().map(|it| it.error));
     assert_eq!(errors, [InvalidProducerIdMapping; 2]);
+}
+
+#[test]
+fn a_deletion_waits_for_the_open_transaction_until_its_own_timeout() {
+    let broker = &mut broker();
+    let mut producer = Producer::start(broker, "x", true);
+    producer.write(broker, 0);
+    let request = DeleteRecordsRequest {
+        topics: vec![TopicLogStarts::new(
+            named("t"),
+            vec![NewLogStart {
+                index: 0,
+                offset: 1,
+            }],
+        )],
+        timeout_ms: 0,
+    };
+    let outcome = |response| match response {
+        Response::DeleteRecords(it) => (
+            it.topics[0].partitions[0].error,
+            it.topics[0].partitions[0].low_watermark,
+        ),
+        other => panic!("{other:?}"),
+    };
+    let call = broker.send(1, Request::DeleteRecords(request.clone()));
+    broker.pass(1_000);
+    assert_eq!(outcome(broker.wait(call)), (RequestTimedOut, -1));
+    let call = broker.send(1, Request::DeleteRecords(request));
+    assert!(!broker.is_answered(call));
+    assert_eq!(producer.end(broker, true), OK);
+    assert_eq!(outcome(broker.wait(call)), (OK, 1));
+}
+
+/// A coordinator that has been replaced cannot commit, so it cannot answer for a transaction that it has never seen.
+#[test]
+fn a_repeated_end_of_the_older_protocol_is_answered_only_after_a_commit() {
+    let broker = &mut broker();
+    let mut producer = Producer::start(broker, "x", false);
+    producer.write(broker, 0);
+    assert_eq!(producer.end(broker, true), OK);
+    let call = broker.with_stalled_disk(|broker| {
+        let call = broker.send(0, Request::EndTxn(producer.end_of(true)));
+        assert!(!broker.is_answered(call));
+        call
+    });
+    assert!(matches!(broker.wait(call), Response::EndTxn(it) if it.error == OK));
 }

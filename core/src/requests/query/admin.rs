@@ -54,7 +54,7 @@ impl Requests {
         } else if target < 0 || beyond {
             (-1, ErrorCode::OffsetOutOfRange)
         } else if target > replica.last_stable_offset() && target <= high_watermark {
-            // Deleting records of an open transaction would tear its commit. Clients retry after this code.
+            // The request was shed while it waited for a marker.
             (-1, ErrorCode::OffsetNotAvailable)
         } else if target <= log.start() && !replica.leads_others() {
             (log.start(), ErrorCode::None)

@@ -37,7 +37,9 @@ impl Script for Trimmer {
         if told.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
             let later = (!scene.has_led(id)).then_some(ErrorCode::OffsetOutOfRange);
-            let unstable = self.may_be_open.then_some(ErrorCode::OffsetNotAvailable);
+            // It waits for the transaction's marker, until it times out or is shed.
+            let unstable = [ErrorCode::RequestTimedOut, ErrorCode::OffsetNotAvailable];
+            let unstable = unstable.into_iter().filter(|_| self.may_be_open);
             let refusals = Vec::from_iter(later.into_iter().chain(unstable));
             return scene
                 .allows(

@@ -1,0 +1,46 @@
+//! Parks DeleteRecords beyond the last stable offset: deleting records of an open transaction would tear its commit.
+//!
+//! The wait is usually short, because a commit is acknowledged just before its markers are written.
+
+use std::collections::BTreeMap;
+
+use crate::contract::PartitionRequest;
+use crate::ids::{PartId, PartitionId};
+use crate::partition::Replica;
+use crate::requests::Requests;
+
+/// The parked parts of each partition, with the offsets that they ask for.
+pub type ParkedDeletes = BTreeMap<PartitionId, Vec<(PartId, i64)>>;
+
+impl Requests {
+    /// Parks the part if it must wait for a marker, and returns whether it has. A shed request waits no longer.
+    pub fn parks_delete(&mut self, at: PartId, offset: i64, replica: &Replica) -> bool {
+        let waits = replica.leader_epoch() >= 0
+            && (replica.last_stable_offset() + 1..=replica.high_watermark()).contains(&offset)
+            && self.pending.get(&at.request).is_some_and(|it| !it.is_shed);
+        if waits {
+            let parked = self.parked_deletes.entry(replica.log().id()).or_default();
+            parked.push((at, offset));
+        }
+        waits
+    }
+
+    /// Starts the parked parts of this partition again.
+    pub(in crate::requests) fn resume_deletes(&mut self, id: PartitionId) {
+        for (at, offset) in self.parked_deletes.remove(&id).unwrap_or_default() {
+            if let Some(pending) = self.pending.get(&at.request) {
+                self.queue
+                    .push(pending.conn, [(at, id, PartitionRequest::Delete(offset))]);
+            }
+        }
+    }
+
+    /// Starts the parked parts of this request again.
+    pub(in crate::requests) fn resume_deletes_of(&mut self, request: u64) {
+        let all = self.parked_deletes.iter();
+        let own = all.filter(|(_, parts)| parts.iter().any(|(at, _)| at.request == request));
+        for id in Vec::from_iter(own.map(|(id, _)| *id)) {
+            self.resume_deletes(id);
+        }
+    }
+}
