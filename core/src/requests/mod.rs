@@ -60,7 +60,8 @@ pub(crate) struct Requests {
     /// The callers that have a controller request in `blocked_admin`.
     blocked_callers: BTreeSet<Caller>,
     fetch_waiters: FetchWaiters,
-    parked_deletes: query::deletes::ParkedDeletes,
+    /// The DeleteRecords parts that wait for a marker, with the offsets that they ask for.
+    parked_deletes: BTreeMap<PartitionId, Vec<(PartId, i64)>>,
     next_work: u64,
     search_jobs: BTreeMap<WorkId, SearchJob>,
     lookups: Lookups,

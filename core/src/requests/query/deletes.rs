@@ -2,15 +2,10 @@
 //!
 //! The wait is usually short, because a commit is acknowledged just before its markers are written.
 
-use std::collections::BTreeMap;
-
 use crate::contract::PartitionRequest;
 use crate::ids::{PartId, PartitionId};
 use crate::partition::Replica;
 use crate::requests::Requests;
-
-/// The parked parts of each partition, with the offsets that they ask for.
-pub type ParkedDeletes = BTreeMap<PartitionId, Vec<(PartId, i64)>>;
 
 impl Requests {
     /// Parks the part if it must wait for a marker, and returns whether it has. A shed request waits no longer.

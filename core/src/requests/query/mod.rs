@@ -1,7 +1,7 @@
 //! Requests that return no records: offsets, leader epochs, sizes, producers and replica status.
 
 mod admin;
-pub(super) mod deletes;
+mod deletes;
 mod leader_epochs;
 mod list_offsets;
 pub(super) mod lookups;

@@ -32,7 +32,6 @@ impl Plan {
                 true => 1_000,
                 false => usual.id_expiration_ms,
             },
-            ..usual
         });
         // Only that language has the line.
         self.is_sim_3 = true;
