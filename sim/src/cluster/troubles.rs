@@ -171,6 +171,15 @@ impl Troubles {
         self.partitions_changed_us + PROPAGATION_US >= since_us
     }
 
+    /// The topic of this name exists, and has this partition.
+    pub fn has_partition(&self, name: &str, index: u32) -> bool {
+        let id = self
+            .topics
+            .get(name)
+            .map(|&topic| PartitionId { topic, index });
+        id.is_some_and(|it| self.partitions.contains_key(&it))
+    }
+
     pub fn leads(&self, id: PartitionId, node: NodeId) -> bool {
         self.partitions.get(&id).is_some_and(|it| it.leader == node)
     }

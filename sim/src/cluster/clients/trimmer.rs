@@ -5,7 +5,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
 use super::answers::Subject;
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::scene::{unasked, usual_timeout_us, Call, Routes, Scene, Script};
 use crate::cluster::findings::{require, Violation};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::workload::TRIMMED;
@@ -27,6 +27,12 @@ impl Script for Trimmer {
         self.asked = (route.id, offset);
         self.may_be_open = scene.plan.has_transactions() && log.stable < offset;
         Some((route.leader, route.delete_before(offset)))
+    }
+
+    /// A deletion may wait for as long as a transaction is open, so the client gives it up early.
+    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+        let most_us = if self.may_be_open { 500_000 } else { u64::MAX };
+        usual_timeout_us(scene).min(most_us)
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {

@@ -479,8 +479,13 @@ impl Producer {
         if !errors().all(fits) {
             return Err(("answer-shape", format!("{told:?} has two outcomes")));
         }
-        let topics = &scene.history.troubles.topics;
-        if is_unknown && told.topics.iter().any(|it| !topics.contains_key(&it.name)) {
+        // A recreated topic may have fewer partitions.
+        let troubles = &scene.history.troubles;
+        let lacks = |it: &TxnTopicAdded| {
+            let mut indexes = it.partitions.iter().map(|it| it.index);
+            indexes.any(|index| !troubles.has_partition(&it.name, index as u32))
+        };
+        if is_unknown && told.topics.iter().any(lacks) {
             return Ok(Reaction::Abort);
         }
         self.judge(("AddPartitionsToTxn", Responder::Coordinator), first, scene)
