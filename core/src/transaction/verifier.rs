@@ -174,14 +174,15 @@ impl<T> Verifier<T> {
     }
 
     /// Sends the questions that are due, one for all partitions of a producer. Releases the writes that have waited too
-    /// long.
+    /// long, and all writes if `__transaction_state` does not exist.
     pub fn send(&mut self, turn: &mut Turn) -> Released<T> {
         let (mut released, mut questions) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         while let Some(key @ (id, _)) = self.timers.pop_due(turn.now.mono) {
+            let has_coordinators = turn.image.transactions_topic().is_some();
             let Some(wait) = self
                 .waits
                 .get_mut(&key)
-                .filter(|it| turn.now.mono < it.until)
+                .filter(|it| has_coordinators && turn.now.mono < it.until)
             else {
                 released.extend(self.end_wait(key, Some(ErrorCode::CoordinatorNotAvailable)));
                 continue;

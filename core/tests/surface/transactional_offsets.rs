@@ -177,3 +177,21 @@ fn a_deleted_group_stays_deleted_when_the_transaction_commits() {
         (Ok(-1), String::new())
     );
 }
+
+#[test]
+fn an_offset_is_refused_at_once_while_no_transaction_coordinator_exists() {
+    let broker = &mut broker();
+    let request = Producer::start(broker, "x", true).offsets_of(1);
+    let unused = &mut Broker::start();
+    unused.create("t", 1, &[]);
+    assert_eq!(offset(unused, false), Ok(-1));
+    let call = unused.send(1, Request::TxnOffsetCommit(request));
+    assert!(unused.is_answered(call));
+    let Response::TxnOffsetCommit(told) = unused.wait(call) else {
+        panic!("another response");
+    };
+    assert_eq!(
+        told.topics[0].partitions[0].error,
+        ErrorCode::CoordinatorNotAvailable
+    );
+}
