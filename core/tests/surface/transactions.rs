@@ -494,16 +494,19 @@ fn a_produce_may_not_mix_transactional_producers() {
 
 #[test]
 fn a_deletion_waits_for_the_open_transaction_until_its_own_timeout() {
+    delete_beside_open_transaction(1);
+    // -1 stands for the high watermark at the time of the request.
+    delete_beside_open_transaction(-1);
+}
+
+fn delete_beside_open_transaction(offset: i64) {
     let broker = &mut broker();
     let mut producer = Producer::start(broker, "x", true);
     producer.write(broker, 0);
     let request = DeleteRecordsRequest {
         topics: vec![TopicLogStarts::new(
             named("t"),
-            vec![NewLogStart {
-                index: 0,
-                offset: 1,
-            }],
+            vec![NewLogStart { index: 0, offset }],
         )],
         timeout_ms: 0,
     };

@@ -43,7 +43,7 @@ impl Requests {
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
         let target = match offset {
             -1 if planted!(turn, DeleteToEndDoesNothing) => log.start(),
-            -1 => replica.last_stable_offset(),
+            -1 => high_watermark,
             offset => offset,
         };
         let beyond = target > high_watermark && !planted!(turn, DeleteBeyondHighWatermark);

@@ -10,6 +10,11 @@ use crate::requests::Requests;
 impl Requests {
     /// Parks the part if it must wait for a marker, and returns whether it has. A shed request waits no longer.
     pub fn parks_delete(&mut self, at: PartId, offset: i64, replica: &Replica) -> bool {
+        // -1 is resolved once. Otherwise overlapping transactions could hold the request back forever.
+        let offset = match offset {
+            -1 => replica.high_watermark(),
+            offset => offset,
+        };
         let waits = replica.leader_epoch() >= 0
             && (replica.last_stable_offset() + 1..=replica.high_watermark()).contains(&offset)
             && self.pending.get(&at.request).is_some_and(|it| !it.is_shed);
