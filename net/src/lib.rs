@@ -12,5 +12,6 @@ mod handshake;
 mod legacy;
 mod login;
 pub mod peer;
+pub mod proxy;
 pub mod records;
 pub mod server;

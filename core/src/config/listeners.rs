@@ -23,6 +23,8 @@ pub struct ClientListener {
     pub has_tls: bool,
     /// A client must log in with one of these. If there is none, it needs no login.
     pub mechanisms: Vec<Mechanism>,
+    /// It serves the HTTP API. The core checks its logins, and tells no Kafka client of it. Such listeners come last.
+    pub is_http: bool,
 }
 
 impl ClientListener {

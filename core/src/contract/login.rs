@@ -12,7 +12,7 @@ use crate::secret::Secret;
 /// What the driver knows of a new connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Origin {
-    /// The index of its listener.
+    /// The index of its listener, or [`Origin::PROXIED`].
     pub listener: usize,
     /// Its address, and the principal of its certificate if it has shown one. A SASL login replaces that principal.
     /// A connection inside the process has [`Identity::BROKER`], and needs no login.
@@ -21,6 +21,12 @@ pub struct Origin {
     pub entropy: Secret,
     /// The time that the TLS handshake has taken of `connection.authentication.timeout.ms`.
     pub handshake_ms: u64,
+}
+
+impl Origin {
+    /// In place of a listener: the connection carries one request of an HTTP client, whom a broker has authenticated.
+    /// It needs no login, counts as no new connection, and is told each broker's first address.
+    pub const PROXIED: usize = usize::MAX;
 }
 
 /// A check that takes too long for a shard's turn, and that any client can ask for. The driver runs it on a thread
@@ -80,7 +86,7 @@ pub struct TokenClaims {
 pub struct Audit {
     /// The connection.
     pub conn: ConnId,
-    /// The index of its listener.
+    /// The index of its listener, or [`Origin::PROXIED`].
     pub listener: usize,
     /// Who the client is after the event.
     pub identity: Identity,

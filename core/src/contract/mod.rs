@@ -7,6 +7,7 @@ mod event;
 mod halt;
 mod login;
 pub mod peer;
+mod proxy;
 mod report;
 mod shard_message;
 mod transactions;

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 
+pub use super::proxy::{Proxied, ProxiedResponse, PROXY_SINCE};
 pub use super::transactions::{
     CoordinatorPosition, Enlist, EnlistPartition, Enlisted, Markers, PartitionMarker,
 };
@@ -396,6 +397,8 @@ messages! {
     Enlisted(Enlisted) = 15;
     Markers(Markers) = 16;
     Marked(Markers) = 17;
+    Proxied(Proxied) = 18;
+    ProxiedResponse(ProxiedResponse) = 19;
 }
 
 /// One message between two shards. They may be of one broker: the driver then hands it over itself.

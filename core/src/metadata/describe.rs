@@ -694,6 +694,7 @@ mod tests {
                 advertised: ("a".into(), 2),
                 has_tls: false,
                 mechanisms: Vec::new(),
+                is_http: false,
             });
         let told = of_place(&Config::of_tests(), &listeners).map(|it| it.value);
         let wanted = [

@@ -392,4 +392,10 @@ bugs! {
     CompactionPassesStableOffset = 932, [TransactionSeeds, Test("compaction_ends_at_the_last_stable_offset")], "Compaction takes the batches of an open transaction for committed.";
     MarkerGoesBeforeAllCleaned = 933, [TransactionSeeds, Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
+
+    // The producer of the HTTP API.
+    ProxyResendsWithNewSequence = 950, [Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
+    ProxyTellsFirstOffsets = 951, [Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";
+    ProxyMergesIdentities = 952, [Test("a_batch_has_one_identity")], "The HTTP API merges the records of two clients into one batch.";
+    ProxyKeepsEpochInDoubt = 953, [Test("a_batch_in_doubt_is_not_mistaken_for_the_next")], "The HTTP API reuses the sequence of a batch that may have been written.";
 }

@@ -252,6 +252,8 @@ impl Member {
             | PeerMessage::Copied(_)
             | PeerMessage::HighWatermarksWanted(_)
             | PeerMessage::HighWatermarks(_)
+            | PeerMessage::Proxied(_)
+            | PeerMessage::ProxiedResponse(_)
             | PeerMessage::Enlist(_)
             | PeerMessage::Enlisted(_)
             | PeerMessage::Markers(_)

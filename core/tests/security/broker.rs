@@ -57,6 +57,7 @@ impl Broker {
                 advertised: ("h".into(), 1),
                 has_tls: false,
                 mechanisms: mechanisms.to_vec(),
+                is_http: false,
             }));
         broker.restart();
         broker.admin(create("t"));

@@ -12,8 +12,11 @@ fn faults_of(line: &str, all: &[File]) -> Vec<String> {
     };
     let finders = rest.split(['[', ']']).nth(1).unwrap_or_default();
     let mut faults = Vec::new();
-    let core = all.iter().filter(|(path, _)| path.starts_with("core/src/"));
-    let mut sites = core.flat_map(|(_, text)| text.split("planted!(").skip(1));
+    let calls = [("core/src/", "planted!("), ("net/src/proxy/", ".plants(")];
+    let mut sites = calls.into_iter().flat_map(|(folder, call)| {
+        let files = all.iter().filter(move |(path, _)| path.starts_with(folder));
+        files.flat_map(move |(_, text)| text.split(call).skip(1))
+    });
     if name != IN_THE_SIMULATOR && !sites.any(|it| words(it).take(6).any(|word| word == name)) {
         faults.push(format!("{name} has no site"));
     }

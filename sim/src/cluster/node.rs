@@ -254,6 +254,7 @@ fn listeners(node: u64) -> Vec<ClientListener> {
         advertised: (format!("n{node}"), port),
         has_tls: true,
         mechanisms: mechanisms.into(),
+        is_http: false,
     };
     vec![
         listener("default", 9092, &[]),

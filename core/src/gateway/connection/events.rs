@@ -26,6 +26,9 @@ impl Gateway {
         let has_certificate = login.identity().principal.is_user();
         self.conns
             .insert(conn, Connection::new(turn.now.mono, listener, login));
+        if listener == Origin::PROXIED {
+            return self.watch(turn, conn);
+        }
         if has_certificate {
             let (mechanism, is_renewal) = (None, false);
             self.audit(

@@ -5,6 +5,7 @@
 
 use crate::api::*;
 use crate::config::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
+use crate::contract::Origin;
 use crate::error_code::ErrorCode;
 use crate::gateway::Gateway;
 use crate::ids::{ConnId, NodeId};
@@ -44,24 +45,29 @@ impl Gateway {
         }
     }
 
+    /// The listeners that speak Kafka's protocol.
+    pub(in crate::gateway) fn kafka_listeners(&self) -> &[ClientListener] {
+        &self.listeners[..self.listeners.partition_point(|it| !it.is_http)]
+    }
+
     /// See [`crate::contract::peer::Registration::listeners`].
     pub fn advertised_listeners(&self) -> Vec<Listener> {
-        let is_named = self.listeners.iter().any(|it| it.name != DEFAULT_LISTENER);
-        let each = self
-            .listeners
-            .iter()
-            .filter(|_| is_named)
-            .map(|it| Listener {
-                name: it.name.clone(),
-                host: it.advertised.0.clone(),
-                port: it.advertised.1,
-            });
+        let all = self.kafka_listeners();
+        let is_named = all.iter().any(|it| it.name != DEFAULT_LISTENER);
+        let each = all.iter().filter(|_| is_named).map(|it| Listener {
+            name: it.name.clone(),
+            host: it.advertised.0.clone(),
+            port: it.advertised.1,
+        });
         each.collect()
     }
 }
 
 impl<'a> Addresses<'a> {
     fn of(&self, node: NodeId) -> Address<'a> {
+        if self.index == Origin::PROXIED {
+            return Address::First;
+        }
         let own = self.listeners.get(self.index);
         let name = own.map_or(DEFAULT_LISTENER, |it| &it.name);
         if node == self.node {

@@ -102,7 +102,7 @@ impl Gateway {
             | Request::DescribeAcls(_)
             | Request::DescribeClientQuotas(_)
             | Request::DescribeUserScramCredentials(_) => {
-                let response = Cluster::of(turn).answer(&self.listeners, request);
+                let response = Cluster::of(turn).answer(self.kafka_listeners(), request);
                 self.finish(turn, in_flight, response)
             }
         }

@@ -117,6 +117,7 @@ fn phrases(message: &PeerMessage) -> Phrases {
         | PeerMessage::Enlisted(_)
         | PeerMessage::Markers(_)
         | PeerMessage::Marked(_) => transactions::sent(message),
+        PeerMessage::Proxied(_) | PeerMessage::ProxiedResponse(_) => Vec::new(),
         PeerMessage::HighWatermarksWanted(it) => {
             let ids = it.partitions.iter().map(|it| it.id);
             ids.map(|id| (id, "send the high watermark".into()))

@@ -1,0 +1,100 @@
+//! One batch, from its first attempt to its outcome.
+
+use std::sync::Arc;
+
+use seedlog_core::api::{PartitionProduce, ProduceRequest, Request, TopicProduce, TopicRef};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+use seedlog_core::principal::Identity;
+use seedlog_core::time::Instant;
+
+use super::requests::{Failure, Place};
+use crate::records::{self, Record};
+
+/// The time that a leader gets for one attempt.
+const ATTEMPT_MS: i32 = 5_000;
+/// The first and the longest wait before an attempt is repeated.
+const BACKOFF_MS: (u64, u64) = (10, 250);
+
+/// A topic's name and a partition's index.
+pub type Target = (Arc<str>, i32);
+
+/// A batch, and the records that it was built from.
+#[derive(Clone, Debug)]
+pub struct Flight {
+    pub target: Target,
+    pub identity: Identity,
+    pub records: Vec<Record>,
+    /// The places of the last records. Those before them belong to requests that have timed out.
+    pub places: Vec<Place>,
+    /// `None` if the client has chosen the producer id and the sequence.
+    pub slot: Option<usize>,
+    pub producer: records::Producer,
+    /// When to send it again. `None` while an attempt is under way.
+    pub due: Option<Instant>,
+    /// What its records are told if it ends now.
+    pub failure: Failure,
+    pub backoff_ms: u64,
+}
+
+impl Flight {
+    pub fn request(&self) -> Request {
+        let batch = records::build(&self.records, Some(self.producer));
+        let topic = TopicRef {
+            name: self.target.0.to_string(),
+            id: Uuid::ZERO,
+        };
+        let partitions = vec![PartitionProduce {
+            index: self.target.1,
+            records: Some(batch),
+        }];
+        Request::Produce(ProduceRequest {
+            acks: -1,
+            timeout_ms: ATTEMPT_MS,
+            topics: vec![TopicProduce { topic, partitions }],
+            ..ProduceRequest::default()
+        })
+    }
+
+    /// Records an attempt that has failed.
+    pub fn fail(&mut self, error: ErrorCode, message: Option<String>) {
+        use ErrorCode::*;
+        // A leader gives these errors also after it has appended a batch.
+        let may_be_appended = matches!(
+            error,
+            NotLeaderOrFollower
+                | RequestTimedOut
+                | KafkaStorageError
+                | UnknownTopicOrPartition
+                | UnknownTopicId
+                | UnknownServerError
+        );
+        self.failure = Failure {
+            error,
+            message: message.map(Arc::from),
+            is_in_doubt: self.failure.is_in_doubt || may_be_appended,
+        };
+    }
+
+    pub fn back_off(&mut self, now: Instant) {
+        self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS.0, BACKOFF_MS.1);
+        self.due = Some(now.plus_millis(self.backoff_ms));
+    }
+
+    /// Whether the leader has refused the batch for something that may be true of only some of its records.
+    pub fn may_be_split(&self) -> bool {
+        use ErrorCode::*;
+        let is_about_records = matches!(
+            self.failure.error,
+            MessageTooLarge
+                | RecordListTooLarge
+                | InvalidRecord
+                | InvalidTimestamp
+                | CorruptMessage
+        );
+        is_about_records
+            && !self.failure.is_in_doubt
+            && self.slot.is_some()
+            && self.places.len() > 1
+    }
+}

@@ -1,0 +1,382 @@
+//! Turns queued records into batches, and the leaders' responses into outcomes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use seedlog_core::api::{PartitionProduced, Request, Response};
+use seedlog_core::batch::sequence_after;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::planted::{Bug, Knobs};
+use seedlog_core::principal::Identity;
+use seedlog_core::time::Instant;
+
+use super::flight::{Flight, Target};
+use super::partition::{Partition, Slot};
+use super::requests::{Failure, Outcome, Place, Requests, Ticket, Written};
+use crate::records::{self, Record};
+
+/// The time after which a request's remaining records fail, unless [`Producer::new`] gets another.
+pub const TIMEOUT_MS: u64 = 30_000;
+/// The most batches in flight to one partition.
+const SLOTS_MAX: usize = 64;
+/// A partition without records for this long is forgotten.
+const IDLE_MS: u64 = 300_000;
+/// The wait before a producer id is requested again.
+const ID_BACKOFF_MS: u64 = 100;
+
+/// The records of one request.
+#[derive(Clone, Debug)]
+pub struct Submission {
+    /// The client.
+    pub identity: Identity,
+    /// The topic's name.
+    pub topic: Arc<str>,
+    /// Each record with its partition. Those of one partition keep their order.
+    pub records: Vec<(i32, Record)>,
+    /// The client's own producer id, epoch and first sequence. The records then become one batch.
+    pub producer: Option<records::Producer>,
+}
+
+/// Names one batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Attempt(u64);
+
+/// What the driver must do.
+#[derive(Clone, Debug)]
+pub enum Action {
+    /// Send this Produce to the partition's leader as this client, and call [`Producer::responded`] exactly once.
+    Send {
+        /// The batch.
+        attempt: Attempt,
+        /// The client.
+        identity: Identity,
+        /// The topic's name and the partition's index.
+        target: (Arc<str>, i32),
+        /// The request.
+        request: Request,
+    },
+    /// Send InitProducerId to any broker, and call [`Producer::add_producer_id`] exactly once.
+    RequestProducerId,
+    /// Answer this request. It has an outcome for each record, in order.
+    Finish(Ticket, Vec<Outcome>),
+}
+
+/// The producer ids of the slots.
+#[derive(Clone, Debug, Default)]
+struct Ids {
+    /// For each slot: its id, and the first epoch that no partition has seen.
+    of_slots: BTreeMap<usize, (i64, i16)>,
+    unused: Option<i64>,
+    /// When to request an id.
+    due: Option<Instant>,
+    is_requested: bool,
+}
+
+impl Ids {
+    /// A producer id and epoch that no batch has had.
+    fn take(&mut self, now: Instant, slot: usize) -> Option<records::Producer> {
+        if self.of_slots.get(&slot).is_none_or(|it| it.1 == i16::MAX) {
+            let Some(id) = self.unused.take() else {
+                self.due = self.due.or((!self.is_requested).then_some(now));
+                return None;
+            };
+            self.of_slots.insert(slot, (id, 0));
+        }
+        let (id, epoch) = self.of_slots.get_mut(&slot)?;
+        *epoch += 1;
+        Some((*id, *epoch - 1, 0))
+    }
+}
+
+/// See the [module](super).
+#[derive(Clone, Debug)]
+pub struct Producer {
+    timeout_ms: u64,
+    knobs: Knobs,
+    requests: Requests,
+    partitions: BTreeMap<Target, Partition>,
+    /// The partitions that may be able to start a batch.
+    changed: BTreeSet<Target>,
+    /// The partitions that wait for a producer id.
+    without_id: BTreeSet<Target>,
+    ids: Ids,
+    flights: BTreeMap<Attempt, Flight>,
+    resends: BTreeSet<(Instant, Attempt)>,
+    next_attempt: u64,
+    swept_at: Instant,
+}
+
+impl Producer {
+    /// A producer whose requests time out after `timeout_ms`.
+    pub fn new(timeout_ms: u64, knobs: Knobs) -> Producer {
+        Producer {
+            timeout_ms,
+            knobs,
+            requests: Requests::default(),
+            partitions: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            without_id: BTreeSet::new(),
+            ids: Ids::default(),
+            flights: BTreeMap::new(),
+            resends: BTreeSet::new(),
+            next_attempt: 0,
+            swept_at: Instant(0),
+        }
+    }
+
+    /// Queues a request. Exactly one [`Action::Finish`] follows.
+    pub fn submit(&mut self, now: Instant, request: Submission) -> Ticket {
+        let deadline = now.plus_millis(self.timeout_ms);
+        let ticket = self.requests.add(request.records.len(), deadline);
+        let mut records = request.records.into_iter().enumerate().peekable();
+        while let Some((_, (index, _))) = records.peek() {
+            let target = (request.topic.clone(), *index);
+            let partition = self.partitions.entry(target.clone());
+            let partition = partition.or_insert_with(|| Partition::new(now));
+            let other = partition.queues.keys().next().cloned();
+            let identity = other
+                .filter(|_| self.knobs.plants(Bug::ProxyMergesIdentities))
+                .unwrap_or_else(|| request.identity.clone());
+            let queue = partition.queues.entry(identity.clone()).or_default();
+            while let Some((index, (_, record))) = records.next_if(|it| it.1 .0 == target.1) {
+                queue.push(record, Place { ticket, index }, request.producer);
+            }
+            partition.used_at = now;
+            if !std::mem::replace(&mut queue.is_busy, true) {
+                partition.ready.push_back(identity);
+                self.changed.insert(target);
+            }
+        }
+        ticket
+    }
+
+    /// Takes the result of [`Action::RequestProducerId`], which is `None` after an error.
+    pub fn add_producer_id(&mut self, now: Instant, id: Option<i64>) {
+        (self.ids.unused, self.ids.is_requested) = (id, false);
+        match id {
+            Some(_) => self.changed.append(&mut self.without_id),
+            None if self.requests.next_deadline().is_none() => {}
+            None => self.ids.due = Some(now.plus_millis(ID_BACKOFF_MS)),
+        }
+    }
+
+    /// Takes the result of [`Action::Send`]. Without a response, the error is LEADER_NOT_AVAILABLE if the request was not
+    /// sent, and REQUEST_TIMED_OUT if it may have been.
+    pub fn responded(
+        &mut self,
+        now: Instant,
+        attempt: Attempt,
+        response: Result<Response, ErrorCode>,
+    ) {
+        let Some(mut flight) = self.flights.remove(&attempt) else {
+            return;
+        };
+        let told = only_partition(response);
+        if told.error == ErrorCode::None {
+            return self.acknowledge(flight, &told);
+        }
+        flight.fail(told.error, told.error_message);
+        if flight.failure.is_retriable() && !flight.places.is_empty() {
+            flight.back_off(now);
+            if self.knobs.plants(Bug::ProxyResendsWithNewSequence) {
+                flight.producer.2 = sequence_after(flight.producer.2, flight.records.len() as i32);
+            }
+            self.resends.extend(flight.due.map(|due| (due, attempt)));
+            self.flights.insert(attempt, flight);
+        } else {
+            self.give_up(flight);
+        }
+    }
+
+    fn acknowledge(&mut self, flight: Flight, told: &PartitionProduced) {
+        let (id, epoch, sequence) = flight.producer;
+        let next = sequence_after(sequence, flight.records.len() as i32);
+        // The records of expired requests are still in the batch, at its front.
+        let expired = flight.records.len() - flight.places.len();
+        let is_wrong = self.knobs.plants(Bug::ProxyTellsFirstOffsets);
+        self.requests
+            .resolve(&flight.places, |nth, nth_of_request| {
+                let nth = if is_wrong { nth_of_request } else { nth };
+                Ok(Written {
+                    offset: told.base_offset + (expired + nth) as i64,
+                    append_time_ms: Some(told.log_append_time_ms).filter(|it| *it >= 0),
+                })
+            });
+        self.release(&flight, Some((id, epoch, next)));
+    }
+
+    fn give_up(&mut self, mut flight: Flight) {
+        if flight.may_be_split() {
+            let records = flight
+                .records
+                .split_off(flight.records.len() - flight.places.len());
+            let partition = self.partitions.get_mut(&flight.target);
+            if let Some(queue) = partition.and_then(|it| it.queues.get_mut(&flight.identity)) {
+                queue.split(records, std::mem::take(&mut flight.places));
+            }
+        }
+        self.requests
+            .resolve(&flight.places, |_, _| Err(flight.failure.clone()));
+        let is_kept = self.knobs.plants(Bug::ProxyKeepsEpochInDoubt);
+        self.release(&flight, is_kept.then_some(flight.producer));
+    }
+
+    /// Frees the batch's slot, and lets its client send the next one.
+    fn release(&mut self, flight: &Flight, producer: Option<records::Producer>) {
+        if let Some(partition) = self.partitions.get_mut(&flight.target) {
+            if let Some(slot) = flight.slot {
+                partition.slots[slot] = Slot {
+                    producer,
+                    is_busy: false,
+                };
+            }
+            partition.release(&flight.identity);
+            self.changed.insert(flight.target.clone());
+        }
+    }
+
+    /// Fails the remaining records of the requests whose time is up.
+    fn expire(&mut self, last: Ticket) {
+        let unsent = Failure::new(ErrorCode::RequestTimedOut, false);
+        let partitions = self.partitions.values_mut();
+        for queue in partitions.flat_map(|it| it.queues.values_mut()) {
+            self.requests
+                .resolve(&queue.expire(last), |_, _| Err(unsent.clone()));
+        }
+        for flight in self.flights.values_mut() {
+            let count = flight.places.partition_point(|it| it.ticket <= last);
+            let expired = Vec::from_iter(flight.places.drain(..count));
+            // The batch goes on if it is on its way, or has records of a later request.
+            let goes_on = flight.due.is_none() || !flight.places.is_empty();
+            self.requests.resolve(&expired, |_, _| {
+                Err(Failure {
+                    is_in_doubt: flight.failure.is_in_doubt || goes_on,
+                    ..flight.failure.clone()
+                })
+            });
+        }
+    }
+
+    /// Starts a batch for the next client of a partition. Returns `None` if none can start now.
+    fn start(&mut self, now: Instant, target: &Target) -> Option<Flight> {
+        let partition = self.partitions.get_mut(target)?;
+        let (identity, queue) = loop {
+            let identity = partition.ready.front()?;
+            if partition
+                .queues
+                .get(identity)
+                .is_some_and(|it| !it.runs.is_empty())
+            {
+                break (identity.clone(), partition.queues.get_mut(identity)?);
+            }
+            partition.queues.remove(identity);
+            partition.ready.pop_front();
+        };
+        let (slot, producer) = match queue.runs.front()?.producer {
+            Some(own) => (None, own),
+            None => {
+                let slots = &mut partition.slots;
+                if slots.len() < SLOTS_MAX && slots.iter().all(|it| it.is_busy) {
+                    slots.push(Slot::default());
+                }
+                let free = slots.iter().position(|it| !it.is_busy)?;
+                let Some(producer) = slots[free].producer.or_else(|| self.ids.take(now, free))
+                else {
+                    self.without_id.insert(target.clone());
+                    return None;
+                };
+                slots[free].is_busy = true;
+                (Some(free), producer)
+            }
+        };
+        partition.ready.pop_front();
+        let run = queue.runs.pop_front()?;
+        Some(Flight {
+            target: target.clone(),
+            identity,
+            records: run.records,
+            places: run.places,
+            slot,
+            producer,
+            due: None,
+            failure: Failure::new(ErrorCode::RequestTimedOut, false),
+            backoff_ms: 0,
+        })
+    }
+
+    fn send(&mut self, attempt: Attempt, flight: Flight) -> Action {
+        let action = Action::Send {
+            attempt,
+            identity: flight.identity.clone(),
+            target: flight.target.clone(),
+            request: flight.request(),
+        };
+        self.flights.insert(
+            attempt,
+            Flight {
+                due: None,
+                ..flight
+            },
+        );
+        action
+    }
+
+    /// Returns what is to be done now. Call it after any other method, and at [`Producer::next_deadline`].
+    pub fn poll(&mut self, now: Instant) -> Vec<Action> {
+        let mut actions = Vec::new();
+        if let Some(last) = self.requests.last_expired(now) {
+            self.expire(last);
+        }
+        while let Some(&(due, attempt)) = self.resends.first().filter(|it| it.0 <= now) {
+            self.resends.remove(&(due, attempt));
+            match self.flights.remove(&attempt) {
+                Some(flight) if flight.places.is_empty() => self.give_up(flight),
+                Some(flight) => actions.push(self.send(attempt, flight)),
+                None => {}
+            }
+        }
+        for target in std::mem::take(&mut self.changed) {
+            while let Some(flight) = self.start(now, &target) {
+                self.next_attempt += 1;
+                actions.push(self.send(Attempt(self.next_attempt), flight));
+            }
+        }
+        if self.ids.due.take_if(|due| *due <= now).is_some() {
+            self.ids.is_requested = true;
+            actions.push(Action::RequestProducerId);
+        }
+        if now.millis_since(self.swept_at) >= IDLE_MS {
+            self.swept_at = now;
+            let is_used = |it: &Partition| now.millis_since(it.used_at) < IDLE_MS;
+            self.partitions
+                .retain(|_, it| is_used(it) || !it.queues.is_empty());
+        }
+        let finished = self.requests.take_finished().into_iter();
+        actions.extend(finished.map(|(ticket, outcomes)| Action::Finish(ticket, outcomes)));
+        actions
+    }
+
+    /// When [`Producer::poll`] has something to do without any other call.
+    pub fn next_deadline(&self) -> Option<Instant> {
+        let resend = self.resends.first().map(|it| it.0);
+        [self.requests.next_deadline(), resend, self.ids.due]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}
+
+/// The result for the one partition of a Produce.
+fn only_partition(response: Result<Response, ErrorCode>) -> PartitionProduced {
+    let found = response.and_then(|response| match response {
+        Response::Produce(it) => {
+            let mut all = it.topics.into_iter().flat_map(|it| it.partitions);
+            all.next().ok_or(ErrorCode::UnknownServerError)
+        }
+        _ => Err(ErrorCode::UnknownServerError),
+    });
+    found.unwrap_or_else(|error| PartitionProduced {
+        error,
+        ..PartitionProduced::default()
+    })
+}

@@ -1,0 +1,135 @@
+//! The requests that wait for their records, and what each record's outcome is.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::time::Instant;
+
+/// Names a request. Later requests have higher tickets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Ticket(pub(super) u64);
+
+/// A record is in the log, and all in-sync replicas have synced it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Written {
+    /// Its offset.
+    pub offset: i64,
+    /// Its timestamp, if the topic has LogAppendTime.
+    pub append_time_ms: Option<i64>,
+}
+
+/// A record is not acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The last error.
+    pub error: ErrorCode,
+    /// The leader's text for it.
+    pub message: Option<Arc<str>>,
+    /// The record may be in the log, once, or may still get there. Otherwise it never will.
+    pub is_in_doubt: bool,
+}
+
+impl Failure {
+    pub(super) fn new(error: ErrorCode, is_in_doubt: bool) -> Failure {
+        Failure {
+            error,
+            message: None,
+            is_in_doubt,
+        }
+    }
+
+    /// Whether the cause may pass without a change to the request, the topic or the ACLs.
+    pub fn is_retriable(&self) -> bool {
+        use ErrorCode::*;
+        matches!(
+            self.error,
+            LeaderNotAvailable
+                | NotLeaderOrFollower
+                | NotEnoughReplicas
+                | RequestTimedOut
+                | KafkaStorageError
+                | UnknownTopicOrPartition
+                | UnknownTopicId
+                | CoordinatorLoadInProgress
+                | UnknownServerError
+        )
+    }
+}
+
+/// What has become of one record.
+pub type Outcome = Result<Written, Failure>;
+
+/// A record's request, and its index in it.
+#[derive(Clone, Copy, Debug)]
+pub struct Place {
+    pub ticket: Ticket,
+    pub index: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Waiting {
+    outcomes: Vec<Outcome>,
+    left: usize,
+    deadline: Instant,
+}
+
+/// All requests have the same timeout, so the lowest ticket expires first.
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    waiting: BTreeMap<Ticket, Waiting>,
+    finished: Vec<(Ticket, Vec<Outcome>)>,
+    next_ticket: u64,
+}
+
+impl Requests {
+    pub fn add(&mut self, records: usize, deadline: Instant) -> Ticket {
+        let ticket = Ticket(self.next_ticket);
+        self.next_ticket += 1;
+        let waiting = Waiting {
+            outcomes: vec![Err(Failure::new(ErrorCode::RequestTimedOut, true)); records],
+            left: records,
+            deadline,
+        };
+        match records {
+            0 => self.finished.push((ticket, Vec::new())),
+            _ => drop(self.waiting.insert(ticket, waiting)),
+        }
+        ticket
+    }
+
+    /// Records the outcomes of some records. `outcome` gets a record's position in `places`, and its position among
+    /// those of its request.
+    pub fn resolve(&mut self, places: &[Place], outcome: impl Fn(usize, usize) -> Outcome) {
+        let mut before = 0;
+        for run in places.chunk_by(|a, b| a.ticket == b.ticket) {
+            let ticket = run[0].ticket;
+            if let Some(waiting) = self.waiting.get_mut(&ticket) {
+                for (nth, place) in run.iter().enumerate() {
+                    waiting.outcomes[place.index] = outcome(before + nth, nth);
+                }
+                waiting.left -= run.len();
+                if waiting.left == 0 {
+                    let outcomes = std::mem::take(&mut waiting.outcomes);
+                    self.waiting.remove(&ticket);
+                    self.finished.push((ticket, outcomes));
+                }
+            }
+            before += run.len();
+        }
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.waiting.values().next().map(|it| it.deadline)
+    }
+
+    /// The newest request whose time is up.
+    pub fn last_expired(&self, now: Instant) -> Option<Ticket> {
+        let expired = self.waiting.iter().take_while(|it| it.1.deadline <= now);
+        expired.last().map(|it| *it.0)
+    }
+
+    pub fn take_finished(&mut self) -> Vec<(Ticket, Vec<Outcome>)> {
+        std::mem::take(&mut self.finished)
+    }
+}

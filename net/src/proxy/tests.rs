@@ -1,0 +1,273 @@
+//! Runs the producer against one partition that checks sequences as a leader does.
+
+use std::collections::BTreeMap;
+use std::panic::catch_unwind;
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+use seedlog_core::batch::HEADER_LEN;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::planted::{Bug, Knobs};
+use seedlog_core::principal::{Identity, Principal};
+use seedlog_core::time::Instant;
+
+use super::*;
+use crate::records::{self, Record};
+
+struct Bed {
+    producer: Producer,
+    now: Instant,
+    sent: Vec<(Attempt, Identity, Request)>,
+    finished: BTreeMap<Ticket, Vec<Outcome>>,
+    /// Each value with the user who has written it.
+    log: Vec<(String, Bytes)>,
+    /// The offset of each batch, by its producer id, epoch and sequence.
+    batches: BTreeMap<records::Producer, i64>,
+    ids: i64,
+}
+
+impl Bed {
+    fn new(knobs: Knobs) -> Bed {
+        Bed {
+            producer: Producer::new(TIMEOUT_MS, knobs),
+            now: Instant(0),
+            sent: Vec::new(),
+            finished: BTreeMap::new(),
+            log: Vec::new(),
+            batches: BTreeMap::new(),
+            ids: 0,
+        }
+    }
+
+    fn poll(&mut self) {
+        for action in self.producer.poll(self.now) {
+            match action {
+                Action::Send {
+                    attempt,
+                    identity,
+                    request,
+                    ..
+                } => self.sent.push((attempt, identity, request)),
+                Action::Finish(ticket, outcomes) => {
+                    assert!(self.finished.insert(ticket, outcomes).is_none())
+                }
+                Action::RequestProducerId => {
+                    self.ids += 1;
+                    self.producer.add_producer_id(self.now, Some(self.ids));
+                    self.poll();
+                }
+            }
+        }
+    }
+
+    fn pass(&mut self, millis: u64) {
+        self.now = self.now.plus_millis(millis);
+        self.poll();
+    }
+
+    fn submit_as(
+        &mut self,
+        user: &str,
+        values: &[&'static str],
+        producer: Option<records::Producer>,
+    ) -> Ticket {
+        let record = |value: &&'static str| Record {
+            value: Some(Bytes::from(*value)),
+            ..Record::default()
+        };
+        let request = Submission {
+            identity: Identity {
+                principal: Principal::user(user).expect("a name"),
+                address: None,
+            },
+            topic: "t".into(),
+            records: values.iter().map(|it| (0, record(it))).collect(),
+            producer,
+        };
+        let ticket = self.producer.submit(self.now, request);
+        self.poll();
+        ticket
+    }
+
+    fn submit(&mut self, values: &[&'static str]) -> Ticket {
+        self.submit_as("ann", values, None)
+    }
+
+    /// The leader gets the oldest request, and refuses a batch with the value `bad`.
+    fn append(&mut self) -> (Attempt, Response) {
+        let (attempt, identity, Request::Produce(request)) = self.sent.remove(0) else {
+            panic!("another request");
+        };
+        let batch = request.topics[0].partitions[0]
+            .records
+            .clone()
+            .expect("a batch");
+        let (header, batch) = records::batches(batch).expect("valid").remove(0);
+        let records = records::read(&header, batch.slice(HEADER_LEN..)).expect("valid");
+        let values = Vec::from_iter(records.into_iter().filter_map(|it| it.value));
+        let mut told = PartitionProduced::default();
+        if values.iter().any(|it| it == "bad") {
+            told.error = ErrorCode::InvalidRecord;
+        } else {
+            let key = (
+                header.producer_id,
+                header.producer_epoch,
+                header.base_sequence,
+            );
+            told.base_offset = *self.batches.entry(key).or_insert_with(|| {
+                let (end, user) = (self.log.len(), identity.principal.name());
+                self.log
+                    .extend(values.into_iter().map(|it| (user.into(), it)));
+                end as i64
+            });
+        }
+        let response = ProduceResponse {
+            topics: vec![TopicProduced::new(TopicRef::default(), vec![told])],
+            ..ProduceResponse::default()
+        };
+        (attempt, Response::Produce(response))
+    }
+
+    fn serve_all(&mut self) {
+        while !self.sent.is_empty() {
+            let (attempt, response) = self.append();
+            self.producer.responded(self.now, attempt, Ok(response));
+            self.poll();
+        }
+    }
+
+    fn lose_response(&mut self) {
+        let (attempt, _) = self.append();
+        self.producer
+            .responded(self.now, attempt, Err(ErrorCode::RequestTimedOut));
+    }
+
+    /// Each record's offset, or whether it is in doubt.
+    fn told(&self, ticket: Ticket) -> Vec<Result<i64, bool>> {
+        let short = |it: &Outcome| it.clone().map(|it| it.offset).map_err(|it| it.is_in_doubt);
+        self.finished[&ticket].iter().map(short).collect()
+    }
+}
+
+fn assert_finds(bug: Bug, check: fn(&mut Bed)) {
+    check(&mut Bed::new(Knobs::default()));
+    if Knobs::with(bug).plants(bug) {
+        assert!(catch_unwind(|| check(&mut Bed::new(Knobs::with(bug)))).is_err());
+    }
+}
+
+#[test]
+fn a_resent_batch_is_written_once() {
+    assert_finds(Bug::ProxyResendsWithNewSequence, |bed| {
+        let ticket = bed.submit(&["a", "b"]);
+        bed.lose_response();
+        bed.pass(1_000);
+        bed.serve_all();
+        assert_eq!((bed.told(ticket), bed.log.len()), (vec![Ok(0), Ok(1)], 2));
+    });
+}
+
+#[test]
+fn merged_requests_learn_their_own_offsets() {
+    assert_finds(Bug::ProxyTellsFirstOffsets, |bed| {
+        let tickets = [
+            bed.submit(&["a"]),
+            bed.submit(&["b", "c"]),
+            bed.submit(&["d"]),
+        ];
+        bed.serve_all();
+        assert_eq!(
+            tickets.map(|it| bed.told(it)).concat(),
+            [0, 1, 2, 3].map(Ok)
+        );
+        assert_eq!(bed.batches.len(), 2);
+    });
+}
+
+#[test]
+fn a_batch_has_one_identity() {
+    assert_finds(Bug::ProxyMergesIdentities, |bed| {
+        for user in ["ann", "ann", "bob", "ann", "bob"] {
+            bed.submit_as(user, &[user], None);
+        }
+        assert_eq!(bed.sent.len(), 2);
+        bed.serve_all();
+        assert_eq!(
+            bed.log.iter().filter(|(user, value)| user == value).count(),
+            5
+        );
+    });
+}
+
+#[test]
+fn a_batch_in_doubt_is_not_mistaken_for_the_next() {
+    assert_finds(Bug::ProxyKeepsEpochInDoubt, |bed| {
+        let first = bed.submit(&["a"]);
+        bed.lose_response();
+        bed.pass(TIMEOUT_MS);
+        let second = bed.submit(&["b"]);
+        bed.serve_all();
+        assert_eq!(
+            [bed.told(first), bed.told(second)].concat(),
+            [Err(true), Ok(1)]
+        );
+    });
+}
+
+#[test]
+fn an_invalid_record_fails_alone() {
+    let bed = &mut Bed::new(Knobs::default());
+    let tickets = [
+        bed.submit(&["a"]),
+        bed.submit(&["b", "bad", "c"]),
+        bed.submit(&["d"]),
+    ];
+    bed.serve_all();
+    let told = tickets.map(|it| bed.told(it)).concat();
+    assert_eq!(told, [Ok(0), Ok(1), Err(false), Ok(2), Ok(3)]);
+}
+
+#[test]
+fn a_request_that_times_out_leaves_the_offsets_of_later_ones_right() {
+    let bed = &mut Bed::new(Knobs::default());
+    let (_, early) = (bed.submit(&["a"]), bed.submit(&["b"]));
+    bed.pass(1_000);
+    let late = bed.submit(&["c"]);
+    let (attempt, response) = bed.append();
+    bed.producer.responded(bed.now, attempt, Ok(response));
+    bed.poll();
+    bed.pass(TIMEOUT_MS - 1_000);
+    bed.serve_all();
+    assert_eq!(
+        [bed.told(early), bed.told(late)].concat(),
+        [Err(true), Ok(2)]
+    );
+}
+
+#[test]
+fn a_record_that_was_never_sent_is_not_in_doubt_and_never_written() {
+    let bed = &mut Bed::new(Knobs::default());
+    let tickets = [bed.submit(&["a"]), bed.submit(&["b"])];
+    let (attempt, ..) = bed.sent.remove(0);
+    bed.producer
+        .responded(bed.now, attempt, Err(ErrorCode::LeaderNotAvailable));
+    bed.pass(TIMEOUT_MS);
+    assert_eq!(tickets.map(|it| bed.told(it)).concat(), [Err(false); 2]);
+    assert!(bed.sent.is_empty() && bed.producer.next_deadline().is_none());
+}
+
+#[test]
+fn a_client_with_its_own_sequence_may_repeat_a_request() {
+    let bed = &mut Bed::new(Knobs::default());
+    bed.submit(&["a"]);
+    let first = bed.submit_as("ann", &["b", "c"], Some((70, 0, 0)));
+    let (other, again) = (
+        bed.submit(&["d"]),
+        bed.submit_as("ann", &["b", "c"], Some((70, 0, 0))),
+    );
+    bed.serve_all();
+    assert_eq!(
+        [first, other, again].map(|it| bed.told(it)).concat(),
+        [1, 2, 3, 1, 2].map(Ok)
+    );
+}
