@@ -175,9 +175,11 @@ impl Broker {
                 conn,
                 bytes: response.held_bytes(),
             });
-            if let Response::Produce(told) = response {
-                self.acks += u64::from(told.topics[0].partitions[0].error == ErrorCode::None);
-            }
+            self.acks += u64::from(match response {
+                Response::Produce(it) => it.topics[0].partitions[0].error == ErrorCode::None,
+                Response::Fetch(it) => it.topics[0].partitions[0].bytes() > 0,
+                _ => false,
+            });
         }
         let from = seedlog_core::ids::ShardId(at as u16);
         for (to, message) in out.neighbours.drain(..) {
@@ -205,6 +207,23 @@ fn produce_batch(topic: u64, partitions: i32, batch: &Bytes) -> Request {
         acks: -1,
         topics: vec![TopicProduce::new(topic, parts.collect())],
         ..Default::default()
+    })
+}
+
+/// A fetch from the start of partition 0 of the first topic.
+fn fetch() -> Request {
+    let topic = TopicRef {
+        name: "0".into(),
+        ..TopicRef::default()
+    };
+    let partition = PartitionFetch {
+        max_bytes: 1 << 20,
+        ..PartitionFetch::default()
+    };
+    Request::Fetch(FetchRequest {
+        max_bytes: 1 << 20,
+        topics: vec![TopicFetch::new(topic, vec![partition])],
+        ..FetchRequest::default()
     })
 }
 
@@ -287,6 +306,11 @@ fn count() {
         assert_eq!(broker.acks, COUNTED * producers);
         println!("{name} {}", broker.acks);
     }
+    let mut broker = Broker::with(100, 1, 512 << 20);
+    let request = [fetch()];
+    counted(&mut || broker.ask(1, &request));
+    assert_eq!(broker.acks, COUNTED);
+    println!("fetch {COUNTED}");
 }
 
 fn main() {

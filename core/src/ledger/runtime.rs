@@ -236,6 +236,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// A partition whose load can go on: [`Ledgers::load`].
     pub fn to_load(&self) -> Option<PartitionId> {
+        // Every turn asks several times, and even an empty iterator is costly to set up.
+        self.loading.first()?;
         let goes_on =
             |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, None));
         self.loading.iter().copied().find(goes_on)
