@@ -5,12 +5,14 @@
 //! `cluster.rs` and `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit
 //! codes and no advice: the command line adds those.
 
+pub mod aborted;
 pub mod access;
 pub mod cluster;
 pub mod connection;
 pub mod error;
 pub mod groups;
 pub mod http;
+pub mod partitioner;
 pub mod records;
 pub mod routing;
 pub mod security;

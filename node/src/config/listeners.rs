@@ -7,13 +7,15 @@ use std::path::PathBuf;
 use seedlog_core::config::DEFAULT_LISTENER;
 use seedlog_core::sasl::Mechanism;
 
+use super::http::HttpOptions;
+
 /// The maximum number of listeners of one broker. Every heartbeat carries them all.
 const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE and insecure";
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -133,6 +135,8 @@ pub struct Listener {
     pub key: Option<PathBuf>,
     /// The file to use in place of `--tls-client-ca`.
     pub client_ca: Option<PathBuf>,
+    /// Set if it serves the HTTP API in place of Kafka's protocol.
+    pub http: Option<HttpOptions>,
 }
 
 /// Parses the value of the option `sasl`.
@@ -175,6 +179,7 @@ impl Listener {
             cert: None,
             key: None,
             client_ca: None,
+            http: None,
         }
     }
 
@@ -199,42 +204,75 @@ impl Listener {
             name,
             ..Listener::unnamed(listen?, None)
         };
-        let mut is_insecure = false;
-        for option in options.split('&').filter(|it| !it.is_empty()) {
-            match option.split_once('=').unwrap_or((option, "")) {
-                ("advertise", _) if listener.advertise.is_some() => {
-                    return Err("advertise is given twice".into())
-                }
-                ("advertise", address) => {
-                    listener.advertise =
-                        Some(HostPort::parse(address).map_err(|why| format!("advertise: {why}"))?)
-                }
-                ("max", count) => {
-                    listener.connections_max = count
-                        .parse()
-                        .ok()
-                        .filter(|it| *it > 0)
-                        .ok_or("max must be a number of connections, 1 or greater")?
-                }
-                ("sasl", _) if !listener.mechanisms.is_empty() => {
-                    return Err("sasl is given twice; join mechanisms with +".into())
-                }
-                ("sasl", names) => listener.mechanisms = mechanisms(names)?,
-                ("cert", path) => set_file(&mut listener.cert, "cert", path)?,
-                ("key", path) => set_file(&mut listener.key, "key", path)?,
-                ("client-ca", path) => set_file(&mut listener.client_ca, "client-ca", path)?,
-                ("insecure", "") => is_insecure = true,
-                ("tls", "") => listener.has_tls = true,
-                ("mtls", "") => (listener.has_tls, listener.has_mtls) = (true, true),
-                _ => {
-                    return Err(format!(
-                        "the listener options are {OPTIONS}, separated by &"
-                    ))
-                }
-            }
+        if matches!(&listener.name[..], "http" | "https") {
+            listener.http = Some(HttpOptions::default());
         }
+        let is_http = listener.http.is_some() || options.split('&').any(|it| it == "http");
+        for option in options
+            .split('&')
+            .filter(|it| !["", "insecure"].contains(it))
+        {
+            listener.set(option)?;
+        }
+        if listener.http.is_some() && !is_http {
+            return Err("console, origins and hosts need the option http".into());
+        }
+        let is_insecure = options.split('&').any(|it| it == "insecure");
+        listener.check_http()?;
         listener.check_security(is_insecure)?;
         Ok(listener)
+    }
+
+    fn set(&mut self, option: &str) -> Result<(), String> {
+        match option.split_once('=').unwrap_or((option, "")) {
+            ("advertise", _) if self.advertise.is_some() => {
+                return Err("advertise is given twice".into())
+            }
+            ("advertise", address) => {
+                self.advertise =
+                    Some(HostPort::parse(address).map_err(|why| format!("advertise: {why}"))?)
+            }
+            ("max", count) => {
+                self.connections_max = count
+                    .parse()
+                    .ok()
+                    .filter(|it| *it > 0)
+                    .ok_or("max must be a number of connections, 1 or greater")?
+            }
+            ("sasl", _) if !self.mechanisms.is_empty() => {
+                return Err("sasl is given twice; join mechanisms with +".into())
+            }
+            ("sasl", names) => self.mechanisms = mechanisms(names)?,
+            ("cert", path) => set_file(&mut self.cert, "cert", path)?,
+            ("key", path) => set_file(&mut self.key, "key", path)?,
+            ("client-ca", path) => set_file(&mut self.client_ca, "client-ca", path)?,
+            ("tls", "") => self.has_tls = true,
+            ("mtls", "") => (self.has_tls, self.has_mtls) = (true, true),
+            (name, value) if self.http.get_or_insert_default().set(name, value)? => {}
+            _ => {
+                return Err(format!(
+                    "the listener options are {OPTIONS}, separated by &"
+                ))
+            }
+        }
+        Ok(())
+    }
+
+    fn check_http(&self) -> Result<(), &'static str> {
+        let Some(http) = &self.http else {
+            return Ok(());
+        };
+        if self
+            .mechanisms
+            .iter()
+            .any(|it| matches!(it, Mechanism::Scram(_)))
+        {
+            return Err("HTTP has no SCRAM; sasl=PLAIN checks the same users' passwords");
+        }
+        match http.origins.iter().any(|it| it == "*") && self.mechanisms.is_empty() {
+            true => Err("origins=* needs the option sasl, because any web page could otherwise read and write"),
+            false => Ok(()),
+        }
     }
 
     /// Refuses a name or a file that promises more than the options give, and passwords in clear text on a network.
@@ -244,7 +282,7 @@ impl Listener {
             .iter()
             .any(|it| self.mechanisms.contains(it));
         match &self.name[..] {
-            "ssl" | "sasl_ssl" if !self.has_tls => Err("this name implies TLS; add the option tls"),
+            "ssl" | "sasl_ssl" | "https" if !self.has_tls => Err("this name implies TLS; add the option tls"),
             "sasl_ssl" | "sasl_plaintext" if self.mechanisms.is_empty() => {
                 Err("this name implies SASL; add an option such as sasl=SCRAM-SHA-512")
             }
@@ -269,9 +307,9 @@ impl Listener {
     }
 }
 
-/// Checks a broker's listeners together, and puts the default listener first.
+/// Checks a broker's listeners together, and puts the default listener first and those for HTTP last.
 pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, ListenerError> {
-    if listeners.len() > LISTENERS_MAX {
+    if listeners.iter().filter(|it| it.http.is_none()).count() > LISTENERS_MAX {
         return Err(ListenerError::TooMany);
     }
     for (at, it) in listeners.iter().enumerate() {
@@ -289,7 +327,8 @@ pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, ListenerEr
                 address: it.listen.clone(),
             });
         }
-        if it.advertised().is_unspecified() {
+        // An HTTP client names the address that it has reached.
+        if it.advertised().is_unspecified() && (it.http.is_none() || it.advertise.is_some()) {
             let option = match name == DEFAULT_LISTENER {
                 true => "--advertise HOST:PORT".into(),
                 false => format!("?advertise=HOST:PORT on the listener {name}"),
@@ -300,7 +339,7 @@ pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, ListenerEr
             });
         }
     }
-    listeners.sort_by_key(|it| it.name != DEFAULT_LISTENER);
+    listeners.sort_by_key(|it| (it.http.is_some(), it.name != DEFAULT_LISTENER));
     Ok(listeners)
 }
 
@@ -324,6 +363,13 @@ mod tests {
             ("a://h", "HOST:PORT"),
             ("a://h:1,b://h:2", "host name"),
             ("a://h:1?tls=false", "options are"),
+            ("a://h:1?console", "need the option http"),
+            ("https://h:1", "implies TLS"),
+            ("http://h:1?origins=*", "needs the option sasl"),
+            ("http://h:1?origins=https://a.example/", "final slash"),
+            ("http://h:1?origins=https://a.example:443", "default port"),
+            ("http://h:1?hosts=a:1", "without a port"),
+            ("http://h:1?sasl=SCRAM-SHA-256", "no SCRAM"),
             ("a://h:1?sasl", "joined by +"),
             ("a://h:1?sasl=OAUTHBEARER", "clear text"),
             ("a://h:1?sasl=SCRAM-SHA-256+PLAIN", "clear text"),

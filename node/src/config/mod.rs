@@ -7,6 +7,7 @@ pub mod cluster_id;
 pub mod cluster_key;
 pub mod encoding;
 pub mod file;
+pub mod http;
 pub mod jwk;
 pub mod jwks;
 pub mod listeners;

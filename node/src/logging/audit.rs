@@ -9,7 +9,7 @@ use seedlog_core::api::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ACL_ANY, ACL_MATCH,
 };
 use seedlog_core::config::ClientListener;
-use seedlog_core::contract::{Audit, AuditEvent, Denial};
+use seedlog_core::contract::{Audit, AuditEvent, Denial, Origin};
 use seedlog_core::ids::NodeId;
 use seedlog_core::sasl::Mechanism;
 use tracing::Level;
@@ -189,7 +189,13 @@ impl AuditLog {
                 "client_address",
                 audit.identity.address.map(|it| it.to_string()),
             )
-            .with("listener", self.listeners.get(audit.listener).cloned());
+            .with(
+                "listener",
+                match audit.listener {
+                    Origin::PROXIED => Some("http".into()),
+                    index => self.listeners.get(index).cloned(),
+                },
+            );
         if let Some(line) = window.borrow_mut().add(line.of(self.label)) {
             audit_file::write(line);
         }

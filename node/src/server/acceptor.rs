@@ -193,6 +193,14 @@ impl Acceptor {
         self.addresses[0]
     }
 
+    /// The URL of the first HTTP listener.
+    pub fn http_url(&self) -> Option<String> {
+        let mut all = self.listeners.iter().zip(&self.addresses);
+        let (listener, address) = all.find(|it| it.0.http.is_some())?;
+        let scheme = if listener.has_tls { "https" } else { "http" };
+        Some(format!("{scheme}://{address}"))
+    }
+
     /// The listeners, with the ports that the system has chosen.
     pub fn listeners(&self) -> Vec<ClientListener> {
         let each = self
@@ -212,6 +220,7 @@ impl Acceptor {
                     advertised: (advertised.host.clone(), port),
                     has_tls: it.has_tls,
                     mechanisms: it.mechanisms.clone(),
+                    is_http: it.http.is_some(),
                 }
             });
         each.collect()

@@ -60,10 +60,19 @@ fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
+/// Where a broker serves its clients.
+#[derive(Clone, Debug)]
+pub struct Endpoints {
+    /// The address of its first listener.
+    pub kafka: SocketAddr,
+    /// The URL of its first HTTP listener.
+    pub http: Option<String>,
+}
+
 /// Runs brokers until a signal stops them or one fails. `on_ready` gets their addresses once all of them serve.
 pub fn run(
     all: Vec<Options>,
-    on_ready: impl Fn(&[SocketAddr]) + 'static,
+    on_ready: impl Fn(&[Endpoints]) + 'static,
 ) -> Result<(), ServerError> {
     systemd::status("recovering the data directory");
     // The locks are released only when the process exits. After a failure a write may still be in flight, and another
@@ -86,9 +95,11 @@ pub fn run(
             let ready = move |address| {
                 let (addresses, on_ready) = &*shared;
                 addresses.borrow_mut()[index] = Some(address);
-                let all: Option<Vec<_>> = addresses.borrow().iter().copied().collect();
-                all.inspect(|all| on_ready(all))
-                    .inspect(|all| systemd::ready(all));
+                let all: Option<Vec<_>> = addresses.borrow().iter().cloned().collect();
+                if let Some(all) = all {
+                    on_ready(&all);
+                    systemd::ready(&Vec::from_iter(all.iter().map(|it| it.kafka)));
+                }
             };
             brokers.spawn_local(async move {
                 let result = serve(&options, &data_dir, signals, ready).await;
@@ -113,7 +124,7 @@ pub fn default_shards(cores: usize, memory: u64) -> u16 {
     (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
 
-/// Creates a broker's shared state, and serves it on the metrics port if there is one.
+/// Creates a broker's shared state, and starts the threads of the metrics port and the HTTP API if it has them.
 fn start_health(options: &Options, data_dir: &DataDir) -> Result<Arc<Health>, ServerError> {
     let health = Arc::new(Health {
         node: data_dir.stamp.node,
@@ -123,8 +134,13 @@ fn start_health(options: &Options, data_dir: &DataDir) -> Result<Arc<Health>, Se
         ..Health::default()
     });
     if let Some(address) = options.metrics {
-        let started = http::start(address, options.series, health.clone());
+        let started = http::metrics::start(address, options.series, health.clone());
         started.map_err(|source| ServerError::Metrics { address, source })?;
+    }
+    if options.has_http() {
+        let connections = http::server::start(options.listeners.clone(), health.clone());
+        let connections = connections.map_err(ServerError::cannot("start the HTTP API"))?;
+        let _ = health.http.set(connections);
     }
     Ok(health)
 }
@@ -134,7 +150,7 @@ async fn serve(
     options: &Options,
     data_dir: &DataDir,
     mut signals: Signals,
-    on_ready: impl Fn(SocketAddr),
+    on_ready: impl Fn(Endpoints),
 ) -> Result<(), ServerError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let cores = default_shards(cores, memory::limit());
@@ -316,12 +332,14 @@ impl Shards {
         options: &Options,
         acceptor: &mut Acceptor,
         run: &mut Run,
-        on_ready: &impl Fn(SocketAddr),
+        on_ready: &impl Fn(Endpoints),
     ) -> Result<(), ServerError> {
         acceptor.open(self.health.sockets.load(Relaxed))?;
         self.health.serves.store(true, Relaxed);
         run.ready(acceptor.address());
-        on_ready(acceptor.address());
+        let (kafka, http) = (acceptor.address(), acceptor.http_url());
+        http.iter().for_each(|url| run.http_ready(url));
+        on_ready(Endpoints { kafka, http });
         lag_watch::start(self.health.clone(), options.lag_warning, options.label())
             .map_err(ServerError::cannot("start a thread"))
     }
@@ -334,7 +352,7 @@ impl Shards {
         acceptor: &mut Acceptor,
         signals: &mut Signals,
         run: &mut Run<'_>,
-        on_ready: &impl Fn(SocketAddr),
+        on_ready: &impl Fn(Endpoints),
     ) -> Result<Halt, ServerError> {
         let (wanted, stop_max) = (usize::from(self.wanted), options.stop_max);
         let (mut stopping, mut shutdown_at) = (None, None);
@@ -383,7 +401,8 @@ impl Shards {
                 }
                 () = sleep_until_some(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
                 (stream, permit) = acceptor.accept() => {
-                    self.handshakes.assign(stream, permit, &self.senders[next % wanted]);
+                    let http = self.health.http.get().filter(|_| options.listeners[permit.listener].http.is_some());
+                    self.handshakes.assign(stream, permit, http.unwrap_or(&self.senders[next % wanted]));
                     next += 1;
                 }
             }

@@ -3,12 +3,15 @@
 
 use std::sync::mpsc::Sender;
 
+use bytes::Bytes;
 use rustls::Connection;
 use seedlog_core::api::{Request, Response};
-use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::Input;
+use seedlog_core::contract::peer::{Datagram, Proxied};
+use seedlog_core::contract::{Input, Origin};
+use seedlog_core::ids::NodeId;
 use seedlog_core::image::AuthorizerMode;
 use seedlog_core::principal::Principal;
+use seedlog_core::sasl::Mechanism;
 use tokio::sync::{oneshot, OwnedSemaphorePermit};
 
 use crate::metrics::options::SeriesLimits;
@@ -30,6 +33,10 @@ pub enum Event {
     Accepted(Box<Accepted>),
     /// A query from the metrics port or the bootstrap.
     Query(Query),
+    /// A request of an HTTP client, for this broker or another. The response goes to `Health::proxied`.
+    Proxy(NodeId, Proxied),
+    /// The login of an HTTP client.
+    HttpLogin(Box<HttpLogin>),
     /// Asks for the authorizer mode, which is `None` while the cluster has neither a mode nor superusers. A shard that
     /// has no metadata yet drops the sender.
     Authorizer(oneshot::Sender<Option<AuthorizerMode>>),
@@ -46,6 +53,17 @@ pub struct Accepted {
     /// The time from the accept to the end of the TLS handshake.
     pub handshake_ms: u64,
     pub permit: ConnectionPermit,
+}
+
+/// Has the core admit an HTTP client as it would a Kafka client.
+#[derive(Debug)]
+pub struct HttpLogin {
+    pub origin: Origin,
+    /// The mechanism and its only message, if the listener has SASL.
+    pub sasl: Option<(Mechanism, Bytes)>,
+    /// Gets the principal and the session's lifetime in ms, which is 0 if it has no end, or the reason for a refusal.
+    /// The shard drops it if the core closes the connection without a verdict.
+    pub verdict: oneshot::Sender<Result<(Principal, i64), String>>,
 }
 
 /// A topic's name and a partition's index.

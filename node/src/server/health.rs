@@ -14,6 +14,7 @@ use crate::client::cluster::DISK_FULL;
 use crate::disk::space::DiskSpace;
 use crate::metrics::cluster::ClusterMetrics;
 use crate::metrics::security::SecurityMetrics;
+use crate::server::awaited::AwaitedResponses;
 use crate::server::event::Event;
 use crate::server::peers::Peers;
 
@@ -46,6 +47,12 @@ pub struct Health {
     pub peers: OnceLock<Arc<Peers>>,
     /// The shards' queues. The last shard hosts the metadata.
     pub shards: watch::Sender<Vec<UnboundedSender<Event>>>,
+    /// Takes the connections of the HTTP listeners, if there are any.
+    pub http: OnceLock<UnboundedSender<Event>>,
+    /// The HTTP API's requests that wait for a broker.
+    pub proxied: AwaitedResponses,
+    /// The cluster's feature level is too low for one broker to pass an HTTP client's request to another.
+    pub cannot_proxy: AtomicBool,
     /// Whoever collects the groups holds this, which bounds the load on the shards.
     pub groups_turn: Arc<Mutex<()>>,
 }

@@ -53,6 +53,7 @@ impl<'a> Run<'a> {
         };
         let address = |(host, port): &(String, u16)| join_host_port(host, (*port).into());
         let node = data_dir.stamp.node.0;
+        let listeners = Vec::from_iter(listeners.iter().filter(|it| !it.is_http));
         Line::event(
             level,
             "starting",
@@ -110,6 +111,18 @@ impl<'a> Run<'a> {
         )
         .with("node", node)
         .with("after_ms", self.began.elapsed().as_millis() as u64)
+        .of(self.options.label())
+        .log();
+    }
+
+    /// Logs that the broker serves the HTTP API.
+    pub fn http_ready(&self, url: &str) {
+        Line::event(
+            Level::INFO,
+            "http_ready",
+            format!("the HTTP API is at {url}"),
+        )
+        .with("url", url)
         .of(self.options.label())
         .log();
     }

@@ -4,6 +4,7 @@
 
 pub mod acceptor;
 pub mod admission;
+pub mod awaited;
 mod bootstrap;
 pub mod broker;
 pub mod cpu_pool;
@@ -22,6 +23,7 @@ pub mod memory;
 pub mod options;
 pub mod panics;
 pub mod peers;
+mod proxy;
 pub mod reporter;
 pub mod shard_loop;
 pub mod signals;

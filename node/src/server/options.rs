@@ -97,6 +97,11 @@ impl Options {
         shares.map(|it| it.me.node)
     }
 
+    /// Whether a listener serves the HTTP API.
+    pub fn has_http(&self) -> bool {
+        self.listeners.iter().any(|it| it.http.is_some())
+    }
+
     /// The membership, if other nodes can reach this one.
     pub fn with_peers(&self) -> Option<&Membership> {
         self.cluster.as_ref().filter(|it| it.listener.is_some())
@@ -129,7 +134,8 @@ impl Options {
     pub fn descriptors(&self, running: u16) -> Result<Descriptors, ServerError> {
         let share = self.open_files();
         let bulk_links = peers::bulk_links(running, share);
-        let apart = self.metrics.map_or(0, |_| http::DESCRIPTORS)
+        let apart = self.metrics.map_or(0, |_| http::metrics::DESCRIPTORS)
+            + u64::from(self.has_http()) * http::server::DESCRIPTORS
             + self
                 .with_peers()
                 .map_or(0, |it| peers::descriptors(&it.me, bulk_links));

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::ClientListener;
+use seedlog_core::contract::peer::PROXY_SINCE;
 use seedlog_core::contract::ShardEvent;
 use seedlog_core::ids::{ConnId, NodeId, RequestId};
 use seedlog_core::image::Image;
@@ -162,6 +163,10 @@ impl Reporter {
         let me = shard.config().node;
         let counted = shard.image().filter(|_| self.health.is_scraped);
         self.health.cluster.update(me, counted, notes);
+        let is_old = |it: &Image| it.level() < PROXY_SINCE && it.members().len() > 1;
+        self.health
+            .cannot_proxy
+            .store(shard.image().is_some_and(is_old), Relaxed);
         let image = shard.image().filter(|it| !self.metadata.has_seen(it));
         let has_news = !notes.is_empty() || image.is_some() || self.quorum.has_lost_controller();
         let Some(report) = has_news.then(|| shard.quorum()).flatten() else {

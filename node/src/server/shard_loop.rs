@@ -34,6 +34,7 @@ use crate::server::health::Health;
 use crate::server::journal_startup::JournalAdmission;
 use crate::server::logins::Logins;
 use crate::server::peers::Peers;
+use crate::server::proxy::{self, Proxy};
 use crate::server::reporter::Reporter;
 use crate::server::sockets::{self, ClientSocket, ShardSockets, Tasks};
 use crate::server::transport::Transport;
@@ -128,6 +129,7 @@ struct ShardLoop {
     closing: CloseLog,
     reporter: Reporter,
     queries: PendingQueries,
+    proxy: Proxy,
 }
 
 fn mono(started: StdInstant) -> Instant {
@@ -169,6 +171,7 @@ pub async fn run(
     );
     let mut this = ShardLoop {
         me,
+        proxy: Proxy::new(&config, context.health.clone(), context.peers.clone()),
         config,
         started,
         shard,
@@ -267,6 +270,12 @@ impl ShardLoop {
                 Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
                 Event::Query(query) => self.handle_query(now, query, out),
                 Event::Accepted(accepted) => self.accept(now, *accepted, out),
+                Event::Proxy(node, request) => {
+                    self.with_proxy(now, out, |it, turn| it.route(turn, node, request))
+                }
+                Event::HttpLogin(login) => {
+                    self.with_proxy(now, out, |it, turn| it.log_in(turn, *login))
+                }
                 Event::Authorizer(caller) => {
                     if let Some(security) = self.shard.image().map(|it| it.security()) {
                         let is_set = *security.authorizer() != Default::default();
@@ -295,11 +304,30 @@ impl ShardLoop {
         halted
     }
 
+    fn with_proxy<T>(
+        &mut self,
+        now: Now,
+        out: &mut Effects,
+        act: impl FnOnce(&mut Proxy, &mut proxy::Turn) -> T,
+    ) -> T {
+        let (shard, reporter) = (&mut self.shard, &mut self.reporter);
+        act(
+            &mut self.proxy,
+            &mut proxy::Turn {
+                shard,
+                reporter,
+                now,
+                out,
+            },
+        )
+    }
+
     fn handle_datagram(&mut self, now: Now, datagram: Box<Datagram>, out: &mut Effects) {
-        if let Some(other) = self
-            .queries
-            .handle_datagram(&self.shard, datagram, &mut out.peers)
-        {
+        let other = self.with_proxy(now, out, |it, turn| it.handle_datagram(turn, datagram));
+        if let Some(other) = other.and_then(|it| {
+            self.queries
+                .handle_datagram(&self.shard, it, &mut out.peers)
+        }) {
             self.shard.handle(now, Input::Peer(other), out);
         }
     }
@@ -671,6 +699,12 @@ impl ShardLoop {
         }
     }
 
+    /// Ends a connection that has no socket, in the next turn.
+    fn hang_up(&self, conn: ConnId) {
+        let own = &self.context.shards[usize::from(self.me.0)];
+        let _ = own.send(Event::Input(Input::Hangup { conn }));
+    }
+
     /// Writes responses to their sockets, and closes the connections that the core has given up.
     fn send_responses(&mut self, out: &mut Effects) {
         let mut written = Vec::new();
@@ -699,8 +733,16 @@ impl ShardLoop {
             } else if let Some(caller) = self.queries.take_caller(conn) {
                 // The scrape may have timed out.
                 let _ = caller.send(response);
-                let _ = self.context.shards[usize::from(self.me.0)]
-                    .send(Event::Input(Input::Hangup { conn }));
+                self.hang_up(conn);
+            } else if Proxy::owns(conn) {
+                self.context.health.fill_in(&mut response);
+                self.reporter
+                    .response(&self.shard, || mono(self.started), (conn, call), &response);
+                if self.proxy.respond(&self.shard, (conn, call), response) {
+                    self.has_sent_datagrams = true;
+                    self.reporter.closed(conn);
+                    self.hang_up(conn);
+                }
             }
         }
         for client in written.iter().filter_map(|conn| self.clients.get(conn)) {
@@ -708,6 +750,7 @@ impl ShardLoop {
         }
         for (conn, why) in out.closes.drain(..) {
             self.queries.take_caller(conn);
+            self.proxy.closed(conn);
             let Some(client) = self.remove_client(conn) else {
                 continue;
             };

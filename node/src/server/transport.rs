@@ -37,7 +37,7 @@ impl Write for Nonblocking<'_> {
 }
 
 /// Writes the ciphertext that rustls holds.
-fn flush(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
+pub fn flush(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> {
     while tls.wants_write() {
         if tls.write_tls(&mut Nonblocking(tcp))? == 0 {
             return Err(ErrorKind::WriteZero.into());

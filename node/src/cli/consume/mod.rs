@@ -1,6 +1,5 @@
 //! `seedlog consume`: fetches a topic's records and prints them, optionally as a member of a consumer group.
 
-mod aborted;
 mod member;
 
 use std::collections::BTreeMap;
@@ -28,6 +27,7 @@ use crate::client::records::{append_time, fetch_request, DECOMPRESSED_BYTES_MAX}
 
 use crate::cli::interrupt::stop_signal;
 use crate::cli::output::print_line;
+use crate::client::aborted::Aborted;
 use crate::client::routing::Client;
 use crate::client::topics::{
     check_topic_id, describe_partitions, describe_topic, isolated_offsets, offsets, Isolation,
@@ -35,7 +35,6 @@ use crate::client::topics::{
 };
 use crate::logging::nonblocking::is_ready;
 use crate::logging::writer::report_error;
-use aborted::Aborted;
 use member::Member;
 
 #[derive(Args, Debug)]

@@ -18,6 +18,7 @@ use super::transaction::Transaction;
 use crate::cli::output::progress;
 use crate::cli::record_json::Parsed;
 use crate::client::error::{check_code, with_retries, ClientError};
+use crate::client::partitioner::hash_of;
 use crate::client::records::{new_producer, produce_of};
 use crate::client::routing::Client;
 
@@ -25,27 +26,6 @@ use crate::client::routing::Client;
 const BATCH_BYTES: usize = 512 << 10;
 /// The interval at which the producer checks for added partitions.
 const METADATA_REFRESH: Duration = Duration::from_secs(60);
-
-/// Kafka's murmur2 (`Utils.java`): keyed records go to the same partition as with every client.
-fn murmur2(data: &[u8]) -> u32 {
-    const M: u32 = 0x5bd1_e995;
-    let mut hash: u32 = 0x9747_b28c ^ data.len() as u32;
-    let mut chunks = data.chunks_exact(4);
-    for chunk in &mut chunks {
-        let word = u32::from_le_bytes([chunk[0], chunk[1], chunk[2], chunk[3]]).wrapping_mul(M);
-        hash = hash.wrapping_mul(M) ^ (word ^ (word >> 24)).wrapping_mul(M);
-    }
-    let rest = chunks.remainder();
-    for (index, byte) in rest.iter().enumerate() {
-        hash ^= u32::from(*byte) << (8 * index);
-    }
-    if !rest.is_empty() {
-        hash = hash.wrapping_mul(M);
-    }
-    hash ^= hash >> 13;
-    hash = hash.wrapping_mul(M);
-    hash ^ (hash >> 15)
-}
 
 /// An idempotent producer for one topic.
 pub struct Sender<'a> {
@@ -125,7 +105,7 @@ impl<'a> Sender<'a> {
         if self.refreshed_at.elapsed() >= METADATA_REFRESH {
             self.refresh_rules();
         }
-        let number = key.map(|it| murmur2(it) & 0x7fff_ffff).unwrap_or_else(|| {
+        let number = key.map(|it| hash_of(it)).unwrap_or_else(|| {
             self.keyless = self.keyless.wrapping_add(1);
             // Keyless lines stay with a partition for a while: fewer, larger batches.
             self.keyless / 1000
@@ -226,18 +206,5 @@ impl<'a> Sender<'a> {
         *sequence = sequence_after(*sequence, records.len() as i32);
         self.sent.inc(records.len() as u64);
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::murmur2;
-
-    #[test]
-    fn keys_land_where_kafkas_clients_put_them() {
-        // Values of the Java client's own hash for these keys.
-        assert_eq!(murmur2(b"21") as i32, -973_932_308);
-        assert_eq!(murmur2(b"foobar") as i32, -790_332_482);
-        assert_eq!(murmur2(b"a-little-bit-long-string") as i32, -985_981_536);
     }
 }

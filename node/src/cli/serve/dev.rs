@@ -1,6 +1,6 @@
 //! `seedlog dev`: runs a single broker on loopback, or with `--brokers` a whole cluster in one process.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,7 +9,7 @@ use tracing::Level;
 
 use super::flags::BrokerFlags;
 use super::process::{examples, print_banner};
-use super::start::{bind, BROKERS_MAX};
+use super::start::{bind, BROKERS_MAX, KAFKA_PORT};
 use super::{dev_files, dev_secure};
 use crate::cli::arguments::Arguments;
 use crate::cli::error::CommandError;
@@ -21,11 +21,21 @@ use crate::server::broker;
 use crate::server::options::{Membership, Options};
 use crate::server::peers::{Identity, Key, PeerTls};
 
+/// The port of Confluent's REST Proxy.
+const HTTP_PORT: u16 = 8082;
+
 #[derive(Args, Debug)]
 pub struct Dev {
     /// Port to listen on.
-    #[arg(long, default_value_t = 9092)]
+    #[arg(long, default_value_t = KAFKA_PORT)]
     port: u16,
+    /// Port of the HTTP API and the console. The default is 8082 beside port 9092 if it is free, and otherwise any free
+    /// port.
+    #[arg(long)]
+    http_port: Option<u16>,
+    /// Serve neither the HTTP API nor the console.
+    #[arg(long, conflicts_with = "http_port")]
+    no_http: bool,
     /// Number of brokers to run as a cluster in this process. They use consecutive ports and subdirectories of --data.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(BROKERS_MAX)))]
     brokers: u16,
@@ -52,6 +62,17 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
     options
         .listeners
         .push(Listener::unnamed(HostPort::loopback(given.port), None));
+    let own_http = options.listeners.iter().find_map(|it| it.http.as_ref());
+    let has_console = own_http.is_none_or(|it| it.has_console);
+    if given.http_port.is_some() || (own_http.is_none() && !given.no_http) {
+        let port = given
+            .http_port
+            .unwrap_or_else(|| default_http_port(given.port, given.brokers));
+        options.listeners.push(
+            Listener::parse(&format!("http://127.0.0.1:{port}?console"))
+                .map_err(CommandError::failed)?,
+        );
+    }
     options.listeners = listeners::checked(options.listeners)?;
     let mut all = if given.brokers == 1 {
         let inside = (1..)
@@ -79,17 +100,29 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
     let data_dirs = Vec::from_iter(in_cluster.map(|it| it.data.display().to_string()));
     Ok(broker::run(all, move |addresses| {
         let rows = (1..).zip(addresses).zip(&data_dirs);
-        let rows = rows.map(|((id, address), dir)| format!("  broker {id}  {address}  {dir}\n"));
+        let rows = rows.map(|((id, it), dir)| format!("  broker {id}  {}  {dir}\n", it.kafka));
+        let address = addresses[0].kafka;
+        let console = addresses[0].http.iter().filter(|_| has_console);
+        let console = console.map(|url| format!("console: {url}/ui/\n"));
         let advice = match &files {
-            Some(files) => dev_secure::advice(files, addresses[0]),
-            None => examples(addresses[0]),
+            Some(files) => dev_secure::advice(files, address),
+            None => examples(address),
         };
         print_banner(
-            addresses[0],
+            address,
             &options.data,
-            &(String::from_iter(rows) + &advice),
+            &(String::from_iter(rows.chain(console)) + &advice),
         );
     })?)
+}
+
+/// Only the process that has Kafka's default port takes the default HTTP port, so two never race for it.
+fn default_http_port(kafka_port: u16, brokers: u16) -> u16 {
+    let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+    match kafka_port == KAFKA_PORT && (HTTP_PORT..HTTP_PORT + brokers).all(is_free) {
+        true => HTTP_PORT,
+        false => 0,
+    }
 }
 
 /// Adds an offset to a port. Port 0 stays 0, so that the system chooses.

@@ -68,7 +68,10 @@ pub fn secure(brokers: &mut [Options], data: &Path) -> Result<DevFiles, CommandE
     for options in brokers {
         for listener in &mut options.listeners {
             listener.has_tls = true;
-            listener.mechanisms = ScramHash::ALL.map(Mechanism::Scram).into();
+            listener.mechanisms = match listener.http {
+                Some(_) => vec![Mechanism::Plain],
+                None => ScramHash::ALL.map(Mechanism::Scram).into(),
+            };
             options.tls.insert(listener.name.clone(), tls.clone());
         }
         options.bootstrap_user = Some(BootstrapUser {

@@ -35,7 +35,7 @@ pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), Co
     let data = options.data.clone();
     Ok(broker::run(vec![options], move |addresses| {
         when_ready.iter().for_each(|it| log(Level::INFO, it));
-        print_banner(addresses[0], &data, &examples(addresses[0]));
+        print_banner(addresses[0].kafka, &data, &examples(addresses[0].kafka));
     })?)
 }
 

@@ -82,7 +82,7 @@ pub struct ClusterFlags {
 }
 
 /// The default client port.
-const KAFKA_PORT: u16 = 9092;
+pub const KAFKA_PORT: u16 = 9092;
 
 impl ClusterFlags {
     /// Reads the cluster key. Only a cluster on loopback may run without one.
@@ -178,7 +178,8 @@ impl ClusterFlags {
             cluster.map_or_else(random::uuid, Ok)?,
             node.unwrap_or(NodeId(0)),
         )?;
-        if self.listen.is_some() || self.advertise.is_some() || options.listeners.is_empty() {
+        let lacks_kafka = options.listeners.iter().all(|it| it.http.is_some());
+        if self.listen.is_some() || self.advertise.is_some() || lacks_kafka {
             let listen = self
                 .listen
                 .clone()

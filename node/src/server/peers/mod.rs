@@ -29,6 +29,7 @@ use tokio::runtime::Builder;
 
 pub use handshake::{Identity, Key};
 pub use links::Peers;
+pub use stream::Stream;
 pub use tls::PeerTls;
 
 /// The number of bulk links to each peer: one for each shard, unless that takes much of the limit on open files.

@@ -1,15 +1,15 @@
-//! The byte stream of one peer connection: TCP, with or without TLS.
+//! The byte stream of a peer or an HTTP client: TCP, with or without TLS.
 
 use std::io::{self, ErrorKind, IoSlice, Write};
 use std::pin::Pin;
 use std::task::{ready, Context, Poll};
 
 use rustls::Connection;
-use tokio::io::{AsyncRead, AsyncWriteExt, BufReader, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::coop;
 
-use crate::server::transport::{decrypt, handshake, send};
+use crate::server::transport::{decrypt, flush, handshake, send};
 
 /// The most ciphertext that a connection holds. A batch of frames up to this size takes one write.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
@@ -78,6 +78,34 @@ impl Stream {
             }
         }
         Ok(())
+    }
+
+    /// Writes a part of these slices. With TLS, they are sent only once [`Stream::poll_flush`] is ready.
+    pub fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_flush(context))?;
+        match &mut self.tls {
+            None => Pin::new(&mut self.tcp).poll_write_vectored(context, slices),
+            Some(tls) => Poll::Ready(tls.writer().write_vectored(slices)),
+        }
+    }
+
+    /// Sends the ciphertext that rustls holds.
+    pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(tls) = &mut self.tls else {
+            return Poll::Ready(Ok(()));
+        };
+        loop {
+            match flush(tls, &self.tcp) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    ready!(self.tcp.poll_write_ready(context))?
+                }
+                result => return Poll::Ready(result),
+            }
+        }
     }
 
     /// Takes the stream out of its runtime.

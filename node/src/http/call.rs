@@ -1,0 +1,213 @@
+//! One admitted request, as its handler sees it.
+
+use std::rc::Rc;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::header::{AsHeaderName, HeaderMap, ACCEPT, CONTENT_ENCODING, CONTENT_TYPE};
+use hyper::http::request::Parts;
+use hyper::StatusCode;
+use serde::de::DeserializeOwned;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::client::Client;
+use super::error::ApiError;
+use super::login::Session;
+use super::memory::{Charge, Pool};
+use super::reply::{self, Reply};
+use super::{body, json};
+
+/// The most consumer instances, tails, long polls and produce streams, together.
+const STREAMS_MAX: usize = 1_000;
+/// The most Fetch requests that return records at the same time. Their responses are outside the pool.
+const FETCHES_MAX: usize = 16;
+
+/// The limits that all requests share.
+pub struct Limits {
+    pub pool: Pool,
+    pub fetches: Semaphore,
+    streams: Arc<Semaphore>,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            pool: Pool::default(),
+            fetches: Semaphore::new(FETCHES_MAX),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+        }
+    }
+}
+
+impl Limits {
+    /// Counts something that stays open.
+    pub fn open_stream(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let full = |_| {
+            ApiError::unavailable(format!(
+                "the broker has {STREAMS_MAX} consumers, tails and long polls"
+            ))
+        };
+        self.streams.clone().try_acquire_owned().map_err(full)
+    }
+}
+
+/// How keys and values appear in JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    #[serde(alias = "JSON")]
+    Json,
+    #[serde(alias = "BINARY")]
+    Binary,
+}
+
+impl FromStr for Format {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Format, ()> {
+        match text {
+            "json" => Ok(Format::Json),
+            "binary" => Ok(Format::Binary),
+            _ => Err(()),
+        }
+    }
+}
+
+pub const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
+pub const BINARY_V2: &str = "application/vnd.kafka.binary.v2+json";
+pub const V2: &str = "application/vnd.kafka.v2+json";
+
+/// A header's value. One that is not ASCII counts as a question mark, which no check accepts.
+pub fn header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    headers.get(name).map(|it| it.to_str().unwrap_or("?"))
+}
+
+pub struct Call {
+    pub client: Client,
+    pub limits: Rc<Limits>,
+    pub session: Session,
+    pub head: Parts,
+    pub body: Incoming,
+    /// The memory of the body, and of what is made from it.
+    pub charge: Charge,
+    /// The scheme, host and port at which the client reaches this broker.
+    pub base_url: String,
+}
+
+impl Call {
+    pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+        header(&self.head.headers, name)
+    }
+
+    /// A parameter of the query. `expected` describes a valid value.
+    pub fn parameter<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, ApiError> {
+        let query = self.head.uri.query().unwrap_or_default();
+        let mut values = form_urlencoded::parse(query.as_bytes()).filter(|it| it.0 == name);
+        let value = values.next().map(|it| it.1.parse());
+        match (value, values.next()) {
+            (Some(Err(_)), _) => Err(ApiError::invalid(format!("{name} must be {expected}"))),
+            (_, Some(_)) => Err(ApiError::invalid(format!("{name} is given twice"))),
+            (value, None) => Ok(value.and_then(Result::ok)),
+        }
+    }
+
+    /// A parameter that is a number from 0 on.
+    pub fn number(&self, name: &str) -> Result<Option<i64>, ApiError> {
+        const EXPECTED: &str = "a number, 0 or greater";
+        match self.parameter(name, EXPECTED)? {
+            Some(..0) => Err(ApiError::invalid(format!("{name} must be {EXPECTED}"))),
+            other => Ok(other),
+        }
+    }
+
+    /// The format that `Accept` asks for, if it names one.
+    pub fn accepted_format(&self) -> Result<Option<Format>, ApiError> {
+        let accept = self.header(ACCEPT).unwrap_or_default();
+        match (accept.contains(JSON_V2), accept.contains(BINARY_V2)) {
+            (true, false) => Ok(Some(Format::Json)),
+            (false, true) => Ok(Some(Format::Binary)),
+            (false, false)
+                if ["avro", "protobuf", "jsonschema"]
+                    .iter()
+                    .any(|it| accept.contains(it)) =>
+            {
+                Err(ApiError::new(
+                    ApiError::WRONG_FORMAT,
+                    "Seedlog has no schema registry; use the format json or binary",
+                ))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The format of a reader without a consumer instance.
+    pub fn format(&self) -> Result<Format, ApiError> {
+        let named = self.parameter("format", "json or binary")?;
+        Ok(named.or(self.accepted_format()?).unwrap_or(Format::Json))
+    }
+
+    /// The format of the body. A form cannot send any of these types, so a foreign page must ask first.
+    pub fn content_format(&self) -> Result<Format, ApiError> {
+        let kind = self.header(CONTENT_TYPE).unwrap_or_default();
+        match &kind
+            .split(';')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_ascii_lowercase()[..]
+        {
+            reply::JSON | JSON_V2 => Ok(Format::Json),
+            BINARY_V2 | V2 | "application/vnd.kafka+json" => Ok(Format::Binary),
+            _ => Err(ApiError::new(
+                415,
+                format!(
+                    "Content-Type must be {}, {JSON_V2} or {BINARY_V2}",
+                    reply::JSON
+                ),
+            )),
+        }
+    }
+
+    pub fn is_gzip(&self) -> Result<bool, ApiError> {
+        match self.header(CONTENT_ENCODING) {
+            None | Some("identity") => Ok(false),
+            Some("gzip") => Ok(true),
+            Some(_) => Err(ApiError::new(
+                415,
+                "Content-Encoding must be gzip or absent",
+            )),
+        }
+    }
+
+    pub async fn read_body(&mut self) -> Result<Bytes, ApiError> {
+        let is_gzip = self.is_gzip()?;
+        body::read(&mut self.body, is_gzip, &self.limits.pool, &mut self.charge).await
+    }
+
+    /// Reads and parses the body. An empty one counts as `{}`.
+    pub async fn read_json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+        let body = self.read_body().await?;
+        if body.is_empty() {
+            return json::parse(b"{}");
+        }
+        self.content_format()?;
+        json::parse(&body)
+    }
+
+    /// Responds with 200 and JSON that is already encoded.
+    pub fn encoded(&self, mut bytes: Vec<u8>) -> Result<Reply, ApiError> {
+        bytes.push(b'\n');
+        Ok(reply::whole(
+            StatusCode::OK,
+            reply::JSON,
+            self.limits.pool.hold(bytes)?,
+        ))
+    }
+
+    /// Responds with 200 and this value.
+    pub fn json(&self, value: &serde_json::Value) -> Result<Reply, ApiError> {
+        self.encoded(value.to_string().into_bytes())
+    }
+}

@@ -1,0 +1,188 @@
+//! Reads JSON from clients within bounds, and copies JSON values without changing their numbers.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::marker::PhantomData;
+
+use base64::prelude::{Engine, BASE64_STANDARD};
+use bytes::Bytes;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::error::ApiError;
+
+const DEPTH_MAX: usize = 64;
+
+/// Parses a body, which must be an object.
+pub fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
+    let text = std::str::from_utf8(body)
+        .map_err(|it| ApiError::new(400, format!("the body is not UTF-8: {it}")))?;
+    match serde_json::from_str(text) {
+        Ok(Object(value)) => Ok(value),
+        Err(error) if error.is_data() => Err(ApiError::invalid(error.to_string())),
+        Err(error) => Err(ApiError::new(400, format!("the body is not JSON: {error}"))),
+    }
+}
+
+/// A struct in the form of an object. serde would also take an array of its fields.
+pub struct Object<T>(pub T);
+
+struct ObjectVisitor<T>(PhantomData<T>);
+
+impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
+    type Value = Object<T>;
+
+    fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, map: A) -> Result<Object<T>, A::Error> {
+        T::deserialize(MapAccessDeserializer::new(map)).map(Object)
+    }
+}
+
+impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_map(ObjectVisitor(PhantomData))
+    }
+}
+
+/// An array of at most `MAX` items. An item takes far more memory than its text, so the parser stops at the limit.
+pub struct List<T, const MAX: usize>(pub Vec<T>);
+
+impl<T, const MAX: usize> Default for List<T, MAX> {
+    fn default() -> Self {
+        List(Vec::new())
+    }
+}
+
+impl<'a, T: Deserialize<'a>, const MAX: usize> Visitor<'a> for List<T, MAX> {
+    type Value = Self;
+
+    fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(mut self, mut items: A) -> Result<Self, A::Error> {
+        while let Some(item) = items.next_element()? {
+            if self.0.len() == MAX {
+                return Err(A::Error::custom(format!(
+                    "an array has more than {MAX} items"
+                )));
+            }
+            self.0.push(item);
+        }
+        Ok(self)
+    }
+}
+
+impl<'a, T: Deserialize<'a>, const MAX: usize> Deserialize<'a> for List<T, MAX> {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_seq(List::default())
+    }
+}
+
+/// The text of a value that must be a string. `what` names it in an error.
+pub fn string<'a>(raw: &'a RawValue, what: &str) -> Result<Cow<'a, str>, ApiError> {
+    let unescaped = || serde_json::from_str::<String>(raw.get()).map(Cow::Owned);
+    let text = serde_json::from_str::<&str>(raw.get())
+        .map(Cow::Borrowed)
+        .or_else(|_| unescaped());
+    text.map_err(|_| ApiError::invalid(format!("{what} must be a string")))
+}
+
+/// Decodes standard base64. `what` names the field in an error.
+pub fn base64(text: &str, what: &str) -> Result<Bytes, ApiError> {
+    let decoded = BASE64_STANDARD.decode(text).map(Bytes::from);
+    decoded.map_err(|it| ApiError::invalid(format!("{what} is not base64: {it}")))
+}
+
+/// Follows the strings and brackets of a JSON text.
+#[derive(Default)]
+pub struct Scanner {
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl Scanner {
+    /// Takes the next byte, and returns whether it is white space between tokens.
+    #[inline(always)]
+    fn take(&mut self, byte: u8) -> bool {
+        match (self.is_in_string, byte) {
+            (true, _) if self.is_escaped => self.is_escaped = false,
+            (true, b'\\') => self.is_escaped = true,
+            (_, b'"') => self.is_in_string = !self.is_in_string,
+            (false, b'{' | b'[') => self.depth += 1,
+            (false, b'}' | b']') => self.depth = self.depth.saturating_sub(1),
+            (false, b' ' | b'\t' | b'\n' | b'\r') => return true,
+            _ => {}
+        }
+        false
+    }
+
+    /// Takes the next bytes of a stream of objects, up to the end of one. Returns their number if an object has ended.
+    pub fn end_of_object(&mut self, bytes: &[u8]) -> Option<usize> {
+        let last = bytes
+            .iter()
+            .position(|it| !self.take(*it) && self.depth == 0);
+        last.map(|it| it + 1)
+    }
+}
+
+/// Removes the white space between the tokens of valid JSON. Returns `None` if it is nested too deeply.
+pub fn compact(text: &str) -> Option<Cow<'_, [u8]>> {
+    let text = text.as_bytes();
+    if !matches!(text.first(), Some(b'{' | b'[')) {
+        return Some(text.into());
+    }
+    let (mut scanner, mut has_space) = (Scanner::default(), false);
+    for byte in text {
+        has_space |= scanner.take(*byte);
+        if scanner.depth > DEPTH_MAX {
+            return None;
+        }
+    }
+    Some(match has_space {
+        true => text
+            .iter()
+            .copied()
+            .filter(|it| !scanner.take(*it))
+            .collect(),
+        false => text.into(),
+    })
+}
+
+/// The bytes to store for a JSON value that is a part of `body`.
+pub fn stored(body: &Bytes, text: &str) -> Result<Bytes, ApiError> {
+    match compact(text) {
+        Some(Cow::Borrowed(bytes)) => Ok(body.slice_ref(bytes)),
+        Some(Cow::Owned(bytes)) => Ok(bytes.into()),
+        None => Err(ApiError::invalid(format!(
+            "a key or value is nested more than {DEPTH_MAX} levels deep"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_space_between_tokens_goes() {
+        let text = "{ \"a b\\\" \\\\\" :\n[ 1.50, 123456789012345678901234567890 ] }";
+        let wanted = "{\"a b\\\" \\\\\":[1.50,123456789012345678901234567890]}";
+        assert_eq!(compact(text).as_deref(), Some(wanted.as_bytes()));
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        assert!(compact(&nested(DEPTH_MAX)).is_some() && compact(&nested(DEPTH_MAX + 1)).is_none());
+    }
+
+    #[test]
+    fn an_object_may_end_in_a_later_piece() {
+        let mut scanner = Scanner::default();
+        assert_eq!(scanner.end_of_object(b"\n{\"a\":\"}\\"), None);
+        assert_eq!(scanner.end_of_object(b"\"\"} {}"), Some(3));
+    }
+}

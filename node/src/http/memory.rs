@@ -1,0 +1,72 @@
+//! The pool that bounds the memory of request bodies and of unsent responses.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::error::ApiError;
+
+const POOL_BYTES: usize = 128 << 20;
+/// A response up to this size is not charged, so that a full pool can still be reported. Each connection has one.
+const SMALL_BYTES: usize = 4 << 10;
+
+#[derive(Clone)]
+pub struct Pool(Arc<Semaphore>);
+
+/// Bytes of the pool. Dropping it returns them.
+#[derive(Default)]
+pub struct Charge(Option<OwnedSemaphorePermit>);
+
+struct Charged {
+    bytes: Vec<u8>,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Charge {
+    /// Keeps the charge until the socket has taken these bytes.
+    pub fn attach(self, bytes: Vec<u8>) -> Bytes {
+        Bytes::from_owner(Charged {
+            bytes,
+            _charge: self,
+        })
+    }
+}
+
+impl Default for Pool {
+    fn default() -> Pool {
+        Pool(Arc::new(Semaphore::new(POOL_BYTES)))
+    }
+}
+
+impl Pool {
+    /// Adds to a charge. It never waits, because a waiting request would hold what others need to finish.
+    pub fn take(&self, charge: &mut Charge, bytes: usize) -> Result<(), ApiError> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let full =
+            |_| ApiError::unavailable("the memory for HTTP requests and responses is in use");
+        let permit = self.0.clone().try_acquire_many_owned(bytes).map_err(full)?;
+        match &mut charge.0 {
+            Some(held) => held.merge(permit),
+            None => charge.0 = Some(permit),
+        }
+        Ok(())
+    }
+
+    /// Charges the bytes of a response until the socket has taken them.
+    pub fn hold(&self, mut bytes: Vec<u8>) -> Result<Bytes, ApiError> {
+        bytes.shrink_to_fit();
+        if bytes.len() <= SMALL_BYTES {
+            return Ok(bytes.into());
+        }
+        let mut charge = Charge::default();
+        self.take(&mut charge, bytes.len())?;
+        Ok(charge.attach(bytes))
+    }
+}

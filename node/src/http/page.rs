@@ -1,0 +1,160 @@
+//! Encodes fetched records as JSON, up to the limits of one response.
+
+use base64::prelude::{Engine, BASE64_STANDARD};
+use seedlog_net::records::Borrowed;
+use serde_json::value::RawValue;
+
+use super::call::Format;
+use super::json;
+
+/// A page takes no further record once it has this many bytes of JSON.
+const ENCODED_BYTES_MAX: usize = 4 << 20;
+/// The default of `max_bytes`.
+pub const BYTES: usize = 1 << 20;
+
+/// What a page is a part of.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Framing {
+    Array,
+    /// Server-sent events. A record is always one line, so no record can forge an event.
+    Events,
+}
+
+/// Some records. The first one is taken whatever its size, so that no record blocks a reader.
+pub struct Page {
+    out: Vec<u8>,
+    format: Format,
+    framing: Framing,
+    /// The bytes of keys and values, and the records, that may still be added.
+    bytes_left: usize,
+    records_left: usize,
+}
+
+impl Page {
+    pub fn new(format: Format, framing: Framing, max_bytes: usize, max_records: usize) -> Page {
+        Page {
+            out: Vec::new(),
+            format,
+            framing,
+            bytes_left: max_bytes,
+            records_left: max_records.max(1),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.out.is_empty()
+    }
+
+    pub fn is_full(&self) -> bool {
+        !self.is_empty()
+            && (self.bytes_left == 0
+                || self.records_left == 0
+                || self.out.len() >= ENCODED_BYTES_MAX)
+    }
+
+    /// How many bytes are worth fetching.
+    pub fn room(&self) -> i32 {
+        self.bytes_left.clamp(1, BYTES) as i32
+    }
+
+    fn put(&mut self, text: &str) {
+        self.out.extend_from_slice(text.as_bytes());
+    }
+
+    fn put_string(&mut self, text: &str) {
+        // Writing to memory cannot fail.
+        let _ = serde_json::to_writer(&mut self.out, text);
+    }
+
+    fn put_base64(&mut self, bytes: Option<&[u8]>) {
+        match bytes {
+            Some(bytes) => ["\"", &BASE64_STANDARD.encode(bytes), "\""]
+                .iter()
+                .for_each(|it| self.put(it)),
+            None => self.put("null"),
+        }
+    }
+
+    /// In the format json, bytes that are not JSON come with a field that names their encoding.
+    fn put_field(&mut self, name: &str, bytes: Option<&[u8]>) {
+        [",\"", name, "\":"].iter().for_each(|it| self.put(it));
+        let (Format::Json, Some(bytes)) = (self.format, bytes) else {
+            return self.put_base64(bytes);
+        };
+        let text = std::str::from_utf8(bytes).ok();
+        let raw = text.and_then(|it| serde_json::from_str::<&RawValue>(it).ok());
+        let encoding = match (raw.and_then(|it| json::compact(it.get())), text) {
+            (Some(json), _) => return self.out.extend_from_slice(&json),
+            // An escaped control character takes six bytes.
+            (None, Some(text))
+                if !text.contains(|it: char| it.is_control() && !it.is_ascii_whitespace()) =>
+            {
+                self.put_string(text);
+                "text"
+            }
+            (None, _) => {
+                self.put_base64(Some(bytes));
+                "base64"
+            }
+        };
+        [",\"", name, "_encoding\":\"", encoding, "\""]
+            .iter()
+            .for_each(|it| self.put(it));
+    }
+
+    /// Adds a record. Returns false if it does not fit.
+    pub fn add(&mut self, topic: &str, index: i32, record: &Borrowed) -> bool {
+        let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+        if self.is_full() || (!self.is_empty() && size > self.bytes_left) {
+            self.bytes_left = 0;
+            return false;
+        }
+        (self.bytes_left, self.records_left) =
+            (self.bytes_left.saturating_sub(size), self.records_left - 1);
+        self.put(match (self.framing, self.is_empty()) {
+            (Framing::Array, true) => "[{\"topic\":",
+            (Framing::Array, false) => ",{\"topic\":",
+            (Framing::Events, true) => "data: {\"topic\":",
+            (Framing::Events, false) => "\n\ndata: {\"topic\":",
+        });
+        self.put_string(topic);
+        let numbers = [
+            (",\"partition\":", index.into()),
+            (",\"offset\":", record.offset),
+            (",\"timestamp\":", record.timestamp),
+        ];
+        for (name, number) in numbers {
+            self.put(name);
+            self.put(itoa::Buffer::new().format(number));
+        }
+        self.put_field("key", record.key);
+        self.put_field("value", record.value);
+        for (nth, (name, value)) in record.headers.iter().enumerate() {
+            self.put(if nth == 0 {
+                ",\"headers\":[{\"name\":"
+            } else {
+                "},{\"name\":"
+            });
+            self.put_string(&String::from_utf8_lossy(name));
+            self.put(",\"value\":");
+            self.put_base64(*value);
+        }
+        self.put(if record.headers.is_empty() {
+            "}"
+        } else {
+            "}]}"
+        });
+        true
+    }
+
+    /// The whole array, or the events. The last event is left open, for its id.
+    pub fn finish(mut self) -> Vec<u8> {
+        self.put(match (self.framing, self.is_empty()) {
+            (Framing::Array, true) => "[]",
+            (Framing::Array, false) => "]",
+            (Framing::Events, true) => "",
+            (Framing::Events, false) => "\n",
+        });
+        self.out
+    }
+}

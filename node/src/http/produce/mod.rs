@@ -1,0 +1,9 @@
+//! The routes that produce. `producer.rs` drives the sans-IO producer of `seedlog_net::proxy`.
+
+mod producer;
+mod request;
+pub mod v2;
+pub mod v3;
+
+pub use producer::Producer;
+pub use request::new_producer;
