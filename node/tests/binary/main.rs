@@ -14,6 +14,7 @@ mod doctor;
 mod export;
 mod formats;
 mod groups;
+mod http;
 mod inspect;
 mod kafka;
 mod limits;

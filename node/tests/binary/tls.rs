@@ -14,7 +14,7 @@ use seedlog_core::sasl::Mechanism;
 use crate::process::*;
 use crate::security::{connect, Client, Site, BOOTSTRAP, OK, PASSWORD};
 
-const FILES: &str = "--tls-cert cert --tls-key key";
+pub const FILES: &str = "--tls-cert cert --tls-key key";
 
 pub struct Authority(pub CertifiedIssuer<'static, KeyPair>);
 
@@ -52,6 +52,14 @@ impl Authority {
         broker: &Broker,
         own: Option<(rcgen::Certificate, KeyPair)>,
     ) -> Client<StreamOwned<ClientConnection, TcpStream>> {
+        Client::new(self.secure(connect(broker), own))
+    }
+
+    pub fn secure(
+        &self,
+        socket: TcpStream,
+        own: Option<(rcgen::Certificate, KeyPair)>,
+    ) -> StreamOwned<ClientConnection, TcpStream> {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).expect("a root");
         #[allow(deprecated, reason = "the broker has the same provider")]
@@ -69,7 +77,7 @@ impl Authority {
             None => config.with_no_client_auth(),
         };
         let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a name"));
-        Client::new(StreamOwned::new(tls.expect("a client"), connect(broker)))
+        StreamOwned::new(tls.expect("a client"), socket)
     }
 }
 

@@ -20,10 +20,10 @@ fn encoded(bytes: impl AsRef<[u8]>) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
-struct Issuer(EcdsaKeyPair);
+pub struct Issuer(EcdsaKeyPair);
 
 impl Issuer {
-    fn new() -> Issuer {
+    pub fn new() -> Issuer {
         let random = SystemRandom::new();
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ES256, &random).expect("a key");
         Issuer(EcdsaKeyPair::from_pkcs8(&ES256, pkcs8.as_ref(), &random).expect("a key"))
@@ -35,12 +35,12 @@ impl Issuer {
         json!({"keys": [{"kty": "oct"}, key]}).to_string()
     }
 
-    fn publish(&self, site: &Site) {
+    pub fn publish(&self, site: &Site) {
         site.write("jwks", &self.key_set("k"));
     }
 
     /// A valid token, but for this field of its header and its claims.
-    fn token(&self, name: &str, value: Value) -> String {
+    pub fn token(&self, name: &str, value: Value) -> String {
         let now = UNIX_EPOCH.elapsed().expect("a time").as_secs();
         let mut parts = [
             json!({"alg": "ES256", "kid": "k"}),

@@ -17,14 +17,14 @@ use crate::process::*;
 const FEW_COORDINATORS: [&str; 2] = ["--config", "transaction.state.log.num.partitions=2"];
 
 /// A `produce` whose input stays open until the test ends it.
-struct Import {
+pub struct Import {
     process: Child,
     _watchdog: Watchdog,
 }
 
 impl Import {
     /// Begins an import into `t`, and waits until the broker has this line.
-    fn begin(broker: &Broker, flags: &str, line: &str) -> Import {
+    pub fn begin(broker: &Broker, flags: &str, line: &str) -> Import {
         let mut command = seedlog();
         command.args(words(&format!(
             "produce t -b {} --transactional-id {flags}",
@@ -50,7 +50,7 @@ impl Import {
     }
 
     /// Ends the input. Returns the exit code and standard error.
-    fn end(self) -> (Option<i32>, String) {
+    pub fn end(self) -> (Option<i32>, String) {
         let out = ended(self.process);
         (
             out.status.code(),

@@ -1,0 +1,201 @@
+//! Tests of who may use the API: hosts, origins, logins, ACLs and quotas.
+
+use base64::prelude::{Engine, BASE64_STANDARD};
+use serde_json::{json, Value};
+
+use super::tail::Tail;
+use super::web::*;
+use crate::process::*;
+use crate::security::{Site, BOOTSTRAP, PASSWORD};
+use crate::tls::{Authority, FILES};
+use crate::tokens::Issuer;
+
+fn as_user(web: &Web, user: &str, password: &str) -> Web {
+    web.with(&format!(
+        "Authorization: Basic {}",
+        BASE64_STANDARD.encode(format!("{user}:{password}"))
+    ))
+}
+
+#[test]
+fn a_foreign_host_or_origin_is_refused_before_anything_happens() {
+    let site = Site::new("http-origins");
+    let (_broker, webs) = brokers(
+        &site,
+        1,
+        "--listener http://127.0.0.1:0?origins=https://app.example&hosts=log.example",
+    );
+    let (web, body) = (&webs[0], values(&[json!(1)]));
+    web.with("Host: rebound.example")
+        .post("/topics/t", body.clone())
+        .fails(421, "rebound.example");
+    for header in [
+        "Origin: https://other.example",
+        "Origin: null",
+        "Origin: https://app.example.org",
+        "Sec-Fetch-Site: same-site",
+    ] {
+        let answer = web.with(header).post("/topics/t", body.clone());
+        answer.fails(40301, "origins");
+        assert!(!answer.head.contains("access-control"), "{answer:?}");
+        assert_eq!(web.with(header).send("OPTIONS /topics/t", &[]).status, 403);
+    }
+    web.get("/topics?access_token=x")
+        .fails(400, "Authorization");
+    assert_eq!(
+        web.with("Host: log.example:80\r\nOrigin: https://log.example:80")
+            .get("/topics")
+            .ok(),
+        json!([])
+    );
+    let listed = web.with("Origin: https://app.example\r\nSec-Fetch-Site: cross-site");
+    for answer in [
+        listed.send("OPTIONS /topics/t", &[]),
+        listed.post("/topics/t", body),
+    ] {
+        assert!(
+            answer
+                .head
+                .contains("access-control-allow-origin: https://app.example"),
+            "{answer:?}"
+        );
+        assert!(!answer.head.contains("allow-credentials"));
+        answer.ok();
+    }
+}
+
+/// Starts three brokers that enforce ACLs. Returns a way to run commands as their superuser, and their HTTP listeners.
+fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
+    let listeners =
+        "--listener http://127.0.0.1:0?sasl=PLAIN --listener admin://127.0.0.1:0?sasl=PLAIN";
+    let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
+    let log = site.logged(&["event=starting"]);
+    let mut ports = log
+        .split(" listen=")
+        .nth(1)
+        .expect("logged")
+        .split("127.0.0.1:");
+    let port = ports
+        .nth(2)
+        .and_then(|it| it.split(|it: char| !it.is_ascii_digit()).next());
+    broker.address = format!("127.0.0.1:{}", port.expect("a port"));
+    let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password={PASSWORD}\n");
+    site.write("admin", &login);
+    let settings = site.0.join("admin").display().to_string();
+    let run = move |line: &str| {
+        client(
+            &broker,
+            &words(&format!("{line} --command-config {settings}")),
+        )
+    };
+    (run, webs)
+}
+
+/// The ACLs and quotas are checked at a leader, which two of the three brokers are not.
+#[test]
+fn users_have_their_rights_and_quotas_at_every_broker() {
+    let site = Site::new("http-rights");
+    let (run, webs) = secured(&site);
+    for user in ["ann", "bob"] {
+        run(&format!(
+            "user set {user} --password-file {}",
+            site.0.join("password").display()
+        ));
+    }
+    run("topic create t");
+    run("acl add --allow ann --topic t --operation Write --host 127.0.0.1");
+    run("acl add --allow bob --consumer --topic t --group g");
+    let body = values(&[json!("x".repeat(50_000))]);
+    for web in &webs {
+        let (ann, bob) = (as_user(web, "ann", PASSWORD), as_user(web, "bob", PASSWORD));
+        until(|| bob.get("/topics").body.to_string(), |it| it == "[\"t\"]");
+        let stranger = web.get("/topics");
+        stranger.fails(40101, "Basic");
+        assert!(stranger.head.contains("www-authenticate: basic"));
+        as_user(web, "ann", "wrong")
+            .get("/topics")
+            .fails(40101, "wrong");
+        ann.post("/topics/t", body.clone()).ok();
+        bob.post("/topics/t", body.clone())
+            .fails(40301, "not written");
+        ann.post("/topics/new", body.clone())
+            .fails(40301, "topic new");
+        ann.get("/topics/t/partitions/0/records")
+            .fails(40301, "t/0");
+        ann.get("/topics/t/events").fails(40301, "t/0");
+        ann.post("/consumers/g", json!({})).fails(40301, "group g");
+        bob.post("/consumers/g", json!({"name": "b"})).ok();
+        ann.send("DELETE /consumers/g/instances/b", &[])
+            .fails(40403, "no such");
+    }
+    site.logged(&["event=access_denied", "principal=User:bob", "listener=http"]);
+    let mut tail = Tail::open(&as_user(&webs[0], "bob", PASSWORD), "/topics/t/events");
+    run("acl rm --allow bob --consumer --topic t --group g");
+    assert_eq!(tail.next().1["error_code"], 40301);
+    run("quota set --user ann --producer-byte-rate 1000");
+    for web in &webs {
+        let answer = || as_user(web, "ann", PASSWORD).post("/topics/t", body.clone());
+        until(
+            || answer().head,
+            |it| it.contains(" 429 ") && it.contains("retry-after"),
+        );
+    }
+}
+
+#[test]
+fn a_token_or_a_certificate_names_the_user() {
+    let (site, issuer, authority) = (Site::new("http-tokens"), Issuer::new(), Authority::new("a"));
+    issuer.publish(&site);
+    authority.install(&site);
+    site.write("ca", &authority.0.pem());
+    let flags = format!("--listen 127.0.0.1:0 {FILES} {BOOTSTRAP}");
+    let oauth = "--oauth-jwks-file jwks --oauth-issuer us --oauth-audience log";
+    let broker = site.start(
+        "http&tls&sasl=OAUTHBEARER+PLAIN",
+        &format!("{flags} {oauth}"),
+    );
+    let web = listeners(&site, 1).remove(0);
+    let send = |web: &Web, line: &str, body: &Value| {
+        web.send_on(
+            authority.secure(web.connect(), None),
+            line,
+            body.to_string().as_bytes(),
+        )
+    };
+    let (large, admin) = (
+        values(&[json!("x".repeat(900_000))]),
+        as_user(&web, "admin", PASSWORD),
+    );
+    send(&admin, "POST /topics/t", &large).ok();
+    assert_eq!(
+        send(&admin, "GET /topics/t/partitions/0/records", &json!({})).ok()[0]["value"],
+        large["records"][0]["value"]
+    );
+    let bearer = |name, value| {
+        web.with(&format!(
+            "Authorization: Bearer {}",
+            issuer.token(name, value)
+        ))
+    };
+    send(&bearer("sub", json!("admin")), "GET /topics/t", &json!({})).ok();
+    send(&bearer("sub", json!("ann")), "GET /topics/t", &json!({})).fails(40301, "topic t");
+    send(&bearer("exp", json!(1)), "GET /topics/t", &json!({})).fails(40101, "expired");
+    drop(broker);
+
+    let _broker = site.start(
+        "http&mtls",
+        &format!(
+            "{flags} --tls-client-ca ca --config ssl.principal.mapping.rules=RULE:^CN=([a-z]*).*$/$1/"
+        ),
+    );
+    let web = listeners(&site, 1).remove(0);
+    let get = |name| {
+        web.send_on(
+            authority.secure(web.connect(), Some(authority.issue(name))),
+            "GET /topics/t",
+            &[],
+        )
+    };
+    get("admin").ok();
+    get("ann").fails(40301, "topic t");
+}

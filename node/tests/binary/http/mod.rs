@@ -1,0 +1,7 @@
+//! Tests of the HTTP API.
+
+mod access;
+mod consumers;
+mod produce;
+mod tail;
+mod web;
