@@ -96,7 +96,11 @@ impl Judge {
             let id = replica.log().id();
             let commits = monitor.commits.get(&id);
             if let Some(commits) = commits.filter(|_| !monitor.forfeited.contains(&id)) {
-                self.look_at_replica(place, replica)?;
+                // A replica that has just started does not know its topic's configs yet.
+                let topic = monitor.newest().topic_of(id);
+                let compacts = replica.log().config().compacts
+                    || topic.is_some_and(|it| it.effective().compacts);
+                self.look_at_replica(place, replica, compacts)?;
                 self.compare_ledger((place, shard), replica, commits, findings)?;
             }
         }
@@ -190,7 +194,7 @@ impl Judge {
         Ok(())
     }
 
-    fn look_at_replica(&mut self, place: Place, replica: &Replica) -> Verdict {
+    fn look_at_replica(&mut self, place: Place, replica: &Replica, compacts: bool) -> Verdict {
         let (log, node) = (replica.log(), place.node);
         let seen = Seen {
             start: log.start().max(log.pending_start()),
@@ -217,7 +221,7 @@ impl Judge {
             seen.start
         );
         // A follower cannot know of a transaction whose batches are deleted or compacted. Those are all decided.
-        let most = match log.config().compacts {
+        let most = match compacts {
             true => decided.min(seen.watermark),
             false if exact < seen.start => fold.stable_from(seen.start, seen.watermark),
             false => exact,
