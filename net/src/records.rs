@@ -103,17 +103,36 @@ pub struct Borrowed<'a> {
 /// Go through the records of a batch whose plain (decompressed) records section is `plain`.
 pub fn each<'a>(
     head: &BatchHeader,
+    plain: &'a [u8],
+    take: impl FnMut(Borrowed<'a>) -> Result<(), Malformed>,
+) -> Result<(), Malformed> {
+    each_within(head, plain, usize::MAX, take)
+}
+
+/// Like [`each`], but fails at a record with more than `headers_max` headers. Two bytes make a header, which takes 32
+/// in memory.
+pub fn each_within<'a>(
+    head: &BatchHeader,
     mut plain: &'a [u8],
+    headers_max: usize,
     mut take: impl FnMut(Borrowed<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
     for _ in 0..head.record_count {
-        let record = take_record(&mut plain)?;
+        let mut record = take_record(&mut plain)?;
+        let headers = record
+            .headers
+            .by_ref()
+            .take(headers_max)
+            .collect::<Result<_, _>>()?;
+        if record.headers.next().is_some() {
+            return Err(Malformed("a record has too many headers"));
+        }
         take(Borrowed {
             offset: head.base_offset.wrapping_add(record.offset_delta),
             timestamp: head.base_timestamp.wrapping_add(record.time_delta),
             key: record.key,
             value: record.value,
-            headers: record.headers.collect::<Result<_, _>>()?,
+            headers,
         })?;
     }
     Ok(())

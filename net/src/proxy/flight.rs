@@ -16,6 +16,9 @@ const ATTEMPT_MS: i32 = 5_000;
 /// The first and the longest wait before an attempt is repeated.
 const BACKOFF_MS: (u64, u64) = (10, 250);
 
+/// A request with invalid records is halved at most so often. Each refused part costs a round trip, and quota.
+const SPLITS_MAX: u8 = 6;
+
 /// A topic's name and a partition's index.
 pub type Target = (Arc<str>, i32);
 
@@ -27,6 +30,8 @@ pub struct Flight {
     pub records: Vec<Record>,
     /// The places of the last records. Those before them belong to requests that have timed out.
     pub places: Vec<Place>,
+    /// See [`super::partition::Run::splits`].
+    pub splits: u8,
     /// `None` if the client has chosen the producer id and the sequence.
     pub slot: Option<usize>,
     pub producer: records::Producer,
@@ -84,14 +89,11 @@ impl Flight {
     /// Whether the leader has refused the batch for something that may be true of only some of its records.
     pub fn may_be_split(&self) -> bool {
         use ErrorCode::*;
-        let is_about_records = matches!(
-            self.failure.error,
-            MessageTooLarge
-                | RecordListTooLarge
-                | InvalidRecord
-                | InvalidTimestamp
-                | CorruptMessage
-        );
+        let is_about_records = match self.failure.error {
+            MessageTooLarge | RecordListTooLarge => true,
+            InvalidRecord | InvalidTimestamp | CorruptMessage => self.splits < SPLITS_MAX,
+            _ => false,
+        };
         is_about_records
             && !self.failure.is_in_doubt
             && self.slot.is_some()

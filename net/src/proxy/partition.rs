@@ -32,6 +32,8 @@ pub struct Run {
     /// No later record may join it.
     pub is_closed: bool,
     pub bytes: usize,
+    /// How often the records of its one request have been halved.
+    pub splits: u8,
 }
 
 /// The runs of one client, oldest first.
@@ -66,15 +68,19 @@ impl Queue {
         }
     }
 
-    /// Puts the two halves of a refused batch in front.
-    pub fn split(&mut self, mut records: Vec<Record>, mut places: Vec<Place>) {
-        let half = records.len() / 2;
+    /// Puts the two parts of a refused batch in front. It keeps each request whole as long as there are several.
+    pub fn split(&mut self, mut records: Vec<Record>, mut places: Vec<Place>, splits: u8) {
+        let middle = places.len() / 2;
+        let boundaries = (1..places.len()).filter(|at| places[at - 1].ticket != places[*at].ticket);
+        let boundary = boundaries.min_by_key(|at| at.abs_diff(middle));
+        let (half, splits) = boundary.map_or((middle, splits + 1), |at| (at, splits));
         let second = (records.split_off(half), places.split_off(half));
         for (records, places) in [second, (records, places)] {
             self.runs.push_front(Run {
                 records,
                 places,
                 is_closed: true,
+                splits,
                 ..Run::default()
             });
         }

@@ -80,7 +80,8 @@ impl Ids {
                 self.due = self.due.or((!self.is_requested).then_some(now));
                 return None;
             };
-            self.of_slots.insert(slot, (id, 0));
+            // Clients with their own ids have epoch 0. One that names this id by mistake must not share a sequence.
+            self.of_slots.insert(slot, (id, 1));
         }
         let (id, epoch) = self.of_slots.get_mut(&slot)?;
         *epoch += 1;
@@ -144,8 +145,9 @@ impl Producer {
             partition.used_at = now;
             if !std::mem::replace(&mut queue.is_busy, true) {
                 partition.ready.push_back(identity);
-                self.changed.insert(target);
             }
+            // The partition may still lack a producer id, which nobody requests while no request waits.
+            self.changed.insert(target);
         }
         ticket
     }
@@ -212,7 +214,7 @@ impl Producer {
                 .split_off(flight.records.len() - flight.places.len());
             let partition = self.partitions.get_mut(&flight.target);
             if let Some(queue) = partition.and_then(|it| it.queues.get_mut(&flight.identity)) {
-                queue.split(records, std::mem::take(&mut flight.places));
+                queue.split(records, std::mem::take(&mut flight.places), flight.splits);
             }
         }
         self.requests
@@ -296,6 +298,7 @@ impl Producer {
             identity,
             records: run.records,
             places: run.places,
+            splits: run.splits,
             slot,
             producer,
             due: None,

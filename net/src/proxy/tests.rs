@@ -271,3 +271,54 @@ fn a_client_with_its_own_sequence_may_repeat_a_request() {
         [1, 2, 3, 1, 2].map(Ok)
     );
 }
+
+#[test]
+fn a_request_full_of_invalid_records_costs_few_round_trips_and_fails_no_other() {
+    let bed = &mut Bed::new(Knobs::default());
+    let tickets = [
+        bed.submit(&["a"]),
+        bed.submit(&["bad"; 5_000]),
+        bed.submit(&["b"]),
+    ];
+    let mut trips = 0;
+    while !bed.sent.is_empty() {
+        let (attempt, response) = bed.append();
+        bed.producer.responded(bed.now, attempt, Ok(response));
+        bed.poll();
+        trips += 1;
+    }
+    assert_eq!((trips, bed.told(tickets[2])), (130, vec![Ok(1)]));
+}
+
+#[test]
+fn a_client_that_names_the_brokers_producer_id_repeats_none_of_its_batches() {
+    let bed = &mut Bed::new(Knobs::default());
+    bed.submit(&["a"]);
+    let mistaken = bed.submit_as("bob", &["b"], Some((bed.ids, 0, 0)));
+    bed.serve_all();
+    assert_ne!(bed.told(mistaken), [Ok(0)]);
+}
+
+#[test]
+fn a_producer_id_is_requested_again_after_an_outage_that_outlasted_all_requests() {
+    let bed = &mut Bed::new(Knobs::default());
+    let request = Submission {
+        identity: Identity {
+            principal: Principal::user("ann").expect("a name"),
+            address: None,
+        },
+        topic: "t".into(),
+        records: vec![(0, Record::default())],
+        producer: None,
+    };
+    bed.producer.submit(bed.now, request);
+    assert!(matches!(
+        bed.producer.poll(bed.now)[..],
+        [Action::RequestProducerId]
+    ));
+    bed.pass(TIMEOUT_MS);
+    bed.producer.add_producer_id(bed.now, None);
+    let ticket = bed.submit(&["a"]);
+    bed.serve_all();
+    assert_eq!(bed.told(ticket), [Ok(0)]);
+}

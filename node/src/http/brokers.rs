@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,6 +90,14 @@ impl Brokers {
 
     pub fn health(&self) -> &Health {
         &self.health
+    }
+
+    /// Fails once the broker has begun to stop.
+    pub fn check_running(&self) -> Result<(), ApiError> {
+        match self.health.stops.load(Relaxed) {
+            true => Err(ApiError::unavailable("the broker is shutting down")),
+            false => Ok(()),
+        }
     }
 
     /// A number that rises by one at each call, for taking turns.

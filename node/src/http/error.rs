@@ -106,6 +106,10 @@ impl ApiError {
         );
         // A client takes every status below 500 for "not written".
         match failure.is_in_doubt {
+            false if failure.error == ErrorCode::OutOfOrderSequenceNumber => {
+                let why = "the sequence leaves a gap, or repeats a request before the producer's last five";
+                ApiError::new(error.code, format!("{why}; {}", error.message))
+            }
             true => ApiError::unavailable(format!("{}; {}", ApiError::IN_DOUBT, error.message)),
             false => ApiError::new(
                 error.code,

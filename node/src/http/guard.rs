@@ -82,6 +82,24 @@ pub fn check_origin(host: &str, head: &Parts) -> Result<(), ApiError> {
     }
 }
 
+/// Refuses a GET with an effect if an image or a link on any page could have caused it. A browser tells the origin of
+/// those only to HTTPS and loopback addresses. They cannot have a JSON `Content-Type`.
+pub fn check_deliberate(head: &Parts) -> Result<(), ApiError> {
+    let is_browser = header(&head.headers, USER_AGENT).is_some_and(|it| it.starts_with("Mozilla/"));
+    let is_json = header(&head.headers, CONTENT_TYPE)
+        .is_some_and(|it| it.ends_with("json") && !it.contains(';'));
+    let tells = ["origin", "sec-fetch-site", "authorization"]
+        .iter()
+        .any(|it| head.headers.contains_key(*it));
+    match is_browser && !is_json && !tells {
+        true => Err(ApiError::new(
+            ApiError::FORBIDDEN,
+            "a browser must send this poll with Content-Type: application/json",
+        )),
+        false => Ok(()),
+    }
+}
+
 /// Adds the headers that every response has, and those of CORS for a listed origin.
 pub fn add_headers(headers: &mut HeaderMap, origin: Option<HeaderValue>, is_preflight: bool) {
     let is_page = header(headers, CONTENT_TYPE)

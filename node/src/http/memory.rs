@@ -8,6 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::error::ApiError;
 
 const POOL_BYTES: usize = 128 << 20;
+/// Responses leave this much to bodies, so that stalled readers stop no producer.
+const RESERVED_BYTES: usize = POOL_BYTES / 4;
 /// A response up to this size is not charged, so that a full pool can still be reported. Each connection has one.
 const SMALL_BYTES: usize = 4 << 10;
 
@@ -39,6 +41,10 @@ impl Charge {
     }
 }
 
+fn full() -> ApiError {
+    ApiError::unavailable("the memory for HTTP requests and responses is in use")
+}
+
 impl Default for Pool {
     fn default() -> Pool {
         Pool(Arc::new(Semaphore::new(POOL_BYTES)))
@@ -49,9 +55,12 @@ impl Pool {
     /// Adds to a charge. It never waits, because a waiting request would hold what others need to finish.
     pub fn take(&self, charge: &mut Charge, bytes: usize) -> Result<(), ApiError> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let full =
-            |_| ApiError::unavailable("the memory for HTTP requests and responses is in use");
-        let permit = self.0.clone().try_acquire_many_owned(bytes).map_err(full)?;
+
+        let permit = self
+            .0
+            .clone()
+            .try_acquire_many_owned(bytes)
+            .map_err(|_| full())?;
         match &mut charge.0 {
             Some(held) => held.merge(permit),
             None => charge.0 = Some(permit),
@@ -64,6 +73,9 @@ impl Pool {
         bytes.shrink_to_fit();
         if bytes.len() <= SMALL_BYTES {
             return Ok(bytes.into());
+        }
+        if self.0.available_permits() < RESERVED_BYTES + bytes.len() {
+            return Err(full());
         }
         let mut charge = Charge::default();
         self.take(&mut charge, bytes.len())?;

@@ -7,8 +7,6 @@ use serde_json::value::RawValue;
 use super::call::Format;
 use super::json;
 
-/// A page takes no further record once it has this many bytes of JSON.
-const ENCODED_BYTES_MAX: usize = 4 << 20;
 /// The default of `max_bytes`.
 pub const BYTES: usize = 1 << 20;
 
@@ -18,6 +16,17 @@ pub enum Framing {
     Array,
     /// Server-sent events. A record is always one line, so no record can forge an event.
     Events,
+}
+
+impl Framing {
+    /// A page takes no further record once it has this many bytes of JSON. A tail resumes only after a whole page, so
+    /// a slow client needs small ones.
+    fn encoded_bytes_max(self) -> usize {
+        match self {
+            Framing::Array => 2 << 20,
+            Framing::Events => 256 << 10,
+        }
+    }
 }
 
 /// Some records. The first one is taken whatever its size, so that no record blocks a reader.
@@ -49,12 +58,13 @@ impl Page {
         !self.is_empty()
             && (self.bytes_left == 0
                 || self.records_left == 0
-                || self.out.len() >= ENCODED_BYTES_MAX)
+                || self.out.len() >= self.framing.encoded_bytes_max())
     }
 
     /// How many bytes are worth fetching.
     pub fn room(&self) -> i32 {
-        self.bytes_left.clamp(1, BYTES) as i32
+        self.bytes_left
+            .clamp(1, self.framing.encoded_bytes_max() / 2) as i32
     }
 
     fn put(&mut self, text: &str) {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::HEADER_LEN;
+use seedlog_core::codec::Malformed;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::work::plain;
@@ -31,7 +32,10 @@ use crate::client::topics::{topic_ref, Isolation};
 /// The longest wait at a leader. A reader learns of a revoked right or a new assignment no later.
 const WAIT: Duration = Duration::from_secs(1);
 /// The most bytes of a batch after decompression.
-const PLAIN_BYTES_MAX: u64 = 16 << 20;
+const PLAIN_BYTES_MAX: u64 = 8 << 20;
+/// The bounds on one record's headers, which grow many times over in JSON.
+const HEADERS_MAX: usize = 10_000;
+const HEADER_NAME_BYTES_MAX: usize = 1 << 20;
 
 /// A topic's name and a partition's index.
 pub type Key = (String, i32);
@@ -142,11 +146,15 @@ fn decode(
             let plain = plain.map_err(|_| {
                 unreadable(
                     *position,
-                    "it expands to more than 16 MiB; use a Kafka client",
+                    "it expands to more than 8 MiB; use a Kafka client",
                 )
             })?;
             let mut fits = true;
-            let read = records::each(&header, &plain, |record| {
+            let read = records::each_within(&header, &plain, HEADERS_MAX, |record| {
+                if record.headers.iter().map(|it| it.0.len()).sum::<usize>() > HEADER_NAME_BYTES_MAX
+                {
+                    return Err(Malformed("the names of a record's headers are too long"));
+                }
                 if fits && record.offset >= *position {
                     let timestamp = append_time(&header).unwrap_or(record.timestamp);
                     let record = Borrowed {
@@ -213,11 +221,12 @@ impl Reader {
                 .into_values(),
         );
         rotate(&mut shares, turn);
+        // The permit also covers the page, which is outside the pool until it is complete.
+        let _permit = self.limits.fetches.acquire().await;
         for share in shares {
             if page.is_full() {
                 break;
             }
-            let _permit = self.limits.fetches.acquire().await;
             let (first, request) = (
                 &share[0].0,
                 fetch_request(&share, page.room(), Duration::ZERO, scramble(turn)),

@@ -83,5 +83,7 @@ pub async fn read(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiErro
             stream = Some(call.limits.open_stream()?);
         }
         reader.wait(client, &positions, left).await;
+        client.brokers.check_running()?;
+        call.session.identity().await?;
     }
 }

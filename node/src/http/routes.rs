@@ -251,11 +251,8 @@ impl Router {
     }
 
     fn check_health(&self) -> Result<(), ApiError> {
-        let health = self.brokers.health();
-        if health.stops.load(Relaxed) {
-            return Err(ApiError::unavailable("the broker is shutting down"));
-        }
-        match health.cannot_proxy.load(Relaxed) {
+        self.brokers.check_running()?;
+        match self.brokers.health().cannot_proxy.load(Relaxed) {
             true => Err(ApiError::unavailable(
                 "the HTTP API needs feature level 5; run `seedlog cluster upgrade`",
             )),

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +17,7 @@ use tokio::time::{sleep, Instant};
 
 use super::brokers::Quota;
 use super::call::{Call, Format, Limits};
-use super::client::{Client, BACKOFF};
+use super::client::Client;
 use super::error::ApiError;
 use super::login::Session;
 use super::page::{self, Framing, Page};
@@ -29,6 +28,8 @@ use crate::client::topics::{EARLIEST, LATEST};
 const PARTITIONS_MAX: usize = 64;
 /// A silent stream gets a comment after this time, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// The wait after an error that may pass.
+const RETRY: Duration = Duration::from_millis(250);
 
 struct Tail {
     client: Client,
@@ -117,9 +118,7 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
     );
     offsets.extend(call.client.offsets(topic, &others, time).await?);
     let stream = call.limits.open_stream()?;
-    call.client
-        .brokers
-        .check_quota(Quota::Fetch, &call.client.identity.principal)?;
+
     let mut tail = Tail {
         reader: Reader::new(call.limits.clone()),
         positions: offsets
@@ -136,7 +135,11 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
     };
     // The first read comes before the status, so that a client without the right to read gets 403.
     let opening = format!("retry: 1000\n{}", tail.id_line());
-    let first = tail.read().await?;
+    let first = match tail.read().await {
+        // An EventSource gives up at any other status than 200.
+        Err(error) if error.retry_after.is_some() => None,
+        other => other?,
+    };
     let (sender, mut reply) = reply::stream("text/event-stream");
     reply
         .headers_mut()
@@ -226,28 +229,34 @@ impl Tail {
         self.limits.pool.hold(events).map(Some)
     }
 
-    /// Sends events until the client leaves. It reads only when the socket has taken the last ones.
+    /// Sends events until the client leaves. It reads only when the connection has taken the last ones.
     async fn run(&mut self, sender: &Sender<Bytes>) -> Result<(), ApiError> {
-        let mut sent_at = Instant::now();
-        while let Ok(room) = sender.reserve().await {
-            if self.client.brokers.health().stops.load(Relaxed) {
-                break;
-            }
-            self.session.identity().await?;
-            let pause = self
+        let (mut sent_at, mut read_at) = (Instant::now(), Instant::now());
+        while let (Ok(room), Ok(())) = (sender.reserve().await, self.client.brokers.check_running())
+        {
+            let read = match self.session.identity().await {
+                Ok(_) => self.read().await,
+                Err(error) => Err(error),
+            };
+            let (events, is_held_up) = match read {
+                Ok(events) => (events, false),
+                Err(error) if read_at.elapsed() < patience(&error) => (None, true),
+                Err(error) => return Err(error),
+            };
+            let is_paused = self
                 .client
                 .brokers
-                .pause(Quota::Fetch, &self.client.identity.principal);
-            let events = match pause {
-                Some(_) => None,
-                None => self.read().await?,
-            };
+                .pause(Quota::Fetch, &self.client.identity.principal)
+                .is_some();
+            if !is_held_up || is_paused {
+                read_at = Instant::now();
+            }
             let comment = (sent_at.elapsed() >= KEEP_ALIVE).then_some(Bytes::from_static(b":\n\n"));
             if let Some(chunk) = events.or(comment) {
                 room.send(chunk);
                 sent_at = Instant::now();
-            } else if let Some(pause) = pause {
-                sleep(pause.clamp(BACKOFF, Duration::from_secs(1))).await;
+            } else if is_held_up {
+                sleep(RETRY).await;
             } else {
                 self.reader
                     .wait(&self.client, &self.positions, KEEP_ALIVE)
@@ -255,5 +264,17 @@ impl Tail {
             }
         }
         Ok(())
+    }
+}
+
+/// For how long after its last good read a tail outlasts this error.
+fn patience(error: &ApiError) -> Duration {
+    match error.code {
+        429 => Duration::MAX,
+        // A full pool may have to wait until stalled clients are closed.
+        ApiError::RETRIABLE => Duration::from_secs(40),
+        // The leader of a new partition may not know it yet.
+        ApiError::NO_TOPIC => Duration::from_secs(3),
+        _ => Duration::ZERO,
     }
 }

@@ -19,7 +19,7 @@ use seedlog_core::ids::ShardId;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
-use tokio::task::{JoinSet, LocalSet};
+use tokio::task::{spawn_local, JoinSet, LocalSet};
 use tokio::time::Instant;
 
 use crate::disk::data_dir::{DataDir, WatchedFiles};
@@ -50,6 +50,8 @@ use crate::server::systemd;
 const SHARD_MEMORY: u64 = 64 << 20;
 /// The interval at which the main thread checks the data directory and releases free memory.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest wait of a clean stop for HTTP produces to end, and for consumer instances to leave their groups.
+const HTTP_DRAIN: Duration = Duration::from_secs(3);
 /// After a broker has handed over its leaderships, it serves for this long so that clients learn the new leaders.
 /// Closing their connections first would send them into their reconnect backoff.
 const LINGER: Duration = Duration::from_millis(200);
@@ -308,10 +310,18 @@ impl Shards {
         }
         systemd::stopping();
         run.stopping();
-        match self.senders.last().filter(|_| self.peers.is_some()) {
-            Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
-            None => shut_down(&self.senders),
-        }
+        let (health, shards, has_peers) = (
+            self.health.clone(),
+            self.senders.clone(),
+            self.peers.is_some(),
+        );
+        spawn_local(async move {
+            let _ = tokio::time::timeout(HTTP_DRAIN, health.http_work.closed()).await;
+            match shards.last().filter(|_| has_peers) {
+                Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
+                None => shut_down(&shards),
+            }
+        });
     }
 
     /// The main thread's periodic work.

@@ -49,6 +49,8 @@ pub struct Health {
     pub shards: watch::Sender<Vec<UnboundedSender<Event>>>,
     /// Takes the connections of the HTTP listeners, if there are any.
     pub http: OnceLock<UnboundedSender<Event>>,
+    /// Each HTTP produce and consumer instance holds a receiver. A clean stop waits until none is left.
+    pub http_work: watch::Sender<()>,
     /// The HTTP API's requests that wait for a broker.
     pub proxied: AwaitedResponses,
     /// The cluster's feature level is too low for one broker to pass an HTTP client's request to another.

@@ -202,13 +202,13 @@ impl Instance {
         self.commit(client, moved).await
     }
 
-    /// A refusal for a change of the membership is no error: the partition's next owner reads those records again.
+    /// As in Kafka's clients, a refusal for the group's state or a deleted topic is no error. Those records come again.
     pub async fn commit_automatically(&mut self, client: &Client) -> Result<(), ApiError> {
         if !self.auto_commit {
             return Ok(());
         }
         match self.commit_delivered(client).await {
-            Err(error) if error.code == ApiError::WRONG_STATE && self.subscription().is_some() => {
+            Err(error) if [ApiError::WRONG_STATE, ApiError::NO_TOPIC].contains(&error.code) => {
                 Ok(())
             }
             other => other,
@@ -243,7 +243,9 @@ impl Instance {
             self.positions.insert(key, offset);
         }
         new.retain(|it| !self.positions.contains_key(it));
-        self.reset(client, &new).await
+        self.reset(client, &new).await?;
+        // Otherwise the next owner would start at a later end, and skip what this one has not processed.
+        self.commit_automatically(client).await
     }
 
     /// Fills the page with what is there now. Returns the positions after it, which hold once it is delivered.

@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hyper::Method;
@@ -25,8 +24,8 @@ use crate::http::error::ApiError;
 use crate::http::json::Object;
 use crate::http::memory::Charge;
 use crate::http::reader::{Key, Positions, Reader};
-use crate::http::records;
 use crate::http::reply::{self, Reply};
+use crate::http::{guard, records};
 use crate::random;
 
 /// An instance without a request for this long ends.
@@ -56,6 +55,7 @@ pub struct Consumers(Table);
 
 /// Sends an instance's heartbeats between its requests, and ends it when it is idle or the broker stops.
 async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Client) {
+    let _unfinished = client.brokers.health().http_work.subscribe();
     let is_listed = || {
         table
             .borrow()
@@ -63,8 +63,7 @@ async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Clie
             .is_some_and(|it| Rc::ptr_eq(it, &entry))
     };
     while is_listed() {
-        if entry.used_at.get().elapsed() >= IDLE_MAX || client.brokers.health().stops.load(Relaxed)
-        {
+        if entry.used_at.get().elapsed() >= IDLE_MAX || client.brokers.check_running().is_err() {
             table.borrow_mut().remove(&address);
             break;
         }
@@ -311,6 +310,7 @@ impl Entry {
 
     /// It does not hold the instance while it waits, so heartbeats and other requests go on.
     async fn poll(&self, call: &Call) -> Result<Reply, ApiError> {
+        guard::check_deliberate(&call.head)?;
         if call.accepted_format()?.is_some_and(|it| it != self.format) {
             return Err(ApiError::new(
                 ApiError::WRONG_FORMAT,
@@ -340,6 +340,7 @@ impl Entry {
             let positions = instance.positions().clone();
             drop(instance);
             self.reader.wait(client, &positions, left).await;
+            call.session.identity().await?;
         }
     }
 }

@@ -13,7 +13,8 @@ use serde_json::json;
 
 use super::producer::Producer;
 use crate::client::partitioner::hash_of;
-use crate::http::brokers::Leaders;
+use crate::http::body::COPIES;
+use crate::http::brokers::{Leaders, Quota};
 use crate::http::call::Call;
 use crate::http::client::{response, with_retries};
 use crate::http::error::{check, ApiError};
@@ -96,6 +97,13 @@ pub fn own_producer(
     }
 }
 
+/// Fails while the client's quota is in debt. A route checks before its body and after, because that may take long.
+pub fn check_quota(call: &Call) -> Result<(), ApiError> {
+    call.client
+        .brokers
+        .check_quota(Quota::Produce, &call.client.identity.principal)
+}
+
 /// The value of `Idempotency-Key`.
 pub fn idempotency_key(call: &Call) -> Result<Option<String>, ApiError> {
     match call.head.headers.get(IDEMPOTENCY_KEY).map(|it| it.to_str()) {
@@ -131,24 +139,42 @@ pub async fn leaders(call: &Call, topic: &str, drafts: &[Draft]) -> Result<Rc<Le
     }
 }
 
+/// Charges decoded records, which may take far more than their body. It must come before any wait.
+pub fn charge<'a>(
+    call: &mut Call,
+    records: impl Iterator<Item = &'a Record>,
+    key: Option<&str>,
+) -> Result<(), ApiError> {
+    let beside = RECORD_BYTES + key.map_or(0, |it| HEADER_BYTES + COPIES * it.len());
+    let bytes = records
+        .map(|it| beside + HEADER_BYTES * it.headers.len())
+        .sum();
+    call.limits.pool.take(&mut call.charge, bytes)
+}
+
+/// Where a request's records go.
+pub struct Destination<'a> {
+    pub topic: &'a str,
+    pub leaders: &'a Leaders,
+    /// Chooses the partition of the keyless records.
+    pub turn: u32,
+}
+
 /// Writes records whose partitions exist, and returns when each is acknowledged or has failed.
 pub async fn deliver(
     producer: &Producer,
     call: &mut Call,
-    (topic, leaders): (&str, &Leaders),
+    Destination {
+        topic,
+        leaders,
+        turn,
+    }: Destination<'_>,
     drafts: Vec<Draft>,
     own: Option<records::Producer>,
-) -> Result<Vec<Delivery>, ApiError> {
-    let headers = drafts.iter().flat_map(|it| &it.1.headers);
-    let header_bytes: usize = headers
-        .map(|it| HEADER_BYTES + it.1.as_ref().map_or(0, Bytes::len))
-        .sum();
-    call.limits
-        .pool
-        .take(&mut call.charge, drafts.len() * RECORD_BYTES + header_bytes)?;
+) -> Vec<Delivery> {
     let count = leaders.nodes.len().max(1) as u32;
     // The keyless records of a request share a partition, preferably one with a leader.
-    let first = call.client.brokers.next_turn() % count;
+    let first = turn % count;
     let mut candidates = (first..count).chain(0..first).map(|it| it as i32);
     let keyless = candidates
         .find(|it| leaders.of(*it).is_some())
@@ -174,14 +200,13 @@ pub async fn deliver(
         .await;
     call.charge = charge;
     let each = indexes.into_iter().zip(outcomes);
-    Ok(each
-        .map(|(index, it)| {
-            (
-                index,
-                it.map_err(|it| ApiError::of_record(&it, topic, index)),
-            )
-        })
-        .collect())
+    each.map(|(index, it)| {
+        (
+            index,
+            it.map_err(|it| ApiError::of_record(&it, topic, index)),
+        )
+    })
+    .collect()
 }
 
 /// Fails if no record is acknowledged, because many clients look only at the status. An error that leaves a record in

@@ -9,8 +9,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::producer::Producer;
-use super::request::{self, Delivery, Draft, Headers, RECORDS_MAX};
-use crate::http::brokers::Quota;
+use super::request::{self, Delivery, Destination, Draft, Headers, RECORDS_MAX};
 use crate::http::call::{Call, Format};
 use crate::http::error::ApiError;
 use crate::http::json::{self, List, Object};
@@ -134,10 +133,10 @@ pub async fn produce(
         request::own_producer(&call, partition.is_some())?,
     );
     let key = request::idempotency_key(&call)?;
-    call.client
-        .brokers
-        .check_quota(Quota::Produce, &call.client.identity.principal)?;
+    request::check_quota(&call)?;
     let mut drafts = parse(&call.read_body().await?, format, partition)?;
+    request::check_quota(&call)?;
+    request::charge(&mut call, drafts.iter().map(|it| &it.1), key.as_deref())?;
     for (nth, (_, record)) in drafts.iter_mut().enumerate() {
         request::add_idempotency_key(record, key.as_deref(), nth);
     }
@@ -149,7 +148,12 @@ pub async fn produce(
     {
         return Err(ApiError::no_partition(topic, index));
     }
-    let deliveries = request::deliver(producer, &mut call, (topic, &leaders), drafts, own).await?;
+    let destination = Destination {
+        topic,
+        leaders: &leaders,
+        turn: call.client.brokers.next_turn(),
+    };
+    let deliveries = request::deliver(producer, &mut call, destination, drafts, own).await;
     request::require_success(deliveries.iter().map(|it| it.1.as_ref().err()))?;
     // The request's charge covers the response, so a full pool cannot hide an acknowledgement.
     Ok(reply::whole(

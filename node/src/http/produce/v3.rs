@@ -12,10 +12,10 @@ use serde_json::value::RawValue;
 use serde_json::{json, Value};
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout_at, Instant};
+use tokio::time::{sleep, timeout, timeout_at, Instant};
 
 use super::producer::Producer;
-use super::request::{self, Draft, Headers, RECORDS_MAX};
+use super::request::{self, Destination, Draft, Headers, RECORDS_MAX};
 use crate::http::body;
 use crate::http::brokers::Quota;
 use crate::http::call::Call;
@@ -26,6 +26,8 @@ use crate::http::topics::cluster_id;
 
 /// The memory of one record's result, until it is sent.
 const RESULT_BYTES: usize = 1 << 10;
+/// A stream's response waits this long for the first bytes.
+const FIRST_READ: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Deserialize, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
@@ -156,18 +158,19 @@ struct Upload {
     idempotency_key: Option<String>,
     /// The records so far.
     count: usize,
+    /// See [`Destination::turn`].
+    turn: u32,
 }
 
 impl Upload {
     fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
         call.content_format()?;
         request::own_producer(&call, false)?;
-        call.client
-            .brokers
-            .check_quota(Quota::Produce, &call.client.identity.principal)?;
+        request::check_quota(&call)?;
         Ok(Upload {
             producer: producer.clone(),
             idempotency_key: request::idempotency_key(&call)?,
+            turn: call.client.brokers.next_turn(),
             call,
             topic: topic.into(),
             count: 0,
@@ -183,6 +186,13 @@ impl Upload {
         call.limits
             .pool
             .take(&mut call.charge, entries.len() * RESULT_BYTES)?;
+        request::charge(
+            call,
+            entries.iter().flatten().map(|it| &it.draft.1),
+            self.idempotency_key.as_deref(),
+        )?;
+        let numbers = self.count..;
+        self.count += entries.len();
         if entries.iter().all(Result::is_err) {
             return Ok(entries
                 .into_iter()
@@ -196,8 +206,7 @@ impl Upload {
                 .map(|it| (it.draft.0, Record::default())),
         );
         let (leaders, mut drafts) = (request::leaders(call, topic, &named).await?, Vec::new());
-        let entries = Vec::from_iter(entries.into_iter().map(|entry| {
-            self.count += 1;
+        let entries = Vec::from_iter(entries.into_iter().zip(numbers).map(|(entry, nth)| {
             let Parsed {
                 mut draft,
                 key,
@@ -206,19 +215,19 @@ impl Upload {
             if let Some(index) = draft.0.filter(|it| !leaders.has(*it)) {
                 return Err(ApiError::no_partition(topic, index));
             }
-            request::add_idempotency_key(
-                &mut draft.1,
-                self.idempotency_key.as_deref(),
-                self.count - 1,
-            );
+            request::add_idempotency_key(&mut draft.1, self.idempotency_key.as_deref(), nth);
             let timestamp = draft.1.timestamp;
             drafts.push(draft);
             Ok((timestamp, key, value))
         }));
-        let mut deliveries =
-            request::deliver(&self.producer, call, (topic, &leaders), drafts, None)
-                .await?
-                .into_iter();
+        let destination = Destination {
+            topic,
+            leaders: &leaders,
+            turn: self.turn,
+        };
+        let mut deliveries = request::deliver(&self.producer, call, destination, drafts, None)
+            .await
+            .into_iter();
         let cluster_id = cluster_id(call);
         let results = entries.into_iter().map(|entry| {
             let (timestamp, key, value) = entry?;
@@ -246,10 +255,17 @@ impl Upload {
     }
 
     /// Answers each record of a stream as soon as it is acknowledged.
-    async fn stream(&mut self, sender: &Sender<Bytes>) -> Result<(), ApiError> {
+    async fn stream(
+        &mut self,
+        mut first: Option<Bytes>,
+        sender: &Sender<Bytes>,
+    ) -> Result<(), ApiError> {
         let (mut objects, mut deadline) = (Splitter::default(), Instant::now() + body::TIMEOUT);
         loop {
-            let chunk = timeout_at(deadline, body::next_chunk(&mut self.call.body)).await;
+            let chunk = match first.take() {
+                Some(chunk) => Ok(Ok(Some(chunk))),
+                None => timeout_at(deadline, body::next_chunk(&mut self.call.body)).await,
+            };
             let Some(chunk) = chunk.map_err(|_| body::too_slow())?? else {
                 return objects.finish();
             };
@@ -268,6 +284,7 @@ impl Upload {
             {
                 sleep(pause).await;
             }
+            client.brokers.check_running()?;
             self.call.session.identity().await?;
             let results = lines(&self.write(entries).await?);
             if sender.send(self.respond(results)).await.is_err() || is_broken {
@@ -338,8 +355,12 @@ pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Rep
             upload.call.limits.open_stream()?,
             reply::stream(reply::JSON),
         );
+        // A client that expects 100 Continue gets it only if the body is read before the response begins.
+        let first = timeout(FIRST_READ, body::next_chunk(&mut upload.call.body))
+            .await
+            .unwrap_or(Ok(None))?;
         spawn_local(async move {
-            if let Err(error) = upload.stream(&sender).await {
+            if let Err(error) = upload.stream(first, &sender).await {
                 let _ = sender.send(lines(&[Err(error)]).into()).await;
             }
             drop(stream);
@@ -353,6 +374,7 @@ pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Rep
         Some(_) => objects.finish()?,
         None => return Err(ApiError::new(400, "the body has no whole object")),
     }
+    request::check_quota(&upload.call)?;
     let results = upload.write(entries).await?;
     request::require_success(results.iter().map(|it| it.as_ref().err()))?;
     Ok(reply::whole(
@@ -369,6 +391,7 @@ pub async fn produce_batch(
 ) -> Result<Reply, ApiError> {
     let mut upload = Upload::new(producer, call, topic)?;
     let body = upload.call.read_body().await?;
+    request::check_quota(&upload.call)?;
     let mut entries = json::parse::<Batch>(&body)?.entries.0;
     let ids = Vec::from_iter(entries.iter_mut().filter_map(|it| it.0.id.take()));
     if entries.is_empty() || BTreeSet::from_iter(&ids).len() < entries.len() {

@@ -63,6 +63,9 @@ fn an_automatic_commit_covers_only_what_the_client_has_come_back_from() {
         (poll(web, &one), committed(web, &one)),
         (json!([1]), json!([1]))
     );
+    web.with("User-Agent: Mozilla/5.0\r\nContent-Type: text/plain")
+        .get(&format!("{one}/records"))
+        .fails(40301, "browser");
     web.with("Accept: application/vnd.kafka.binary.v2+json")
         .get(&format!("{one}/records"))
         .fails(40601, "format");
@@ -133,4 +136,19 @@ fn instances_at_two_brokers_share_the_partitions_between_their_polls() {
     }
     webs[0].send(&format!("DELETE {}", both[0].1), &[]).ok();
     until(|| owned(&both[1]).to_string(), |it| it == "[0,1]");
+}
+
+#[test]
+fn an_instance_leaves_its_group_before_its_broker_stops() {
+    let site = Site::new("http-stop");
+    let (mut broker, webs) = brokers(&site, 1, "");
+    webs[0].post("/topics/t", values(&[json!(0)])).ok();
+    let one = instance(&webs[0], "one", true);
+    webs[0]
+        .post(&format!("{one}/subscription"), json!({"topics": ["t"]}))
+        .ok();
+    assert!(client(&broker, &words("group describe g")).contains("members=1"));
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let (broker, _) = brokers(&site, 1, "");
+    assert!(client(&broker, &words("group describe g")).contains("members=0"));
 }
