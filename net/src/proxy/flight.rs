@@ -97,6 +97,6 @@ impl Flight {
         is_about_records
             && !self.failure.is_in_doubt
             && self.slot.is_some()
-            && self.places.len() > 1
+            && self.records.len() > 1
     }
 }

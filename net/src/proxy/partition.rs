@@ -75,7 +75,8 @@ impl Queue {
         let boundary = boundaries.min_by_key(|at| at.abs_diff(middle));
         let (half, splits) = boundary.map_or((middle, splits + 1), |at| (at, splits));
         let second = (records.split_off(half), places.split_off(half));
-        for (records, places) in [second, (records, places)] {
+        let halves = [second, (records, places)].into_iter();
+        for (records, places) in halves.filter(|it| !it.0.is_empty()) {
             self.runs.push_front(Run {
                 records,
                 places,

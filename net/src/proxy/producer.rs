@@ -156,9 +156,11 @@ impl Producer {
     pub fn add_producer_id(&mut self, now: Instant, id: Option<i64>) {
         (self.ids.unused, self.ids.is_requested) = (id, false);
         match id {
-            Some(_) => self.changed.append(&mut self.without_id),
-            None if self.requests.next_deadline().is_none() => {}
-            None => self.ids.due = Some(now.plus_millis(ID_BACKOFF_MS)),
+            None if self.requests.next_deadline().is_some() => {
+                self.ids.due = Some(now.plus_millis(ID_BACKOFF_MS))
+            }
+            // If all requests have timed out, this drops their queues. A client's next request then asks for an id again.
+            _ => self.changed.append(&mut self.without_id),
         }
     }
 

@@ -24,6 +24,8 @@ struct Bed {
     /// The offset of each batch, by its producer id, epoch and sequence.
     batches: BTreeMap<records::Producer, i64>,
     ids: i64,
+    /// Each request for a producer id succeeds at once.
+    answers_ids: bool,
 }
 
 impl Bed {
@@ -36,6 +38,7 @@ impl Bed {
             log: Vec::new(),
             batches: BTreeMap::new(),
             ids: 0,
+            answers_ids: true,
         }
     }
 
@@ -51,6 +54,7 @@ impl Bed {
                 Action::Finish(ticket, outcomes) => {
                     assert!(self.finished.insert(ticket, outcomes).is_none())
                 }
+                Action::RequestProducerId if !self.answers_ids => {}
                 Action::RequestProducerId => {
                     self.ids += 1;
                     self.producer.add_producer_id(self.now, Some(self.ids));
@@ -228,6 +232,23 @@ fn an_invalid_record_fails_alone() {
 }
 
 #[test]
+fn an_invalid_record_that_has_timed_out_fails_no_other() {
+    let bed = &mut Bed::new(Knobs::default());
+    let (_, early) = (bed.submit(&["a"]), bed.submit(&["bad"]));
+    bed.pass(1_000);
+    let late = bed.submit(&["c"]);
+    let (attempt, response) = bed.append();
+    bed.producer.responded(bed.now, attempt, Ok(response));
+    bed.poll();
+    bed.pass(TIMEOUT_MS - 1_000);
+    bed.serve_all();
+    assert_eq!(
+        [bed.told(early), bed.told(late)].concat(),
+        [Err(true), Ok(1)]
+    );
+}
+
+#[test]
 fn a_request_that_times_out_leaves_the_offsets_of_later_ones_right() {
     let bed = &mut Bed::new(Knobs::default());
     let (_, early) = (bed.submit(&["a"]), bed.submit(&["b"]));
@@ -254,6 +275,25 @@ fn a_record_that_was_never_sent_is_not_in_doubt_and_never_written() {
     bed.pass(TIMEOUT_MS);
     assert_eq!(tickets.map(|it| bed.told(it)).concat(), [Err(false); 2]);
     assert!(bed.sent.is_empty() && bed.producer.next_deadline().is_none());
+}
+
+#[test]
+fn a_client_is_served_after_its_request_has_timed_out_without_a_producer_id() {
+    let bed = &mut Bed::new(Knobs::default());
+    bed.answers_ids = false;
+    let first = bed.submit(&["a"]);
+    bed.pass(TIMEOUT_MS);
+    bed.producer.add_producer_id(bed.now, None);
+    bed.pass(1_000);
+    assert_eq!(bed.producer.next_deadline(), None);
+    bed.answers_ids = true;
+    let second = bed.submit(&["b"]);
+    bed.serve_all();
+    bed.pass(TIMEOUT_MS);
+    assert_eq!(
+        [bed.told(first), bed.told(second)].concat(),
+        [Err(false), Ok(0)]
+    );
 }
 
 #[test]
