@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use seedlog_core::api::{
-    quota_bits, quota_rate, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry, ENTITY_CLIENT_ID,
-    ENTITY_IP, ENTITY_USER,
+    quota_bits, QuotaChange, QuotaChanges, QuotaEntity, QuotaEntry, ENTITY_CLIENT_ID, ENTITY_IP,
+    ENTITY_USER,
 };
 use seedlog_core::image::QuotaKind;
 use serde_json::{json, Value};
@@ -14,7 +14,7 @@ use serde_json::{json, Value};
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_json, print_rows, Output};
 use crate::cli::target::Target;
-use crate::client::access::{alter_quotas, quotas};
+use crate::client::access::{alter_quotas, entity_json, quota_number, quotas};
 
 #[derive(Debug, Subcommand)]
 pub enum Quota {
@@ -132,18 +132,6 @@ fn entity_text(entity: &[QuotaEntity]) -> String {
     Vec::from_iter(entity.iter().map(part)).join(", ")
 }
 
-fn entity_json(entity: &[QuotaEntity]) -> Value {
-    entity
-        .iter()
-        .map(|it| (&it.entity_type, it.entity_name.clone()))
-        .collect()
-}
-
-/// Kafka also has quotas that are not whole numbers, such as `request_percentage`.
-fn number(bits: u64) -> Value {
-    quota_rate(bits).map_or_else(|| f64::from_bits(bits).into(), Value::from)
-}
-
 /// Runs a `quota` subcommand.
 pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), CommandError> {
     let change = |key: &str, rate: Option<u64>| QuotaChange {
@@ -220,7 +208,10 @@ pub fn run(command: &Quota, target: &Target, output: Output) -> Result<(), Comma
 fn print_quotas(entries: &[QuotaEntry], output: Output) -> Result<(), CommandError> {
     if output == Output::Json {
         return print_json(&Value::from_iter(entries.iter().map(|entry| {
-            let values = entry.values.iter().map(|it| (&it.key, number(it.value)));
+            let values = entry
+                .values
+                .iter()
+                .map(|it| (&it.key, quota_number(it.value)));
             json!({"entity": entity_json(&entry.entity), "quotas": Value::from_iter(values)})
         })));
     }
@@ -229,7 +220,7 @@ fn print_quotas(entries: &[QuotaEntry], output: Output) -> Result<(), CommandErr
             [
                 entity_text(&entry.entity),
                 it.key.clone(),
-                number(it.value).to_string(),
+                quota_number(it.value).to_string(),
             ]
         })
     });
@@ -243,7 +234,7 @@ mod tests {
     #[test]
     fn any_double_is_printed() {
         for (value, text) in [(1e7, "10000000"), (12.5, "12.5"), (0.0, "0.0")] {
-            assert_eq!(number(f64::to_bits(value)).to_string(), text);
+            assert_eq!(quota_number(f64::to_bits(value)).to_string(), text);
         }
     }
 }

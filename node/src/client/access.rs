@@ -3,8 +3,9 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, FEATURE, SUPER_USERS};
-use seedlog_core::sasl::ScramHash;
+use seedlog_core::sasl::{Mechanism, ScramHash};
 use seedlog_core::secret::Secret;
+use serde_json::Value;
 
 use crate::client::cluster::call;
 use crate::client::error::{check_code, ClientError};
@@ -14,11 +15,14 @@ use crate::random::{self, RandomError};
 /// Describes one user, or all of them in the order of their names.
 pub fn users(client: &mut Client, name: Option<&str>) -> Result<Vec<DescribedUser>, ClientError> {
     let users = name.map(|it| vec![Named { name: it.into() }]);
-    let mut response = call!(
-        client,
-        DescribeUserScramCredentials,
-        DescribeUserScramCredentialsRequest { users }
-    );
+    let request = DescribeUserScramCredentialsRequest { users };
+    users_in(call!(client, DescribeUserScramCredentials, request))
+}
+
+/// The users of a response, in the order of their names.
+pub fn users_in(
+    mut response: DescribeUserScramCredentialsResponse,
+) -> Result<Vec<DescribedUser>, ClientError> {
     check_code(response.error, "users", response.error_message.as_deref())?;
     for it in &response.users {
         check_code(
@@ -75,13 +79,12 @@ pub fn alter_credentials(
 
 /// All ACLs, sorted.
 pub fn acls(client: &mut Client) -> Result<Vec<AclBinding>, ClientError> {
-    let response = call!(
-        client,
-        DescribeAcls,
-        DescribeAclsRequest {
-            filter: AclFilter::default()
-        }
-    );
+    let filter = AclFilter::default();
+    acls_in(&call!(client, DescribeAcls, DescribeAclsRequest { filter }))
+}
+
+/// The ACLs of a response, sorted.
+pub fn acls_in(response: &DescribeAclsResponse) -> Result<Vec<AclBinding>, ClientError> {
     check_code(response.error, "ACLs", response.error_message.as_deref())?;
     let mut all = Vec::from_iter(response.bindings());
     all.sort();
@@ -138,17 +141,26 @@ pub fn authorizer(client: &mut Client) -> Result<Option<Authorizer>, ClientError
     if client.level_of(FEATURE).is_none() {
         return Ok(None);
     }
+    authorizer_in(call!(client, DescribeConfigs, authorizer_request())).map(Some)
+}
+
+/// Asks for the authorizer's configs.
+pub fn authorizer_request() -> DescribeConfigsRequest {
     let query = ConfigQuery {
         resource_type: RESOURCE_BROKER,
         resource_name: String::new(),
         keys: Some(vec![AUTHORIZER_MODE.into(), SUPER_USERS.into()]),
     };
-    let request = DescribeConfigsRequest {
+    DescribeConfigsRequest {
         resources: vec![query],
         ..Default::default()
-    };
+    }
+}
+
+/// Reads the response to [`authorizer_request`].
+pub fn authorizer_in(response: DescribeConfigsResponse) -> Result<Authorizer, ClientError> {
     let mut configs = Vec::new();
-    for it in call!(client, DescribeConfigs, request).results {
+    for it in response.results {
         check_code(it.error, "the authorizer", it.error_message.as_deref())?;
         configs.extend(it.configs);
     }
@@ -156,10 +168,10 @@ pub fn authorizer(client: &mut Client) -> Result<Option<Authorizer>, ClientError
     let users = value(SUPER_USERS).unwrap_or_default().split_terminator(';');
     // The broker leaves out a config that has its default.
     let mode = value(AUTHORIZER_MODE).unwrap_or(AuthorizerMode::Off.name());
-    Ok(Some(Authorizer {
+    Ok(Authorizer {
         mode: mode.into(),
         super_users: users.map(String::from).collect(),
-    }))
+    })
 }
 
 /// The quotas of the entities that have all these parts, sorted. With `strict`, they must have no other part.
@@ -177,11 +189,12 @@ pub fn quotas(
         name: it.entity_name.clone(),
     };
     let components = entity.iter().map(filter).collect();
-    let response = call!(
-        client,
-        DescribeClientQuotas,
-        DescribeClientQuotasRequest { components, strict }
-    );
+    let request = DescribeClientQuotasRequest { components, strict };
+    quotas_in(call!(client, DescribeClientQuotas, request))
+}
+
+/// The quotas of a response, sorted.
+pub fn quotas_in(response: DescribeClientQuotasResponse) -> Result<Vec<QuotaEntry>, ClientError> {
     check_code(response.error, "quotas", response.error_message.as_deref())?;
     let mut entries = response.entries.unwrap_or_default();
     for entry in &mut entries {
@@ -222,4 +235,60 @@ pub fn upsertion(
         salt: salt.into(),
         salted_password: salted.expose().to_vec().into(),
     })
+}
+
+/// The fields of an ACL. In lower case, these are also the keys in JSON.
+pub const ACL_HEADINGS: [&str; 7] = [
+    "PERMISSION",
+    "PRINCIPAL",
+    "OPERATION",
+    "RESOURCE",
+    "PATTERN",
+    "NAME",
+    "HOST",
+];
+
+/// The fields of an ACL, as text.
+pub fn acl_row(acl: &AclBinding) -> [String; 7] {
+    let cells = [
+        AclPermission::from_code(acl.permission_type).map(AclPermission::name),
+        Some(&acl.principal[..]),
+        AclOperation::from_code(acl.operation).map(AclOperation::name),
+        AclResourceType::from_code(acl.resource_type).map(AclResourceType::name),
+        AclPatternType::from_code(acl.pattern_type).map(AclPatternType::name),
+        Some(&acl.resource_name[..]),
+        Some(&acl.host[..]),
+    ];
+    cells.map(|it| it.unwrap_or("UNKNOWN").into())
+}
+
+/// The ACLs as a JSON array.
+pub fn acls_json(acls: &[AclBinding]) -> Value {
+    let object = |it| {
+        Value::from_iter(
+            ACL_HEADINGS
+                .map(str::to_lowercase)
+                .into_iter()
+                .zip(acl_row(it)),
+        )
+    };
+    acls.iter().map(object).collect()
+}
+
+/// The name of a credential's mechanism.
+pub fn mechanism_name(code: i8) -> &'static str {
+    ScramHash::from_code(code).map_or("UNKNOWN", |it| Mechanism::Scram(it).name())
+}
+
+/// A quota's entity as a JSON object. A default's name is null.
+pub fn entity_json(entity: &[QuotaEntity]) -> Value {
+    entity
+        .iter()
+        .map(|it| (&it.entity_type, it.entity_name.clone()))
+        .collect()
+}
+
+/// A quota as a JSON number. Kafka also has quotas that are not whole numbers, such as `request_percentage`.
+pub fn quota_number(bits: u64) -> Value {
+    quota_rate(bits).map_or_else(|| f64::from_bits(bits).into(), Value::from)
 }

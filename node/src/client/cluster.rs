@@ -81,28 +81,25 @@ impl fmt::Display for TopicPartition {
 
 pub type Partitions = BTreeMap<TopicPartition, DescribedPartition>;
 
+/// Adds a page of partitions to `all`. Returns where the next page starts.
+pub fn add_page(all: &mut Partitions, page: DescribeTopicPartitionsResponse) -> Option<Cursor> {
+    for topic in page.topics {
+        let name = topic.name.unwrap_or_default();
+        let each = topic.partitions.into_iter();
+        all.extend(each.map(|it| (TopicPartition::new(&name, it.index), it)));
+    }
+    page.next_cursor
+}
+
 /// Describes all partitions of all topics.
 pub fn partitions(client: &mut Client) -> Result<Partitions, ClientError> {
     let (mut all, mut cursor) = (Partitions::new(), None);
     loop {
-        let page = call!(
-            client,
-            DescribeTopicPartitions,
-            DescribeTopicPartitionsRequest {
-                cursor,
-                ..Default::default()
-            }
-        );
-        for topic in page.topics {
-            let name = topic.name.unwrap_or_default();
-            all.extend(
-                topic
-                    .partitions
-                    .into_iter()
-                    .map(|it| (TopicPartition::new(&name, it.index), it)),
-            );
-        }
-        cursor = page.next_cursor;
+        let request = DescribeTopicPartitionsRequest {
+            cursor,
+            ..Default::default()
+        };
+        cursor = add_page(&mut all, call!(client, DescribeTopicPartitions, request));
         if cursor.is_none() {
             return Ok(all);
         }
@@ -153,6 +150,17 @@ pub struct BrokerProblems {
     pub is_disk_full: bool,
 }
 
+impl BrokerProblems {
+    /// Reads the error message of a successful DescribeCluster.
+    pub fn in_message(message: &str) -> BrokerProblems {
+        let line = |start| message.lines().find(|it| it.starts_with(start));
+        BrokerProblems {
+            outage: line(NO_CONTROLLER).map(String::from),
+            is_disk_full: line(DISK_FULL).is_some(),
+        }
+    }
+}
+
 /// Asks for the problems of the broker that `call` reaches. The broker responds at once, also without a controller.
 pub fn problems(
     call: impl FnOnce(&Request) -> Result<Response, ClientError>,
@@ -163,14 +171,11 @@ pub fn problems(
         // An old Kafka broker lacks the API.
         _ => String::new(),
     };
-    let line = |start| message.lines().find(|it| it.starts_with(start));
-    Ok(BrokerProblems {
-        outage: line(NO_CONTROLLER).map(String::from),
-        is_disk_full: line(DISK_FULL).is_some(),
-    })
+    Ok(BrokerProblems::in_message(&message))
 }
 
-fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {
+/// The one quorum that a DescribeQuorum has asked for. `what` is the subject of an error.
+pub fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {
     let Response::DescribeQuorum(response) = response else {
         return Err(ClientError::unexpected(&response));
     };
@@ -228,7 +233,8 @@ pub fn is_unreadable(why: &str) -> bool {
     why.starts_with("cannot read")
 }
 
-fn status_request<'a>(keys: impl Iterator<Item = &'a TopicPartition>) -> Request {
+/// Asks a broker for the status of its replicas of these partitions.
+pub fn status_request<'a>(keys: impl Iterator<Item = &'a TopicPartition>) -> Request {
     let topic = |key: &TopicPartition| {
         QuorumTopic::new(
             topic_ref(&key.topic),
@@ -240,12 +246,9 @@ fn status_request<'a>(keys: impl Iterator<Item = &'a TopicPartition>) -> Request
     })
 }
 
-/// Collects the disk faults of these partitions' replicas, from the brokers that are up and respond.
-pub fn disk_faults(
-    client: &mut Client,
-    partitions: &Partitions,
-) -> BTreeMap<TopicPartition, Vec<(NodeId, String)>> {
-    let (mut by_broker, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+/// The partitions of which each broker that is not fenced has a replica.
+pub fn by_live_broker(partitions: &Partitions) -> BTreeMap<NodeId, Vec<&TopicPartition>> {
+    let mut by_broker = BTreeMap::<_, Vec<_>>::new();
     for (key, it) in partitions {
         for node in it
             .replicas
@@ -255,22 +258,36 @@ pub fn disk_faults(
             by_broker.entry(*node).or_default().push(key);
         }
     }
-    for (node, keys) in by_broker {
+    by_broker
+}
+
+/// The replicas with a disk fault, and the fault, by partition.
+pub type DiskFaults = BTreeMap<TopicPartition, Vec<(NodeId, String)>>;
+
+/// Adds the disk faults in a broker's response to [`status_request`].
+pub fn add_disk_faults(found: &mut DiskFaults, node: NodeId, response: DescribeQuorumResponse) {
+    // The results need not be in the order of the request.
+    for topic in response.topics {
+        for it in topic.partitions {
+            if let (Some(why), _) = split_disk_fault(it.error_message) {
+                let key = TopicPartition::new(&topic.topic.name, it.index);
+                found.entry(key).or_default().push((node, why));
+            }
+        }
+    }
+}
+
+/// Collects the disk faults of these partitions' replicas, from the brokers that are up and respond.
+pub fn disk_faults(client: &mut Client, partitions: &Partitions) -> DiskFaults {
+    let mut found = DiskFaults::new();
+    for (node, keys) in by_live_broker(partitions) {
         for some in keys.chunks(CHUNK_SIZE) {
             let Ok(Response::DescribeQuorum(response)) =
                 client.call_at(node, &status_request(some.iter().copied()))
             else {
                 break;
             };
-            // The results need not be in the order of the request.
-            for topic in response.topics {
-                for it in topic.partitions {
-                    if let (Some(why), _) = split_disk_fault(it.error_message) {
-                        let key = TopicPartition::new(&topic.topic.name, it.index);
-                        found.entry(key).or_default().push((node, why));
-                    }
-                }
-            }
+            add_disk_faults(&mut found, node, response);
         }
     }
     found
@@ -282,10 +299,15 @@ pub fn replica_status(
     node: NodeId,
     key: &TopicPartition,
 ) -> Result<ReplicaStatus, ClientError> {
-    let response = only_quorum(
+    replica_status_in(
         client.call_at(node, &status_request([key].into_iter()))?,
-        "it has no log",
-    )?;
+        node,
+    )
+}
+
+/// Reads a broker's response to a [`status_request`] for one partition.
+pub fn replica_status_in(response: Response, node: NodeId) -> Result<ReplicaStatus, ClientError> {
+    let response = only_quorum(response, "it has no log")?;
     let (disk_faults, held_back_by) = split_disk_fault(response.error_message);
     let own = |all: &[QuorumReplica]| {
         all.iter()
@@ -317,7 +339,13 @@ pub fn targets(
         timeout_ms: TIMEOUT_MS,
         topics: None,
     };
-    let response = call!(client, ListPartitionReassignments, request);
+    targets_in(&call!(client, ListPartitionReassignments, request))
+}
+
+/// The reassignments that a response lists.
+pub fn targets_in(
+    response: &ListPartitionReassignmentsResponse,
+) -> Result<BTreeMap<TopicPartition, ReassignmentTarget>, ClientError> {
     let no_controller = ClientErrorKind::NoController.to_string();
     check_code(
         response.error,
@@ -345,36 +373,80 @@ pub fn targets(
         .collect())
 }
 
+/// The requests for one config of these partitions' topics.
+pub fn config_requests(partitions: &Partitions, name: &str) -> Vec<DescribeConfigsRequest> {
+    let query = |it: &TopicPartition| ConfigQuery {
+        resource_type: RESOURCE_TOPIC,
+        resource_name: it.topic.clone(),
+        keys: Some(vec![name.into()]),
+    };
+    let mut all = Vec::from_iter(partitions.keys().map(query));
+    all.dedup();
+    let request = |some: &[ConfigQuery]| DescribeConfigsRequest {
+        resources: some.to_vec(),
+        ..Default::default()
+    };
+    all.chunks(CHUNK_SIZE).map(request).collect()
+}
+
+/// Adds the values in a response to one of [`config_requests`], by topic. Fails if a topic's configs are denied, but
+/// still adds the others.
+pub fn add_configs(
+    values: &mut BTreeMap<String, String>,
+    response: DescribeConfigsResponse,
+) -> Result<(), ClientError> {
+    let mut outcome = Ok(());
+    for mut it in response.results {
+        // A topic may be gone by now. One that the user may not see must not pass for one without the config.
+        if it.error == ErrorCode::TopicAuthorizationFailed && outcome.is_ok() {
+            let subject = format!("configs of {}", it.resource_name);
+            outcome = Err(ClientError::broker(it.error, &subject, None));
+        }
+        let value = it.configs.pop().and_then(|it| it.value);
+        values.extend(value.map(|value| (it.resource_name, value)));
+    }
+    outcome
+}
+
 /// Returns the value of one config for each of these partitions' topics that has it.
 pub fn config(
     client: &mut Client,
     partitions: &Partitions,
     name: &str,
 ) -> Result<BTreeMap<String, String>, ClientError> {
-    let query = |it: &TopicPartition| ConfigQuery {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: it.topic.clone(),
-        keys: Some(vec![name.into()]),
-    };
-    let (mut all, mut values) = (
-        Vec::from_iter(partitions.keys().map(query)),
-        BTreeMap::new(),
-    );
-    all.dedup();
-    for some in all.chunks(CHUNK_SIZE) {
-        let request = DescribeConfigsRequest {
-            resources: some.to_vec(),
-            ..Default::default()
-        };
-        for mut it in call!(client, DescribeConfigs, request).results {
-            // A topic may be gone by now. One that the user may not see must not pass for one without the config.
-            if it.error == ErrorCode::TopicAuthorizationFailed {
-                let subject = format!("configs of {}", it.resource_name);
-                return Err(ClientError::broker(it.error, &subject, None));
-            }
-            let value = it.configs.pop().and_then(|it| it.value);
-            values.extend(value.map(|value| (it.resource_name, value)));
-        }
+    let mut values = BTreeMap::new();
+    for request in config_requests(partitions, name) {
+        add_configs(&mut values, call!(client, DescribeConfigs, request))?;
     }
     Ok(values)
+}
+
+/// What one broker has on its disk.
+#[derive(Default)]
+pub struct Disk {
+    pub sizes: BTreeMap<TopicPartition, u64>,
+    pub free_bytes: Option<u64>,
+}
+
+impl Disk {
+    /// Reads a broker's response to DescribeLogDirs.
+    pub fn new(node: NodeId, response: Response) -> Result<Disk, ClientError> {
+        let Response::DescribeLogDirs(response) = response else {
+            return Err(ClientError::unexpected(&response));
+        };
+        let (what, mut disk) = (format!("the disk of broker {}", node.0), Disk::default());
+        check_code(response.error, &what, None)?;
+        for dir in response.dirs {
+            check_code(dir.error, &what, None)?;
+            disk.free_bytes = dir.usable_bytes.try_into().ok();
+            for topic in dir.topics {
+                let each = topic.partitions.iter().map(|it| {
+                    let key = TopicPartition::new(&topic.topic.name, it.index);
+                    (key, it.size.max(0) as u64)
+                });
+                disk.sizes.extend(each);
+            }
+        }
+        Ok(disk)
+    }
 }

@@ -188,15 +188,7 @@ pub fn committed(
     client: &mut Client,
     ids: &[String],
 ) -> Result<BTreeMap<String, Offsets>, ClientError> {
-    let queries = ids.iter().map(|id| GroupOffsetQuery {
-        group_id: id.clone(),
-        topics: None,
-        ..GroupOffsetQuery::default()
-    });
-    let request = Request::OffsetFetch(OffsetFetchRequest {
-        groups: queries.collect(),
-        ..OffsetFetchRequest::default()
-    });
+    let request = committed_request(ids);
     with_retries(|| {
         let groups = match client.call_with_reconnect(&request)? {
             Response::OffsetFetch(response) => response.groups,
@@ -205,22 +197,40 @@ pub fn committed(
         let mut found = BTreeMap::new();
         // Older versions support only one group, and do not name it.
         for (requested, group) in ids.iter().zip(groups) {
-            let id = Some(group.group_id).filter(|id| !id.is_empty());
-            let id = id.unwrap_or_else(|| requested.clone());
-            let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
-            check_code(group.error, &what, None)?;
-            for topic in &group.topics {
-                for part in &topic.partitions {
-                    check_code(part.error, &what, None)?;
-                    if part.offset >= 0 {
-                        offsets.insert((topic.topic.name.clone(), part.index), part.offset);
-                    }
-                }
-            }
-            found.insert(id, offsets);
+            let id = Some(&group.group_id).filter(|id| !id.is_empty());
+            let id = id.unwrap_or(requested);
+            found.insert(id.clone(), committed_in(&group, id)?);
         }
         Ok(found)
     })
+}
+
+/// Asks for all committed offsets of these groups.
+pub fn committed_request(ids: &[String]) -> Request {
+    let queries = ids.iter().map(|id| GroupOffsetQuery {
+        group_id: id.clone(),
+        topics: None,
+        ..GroupOffsetQuery::default()
+    });
+    Request::OffsetFetch(OffsetFetchRequest {
+        groups: queries.collect(),
+        ..OffsetFetchRequest::default()
+    })
+}
+
+/// Reads one group's part of the response to [`committed_request`].
+pub fn committed_in(group: &GroupOffsets, id: &str) -> Result<Offsets, ClientError> {
+    let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
+    check_code(group.error, &what, None)?;
+    for topic in &group.topics {
+        for part in &topic.partitions {
+            check_code(part.error, &what, None)?;
+            if part.offset >= 0 {
+                offsets.insert((topic.topic.name.clone(), part.index), part.offset);
+            }
+        }
+    }
+    Ok(offsets)
 }
 
 /// Fetches all committed offsets of one group.

@@ -3,7 +3,8 @@
 //! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
 //! `security.rs` says how connections encrypt and log in. `topics.rs`, `records.rs`, `groups.rs`, `transactions.rs`,
 //! `cluster.rs` and `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit
-//! codes and no advice: the command line adds those.
+//! codes and no advice: the command line adds those. The console has its own transport, and shares the functions that
+//! build a request or read a response, and `trouble.rs`.
 
 pub mod aborted;
 pub mod access;
@@ -19,3 +20,4 @@ pub mod security;
 mod stream;
 pub mod topics;
 pub mod transactions;
+pub mod trouble;

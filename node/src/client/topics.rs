@@ -281,3 +281,14 @@ pub fn create_partitions(
         other => Err(ClientError::unexpected(&other)),
     }
 }
+
+/// Where a config's value is set.
+pub fn config_source(config: &DescribedConfig) -> &'static str {
+    match config.source {
+        SOURCE_TOPIC => "topic",
+        SOURCE_CLUSTER => "cluster",
+        SOURCE_BROKER | SOURCE_STATIC => "broker",
+        SOURCE_DEFAULT => "default",
+        _ => "unknown",
+    }
+}

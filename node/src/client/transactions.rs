@@ -1,5 +1,7 @@
 //! The requests about transactions: those of a producer, and those with which an operator finds and aborts one.
 
+use std::time::UNIX_EPOCH;
+
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -171,11 +173,15 @@ pub fn open_in(
     key: &TopicPartition,
 ) -> Result<Vec<ActiveProducer>, ClientError> {
     let topics = vec![TopicIndexes::new(topic_ref(&key.topic), vec![key.index])];
-    let response = call!(
-        client,
-        DescribeProducers,
-        DescribeProducersRequest { topics }
-    );
+    let request = DescribeProducersRequest { topics };
+    open_producers(call!(client, DescribeProducers, request), key)
+}
+
+/// The producers with an open transaction in a response about one partition, oldest first.
+pub fn open_producers(
+    response: DescribeProducersResponse,
+    key: &TopicPartition,
+) -> Result<Vec<ActiveProducer>, ClientError> {
     let mut open = Vec::new();
     for part in response.topics.into_iter().flat_map(|it| it.partitions) {
         check_code(
@@ -212,4 +218,36 @@ pub fn write_abort_marker(
         markers,
     }))?;
     check(&response, &format!("abort marker for {key}"))
+}
+
+/// For how long the transaction has been open, by this machine's clock; `None` if it is complete.
+pub fn age_ms(transaction: &DescribedTransaction) -> Option<u64> {
+    let is_open = OPEN_STATES.contains(&&*transaction.state);
+    let started_ms = u64::try_from(transaction.start_time_ms)
+        .ok()
+        .filter(|_| is_open)?;
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    Some(now_ms.saturating_sub(started_ms))
+}
+
+/// The partitions of the transaction, by topic and index.
+pub fn partitions(transaction: &DescribedTransaction) -> Vec<TopicPartition> {
+    let each = transaction.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|index| TopicPartition::new(&topic.name, *index))
+    });
+    let mut all = Vec::from_iter(each);
+    all.sort();
+    all
+}
+
+/// Names a partition of `__transaction_state` without a leader. No broker lists its ids.
+pub fn offline_coordinator(topic: &TopicMetadata) -> Option<String> {
+    let offline = topic.partitions.iter().find(|it| it.leader.0 < 0)?;
+    Some(format!(
+        "{TRANSACTIONS_TOPIC}/{} has no leader",
+        offline.index
+    ))
 }

@@ -5,11 +5,11 @@ use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, SUPER_USERS};
 use serde_json::json;
 
 use super::flags::principal;
-use super::rows::{acls_json, print_acls};
+use super::rows::print_acls;
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_json, print_line, Output};
 use crate::cli::user::{print_users, users_json};
-use crate::client::access::{acls, authorizer, users, Authorizer};
+use crate::client::access::{acls, acls_json, authorizer, users, Authorizer};
 use crate::client::routing::Client;
 use crate::client::topics::alter_configs;
 use crate::logging::escape;

@@ -12,10 +12,10 @@ use serde_json::json;
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_json, print_line, Output};
 use crate::cli::target::Target;
-use crate::client::access::{acls, create_acls, delete_acls};
+use crate::client::access::{acls, acls_json, create_acls, delete_acls};
 use crate::client::error::ClientError;
 use flags::{principal, AclFlags};
-use rows::{acls_json, print_acls};
+use rows::print_acls;
 
 #[derive(Debug, Subcommand)]
 pub enum Acl {

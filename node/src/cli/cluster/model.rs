@@ -7,38 +7,14 @@ use seedlog_core::balance::{Broker, BrokerState, Partition, Planner};
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::DECOMMISSIONING_BROKERS;
 
-use crate::client::cluster::{self, call, Partitions, TopicPartition};
-use crate::client::error::{check_code, with_retries, ClientError};
+use crate::client::cluster::{self, call, Disk, Partitions, TopicPartition};
+use crate::client::error::{with_retries, ClientError};
 use crate::client::routing::Client;
-
-/// What one broker has on its disk.
-#[derive(Default)]
-pub struct Disk {
-    pub sizes: BTreeMap<TopicPartition, u64>,
-    pub free_bytes: Option<u64>,
-}
 
 /// Asks a broker for the sizes of its replicas.
 pub fn disk(client: &mut Client, node: NodeId) -> Result<Disk, ClientError> {
     let request = Request::DescribeLogDirs(DescribeLogDirsRequest { topics: None });
-    let response = match client.call_at(node, &request)? {
-        Response::DescribeLogDirs(it) => it,
-        other => return Err(ClientError::unexpected(&other)),
-    };
-    let (what, mut disk) = (format!("the disk of broker {}", node.0), Disk::default());
-    check_code(response.error, &what, None)?;
-    for dir in response.dirs {
-        check_code(dir.error, &what, None)?;
-        disk.free_bytes = dir.usable_bytes.try_into().ok();
-        for topic in dir.topics {
-            let each = topic.partitions.iter().map(|it| {
-                let key = TopicPartition::new(&topic.topic.name, it.index);
-                (key, it.size.max(0) as u64)
-            });
-            disk.sizes.extend(each);
-        }
-    }
-    Ok(disk)
+    Disk::new(node, client.call_at(node, &request)?)
 }
 
 /// Asks every broker that is up.

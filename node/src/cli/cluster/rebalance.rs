@@ -12,12 +12,12 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 use serde_json::{json, Value};
 
-use super::model::{self, Disk, Model};
+use super::model::{self, Model};
 use super::obstacles::{awaited_broker, Obstacles};
 use super::reassign::{self, Moves};
 use crate::cli::error::CommandError;
 use crate::cli::output::{bar_of, ids, json_ids, print_json, print_line, print_table, Output};
-use crate::client::cluster::{self, Partitions, TopicPartition};
+use crate::client::cluster::{self, Disk, Partitions, TopicPartition};
 use crate::client::error::{check_code, with_retries};
 use crate::client::routing::Client;
 use crate::client::topics::alter_configs;

@@ -4,12 +4,12 @@ use seedlog_core::api::ActiveProducer;
 use serde_json::{json, Value};
 
 use crate::cli::error::CommandError;
-use crate::cli::txn::describe::{age_ms, progress};
+use crate::cli::txn::describe::progress;
 use crate::cli::txn::hanging::{judge, Verdict};
 use crate::client::cluster::TopicPartition;
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
-use crate::client::transactions::open_in;
+use crate::client::transactions::{age_ms, open_in};
 use crate::logging::escape;
 
 /// The oldest open transaction of a partition.

@@ -15,16 +15,9 @@ use crate::cli::error::CommandError;
 use crate::cli::output::{ids, json_ids, print_json, print_line, Output};
 use crate::client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use crate::client::routing::Client;
+use crate::client::trouble::{self, Loss, KINDS};
 use crate::logging::writer::report_error;
 
-/// What can be wrong with a partition, worst first.
-const KINDS: [&str; 5] = [
-    "offline",
-    "under-min-isr",
-    "under-replicated",
-    "disk-trouble",
-    "reassigning",
-];
 /// On a terminal, a list of partitions has at most this many.
 const SHOWN_MAX: usize = 20;
 
@@ -60,13 +53,6 @@ pub struct Unhealthy {
     pub disk_faults: Vec<(NodeId, String)>,
 }
 
-/// An unclean election.
-struct Loss {
-    key: TopicPartition,
-    broker: i32,
-    epoch: i32,
-}
-
 struct Status {
     cluster: DescribeClusterResponse,
     level: Option<i16>,
@@ -93,7 +79,7 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
         level: client.level_of(FEATURE),
         quorum,
         troubles: troubles(client, &all, &targets)?,
-        losses: losses(client, &all)?,
+        losses: trouble::losses(&cluster::config(client, &all, DATA_LOSS)?),
         all,
     };
     match output {
@@ -124,16 +110,13 @@ pub fn troubles(
     let min_isrs = cluster::config(client, all, "min.insync.replicas")?;
     let mut disk_faults = cluster::disk_faults(client, all);
     let troubles = all.iter().filter_map(|(key, it)| {
-        let min_isr = min_isrs.get(&key.topic).and_then(|it| it.parse().ok());
         let target = targets.get(key);
-        let replicas = (it.replicas.len()).saturating_sub(target.map_or(0, |it| it.adding));
-        let kind = match it.isr.len() {
-            _ if it.leader == NodeId::NONE => "offline",
-            isr if isr < replicas.min(min_isr.unwrap_or(1)) => "under-min-isr",
-            isr if isr < replicas => "under-replicated",
-            _ if disk_faults.contains_key(key) => "disk-trouble",
-            _ => target.map(|_| "reassigning")?,
-        };
+        let kind = trouble::kind(
+            it,
+            min_isrs.get(&key.topic),
+            target,
+            disk_faults.contains_key(key),
+        )?;
         Some(Unhealthy {
             kind,
             key: key.clone(),
@@ -142,21 +125,6 @@ pub fn troubles(
         })
     });
     Ok(troubles.collect())
-}
-
-fn losses(client: &mut Client, all: &Partitions) -> Result<Vec<Loss>, CommandError> {
-    let mut found = Vec::new();
-    for (topic, losses) in cluster::config(client, all, DATA_LOSS)? {
-        for loss in losses.split(',') {
-            if let [Ok(index), Ok(broker), Ok(epoch)] =
-                Vec::from_iter(loss.split(':').map(str::parse))[..]
-            {
-                let key = TopicPartition::new(&topic, index);
-                found.push(Loss { key, broker, epoch });
-            }
-        }
-    }
-    Ok(found)
 }
 
 fn voters(quorum: &DescribedQuorum) -> Vec<NodeId> {

@@ -8,10 +8,11 @@ use super::stable_offset::Holder;
 use super::status::{partition_json, partition_line};
 use crate::cli::advice::with_advice;
 use crate::cli::error::CommandError;
-use crate::cli::output::{ids, print_json, print_line, Output};
+use crate::cli::output::{print_json, print_line, Output};
 use crate::client::cluster::{self, ReplicaStatus, Selector, TopicPartition};
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
+use crate::client::trouble::without_leader;
 use crate::logging::writer::report_error;
 
 /// The reason why a replica's status is unknown.
@@ -114,11 +115,7 @@ fn statuses(
 fn reasons(partition: &DescribedPartition, statuses: &ReplicaStatuses) -> String {
     let of_leader = statuses.iter().find(|it| it.0 == partition.leader);
     let text = of_leader.and_then(|it| it.1.as_ref().ok()?.held_back_by.clone());
-    text.unwrap_or_else(|| match (partition.leader.0, partition.elr.as_deref().unwrap_or_default()) {
-        (..0, []) => "no replica is sure to hold all that was committed; see `seedlog cluster elect --unclean`".into(),
-        (..0, elr) => format!("no broker is up that holds all that was committed: start one of {}", ids(elr)),
-        (leader, _) => format!("broker {leader} does not answer as the leader"),
-    })
+    text.unwrap_or_else(|| without_leader(partition))
 }
 
 fn status_json((node, status): &(NodeId, Result<ReplicaStatus, NoStatus>)) -> Value {

@@ -15,7 +15,8 @@ use crate::cli::target::Target;
 use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
 use crate::client::topics::{
-    create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref, EARLIEST, LATEST,
+    config_source, create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref,
+    EARLIEST, LATEST,
 };
 use crate::config::units::name_and_value;
 use alter::Alter;
@@ -170,17 +171,6 @@ fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandErro
     }
 }
 
-/// Where a config's value is set.
-fn source(config: &DescribedConfig) -> &'static str {
-    match config.source {
-        SOURCE_TOPIC => "topic",
-        SOURCE_CLUSTER => "cluster",
-        SOURCE_BROKER | SOURCE_STATIC => "broker",
-        SOURCE_DEFAULT => "default",
-        _ => "unknown",
-    }
-}
-
 /// What `topic describe` shows.
 struct Description {
     topic: TopicMetadata,
@@ -218,7 +208,7 @@ fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<()
         [
             it.name.clone(),
             it.value.clone().unwrap_or_default(),
-            source(it).into(),
+            config_source(it).into(),
         ]
     });
     if output == Output::Piped {
@@ -291,8 +281,12 @@ impl Description {
                 "end": self.ends.get(&it.index),
             })
         });
-        let configs =
-            (configs.iter()).map(|it| (&it.name, json!({"value": it.value, "source": source(it)})));
+        let configs = (configs.iter()).map(|it| {
+            (
+                &it.name,
+                json!({"value": it.value, "source": config_source(it)}),
+            )
+        });
         json!({
             "name": self.topic.name(),
             "id": self.topic.id.to_base64(),

@@ -8,14 +8,13 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use serde_json::json;
 
-use super::describe::partitions;
 use crate::cli::error::CommandError;
 use crate::cli::output::Output;
 use crate::client::cluster::TopicPartition;
 use crate::client::error::{check_code, with_retries};
 use crate::client::routing::Client;
 use crate::client::topics::describe_partitions;
-use crate::client::transactions::{self, OPEN_STATES};
+use crate::client::transactions::{self, offline_coordinator, partitions, OPEN_STATES};
 use crate::logging::escape;
 
 /// What the coordinators say about a transaction that was open in a partition.
@@ -27,15 +26,6 @@ pub enum Verdict {
     Hanging,
     /// It has ended meanwhile.
     Ended,
-}
-
-/// Names a partition of `__transaction_state` without a leader. No broker lists its ids.
-pub fn offline_coordinator(topic: &TopicMetadata) -> Option<String> {
-    let offline = topic.partitions.iter().find(|it| it.leader.0 < 0)?;
-    Some(format!(
-        "{TRANSACTIONS_TOPIC}/{} has no leader",
-        offline.index
-    ))
 }
 
 /// Asks all coordinators about the open transaction of `producer`. Fails unless the verdict is sure.

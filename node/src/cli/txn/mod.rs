@@ -97,7 +97,7 @@ fn list(client: &mut Client, only_open: bool, output: Output) -> Result<(), Comm
         ..Default::default()
     };
     let all = transactions::list(client, filters)?;
-    if let Some(why) = hanging::offline_coordinator(&transactions::state_topic(client)?) {
+    if let Some(why) = transactions::offline_coordinator(&transactions::state_topic(client)?) {
         report_error(&format!("warning: {why}, so its ids are missing"));
     }
     if output == Output::Json {

@@ -12,7 +12,7 @@ use serde_json::{json, Value};
 use crate::cli::error::CommandError;
 use crate::cli::output::{print_json, print_rows, Output};
 use crate::cli::target::Target;
-use crate::client::access::{alter_credentials, upsertion, users};
+use crate::client::access::{alter_credentials, mechanism_name, upsertion, users};
 
 #[derive(Debug, Subcommand)]
 pub enum User {
@@ -57,10 +57,6 @@ fn scram_hash(text: &str) -> Result<ScramHash, &'static str> {
 fn iterations(text: &str) -> Result<i32, String> {
     let count = text.parse().ok().filter(|it| ITERATIONS.contains(it));
     count.ok_or_else(|| format!("expected {} to {}", ITERATIONS.start(), ITERATIONS.end()))
-}
-
-fn mechanism_name(code: i8) -> &'static str {
-    ScramHash::from_code(code).map_or("UNKNOWN", |it| Mechanism::Scram(it).name())
 }
 
 /// Runs a `user` subcommand.
