@@ -4,6 +4,8 @@ use hyper::StatusCode;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::proxy::Failure;
 
+use crate::client::error::ClientError;
+
 /// The most characters of a message. It may quote a client's text.
 const MESSAGE_CHARS_MAX: usize = 400;
 
@@ -93,7 +95,7 @@ impl ApiError {
         };
         ApiError::new(
             code,
-            crate::client::error::ClientError::broker(error, subject, message).to_string(),
+            ClientError::broker(error, subject, message).to_string(),
         )
     }
 
@@ -130,6 +132,13 @@ impl ApiError {
     /// The body of its response.
     pub fn to_json(&self) -> serde_json::Value {
         serde_json::json!({"error_code": self.code, "message": self.message})
+    }
+}
+
+impl From<ClientError> for ApiError {
+    fn from(error: ClientError) -> ApiError {
+        let code = ApiError::kafka(error.code(), "", None).code;
+        ApiError::new(code, error.to_string())
     }
 }
 

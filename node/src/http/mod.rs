@@ -8,6 +8,7 @@ mod body;
 mod brokers;
 mod call;
 mod client;
+mod console;
 mod consumers;
 mod error;
 mod guard;

@@ -18,6 +18,7 @@ use seedlog_core::contract::Origin;
 use super::brokers::Brokers;
 use super::call::{header, Call, Limits, BINARY_V2, JSON_V2, V2};
 use super::client::Client;
+use super::console::{self, Console};
 use super::consumers::Consumers;
 use super::error::ApiError;
 use super::login::{self, Logins, Session};
@@ -56,6 +57,7 @@ pub struct Router {
     logins: Rc<Logins>,
     producer: Producer,
     consumers: Consumers,
+    console: Console,
 }
 
 /// The methods of a path. It has none if there is no such route.
@@ -141,6 +143,7 @@ impl Router {
             logins: Rc::new(Logins::new(brokers.clone(), &seed[8..])),
             producer: Producer::start(brokers.clone()),
             consumers: Consumers::default(),
+            console: Console::default(),
             brokers,
         }
     }
@@ -212,8 +215,15 @@ impl Router {
         }
         let segments = segments(&head)?;
         let path = Vec::from_iter(segments.iter().map(String::as_str));
-        if !methods(&path).contains(&head.method.as_str()) {
-            return Ok(no_route(methods(&path)));
+        let allowed = match path[..] {
+            [] | ["ui", ..] if options.has_console => &["GET"],
+            _ => methods(&path),
+        };
+        if !allowed.contains(&head.method.as_str()) {
+            return Ok(no_route(allowed));
+        }
+        if let Some(reply) = console::asset(head.uri.path()) {
+            return Ok(reply);
         }
         if path == ["openapi.json"] {
             return Ok(reply::whole(StatusCode::OK, reply::JSON, OPENAPI.into()));
@@ -286,6 +296,7 @@ impl Router {
             ["consumers", group, ref rest @ ..] => {
                 Box::pin(self.consumers.route(call, group, rest)).await
             }
+            ["ui", "api", ref rest @ ..] => Box::pin(self.console.route(&call, rest)).await,
             _ => Box::pin(route_others(call, path)).await,
         }
     }

@@ -3,6 +3,7 @@
 //! The checks read text and rely on rustfmt's layout. Each has a test that shows it a fault.
 
 mod components;
+mod console;
 mod imports;
 mod layers;
 mod planted;

@@ -1,0 +1,176 @@
+"""Walks the console's pages while the cluster is healthy, and then while its brokers die."""
+import re
+import signal
+import time
+from contextlib import closing
+
+from broker import wait_until
+from playwright.sync_api import expect
+from shop import ARCHIVED, HOSTILE, MARKUP, SHOWN, TOPICS, Shop
+from viewer import Viewer, held
+
+POSITIVE = re.compile(r"^[1-9]")
+# A line through three samples or more.
+CURVE = re.compile(r"L.*L")
+
+
+def cluster(viewer: Viewer, shop: Shop) -> None:
+    viewer.page.goto(viewer.url)
+    expect(viewer.page).to_have_url(f"{viewer.url}/ui/")
+    expect(viewer.figure("Health")).to_have_text("Healthy")
+    expect(viewer.card("Metadata quorum").get_by_text("Controller")).to_have_count(1)
+    clicks = viewer.row("clicks")
+    expect(clicks.locator(".leader")).to_have_count(TOPICS["clicks"])
+    expect(clicks.locator(".follower")).to_have_count(2 * TOPICS["clicks"])
+    leader = shop.cluster.leader("inbox")
+    expect(viewer.row("inbox").locator("td").nth(leader - 1).locator(".leader")).to_have_count(1)
+    viewer.check("cluster")
+    assert viewer.page.request.get(f"{shop.urls[1].bare}/ui/").status == 404
+    assert viewer.page.request.get(f"{shop.urls[1].bare}/ui/api/cluster").status == 404
+    held("the cluster's brokers, quorum and map; no console on a listener without the option")
+
+
+def topics(viewer: Viewer, _shop: Shop) -> None:
+    viewer.open("topics")
+    expect(viewer.row("archive").locator("td").nth(4)).to_have_text(str(ARCHIVED))
+    expect(viewer.row("orders").locator("td").nth(6)).to_have_text(POSITIVE)
+    expect(viewer.page.locator(".chart .line")).to_have_attribute("d", CURVE)
+    viewer.check("topics")
+    viewer.page.keyboard.press("/")
+    viewer.page.keyboard.type("orde")
+    viewer.page.keyboard.press("Shift+ArrowLeft")
+    expect(viewer.page.locator("tbody tr")).to_have_count(1)
+    records = viewer.row("orders").locator("td").nth(4)
+    expect(records).not_to_have_text(records.inner_text())
+    typed = viewer.page.evaluate("(it => [it.value, it.selectionStart, it.selectionEnd])(document.activeElement)")
+    assert typed == ["orde", 3, 4], typed
+    viewer.row("orders").get_by_role("link").press("Enter")
+    expect(viewer.figure("Partitions")).to_have_text(str(TOPICS["orders"]))
+    expect(viewer.figure("Size")).to_have_text(POSITIVE)
+    viewer.check("topic")
+    viewer.open("topic", name="ledger", tab="configs")
+    expect(viewer.row("min.insync.replicas").locator("td")).to_have_text(["min.insync.replicas", "3", "topic"])
+    viewer.check("configs")
+    viewer.open("topic", name="absent")
+    viewer.sees("does not exist")
+    held("topics with rates, sizes and configs; focus and typed text survive a refresh")
+
+
+def records(viewer: Viewer, _shop: Shop) -> None:
+    def shows(numbers: range | list[int]) -> None:
+        expect(viewer.page.locator("summary .value")).to_have_text([f"entry {it}." for it in numbers])
+
+    viewer.open("topic", name="archive", tab="records")
+    shows(range(ARCHIVED - 1, ARCHIVED - 51, -1))
+    viewer.press("Show more")
+    shows(range(ARCHIVED - 1, ARCHIVED - 101, -1))
+    viewer.page.get_by_label("From").select_option("time")
+    viewer.page.get_by_label("Local time").fill("2023-11-14T22:15:25")
+    viewer.press("Read")
+    shows(range(125, ARCHIVED))
+    viewer.page.get_by_label("From").select_option("offset")
+    viewer.page.locator("[name=offset]").fill("62")
+    viewer.page.locator("[name=partition]").fill("1")
+    viewer.press("Read")
+    shows([125, 127, 129])
+    viewer.page.get_by_label("From").select_option("oldest")
+    viewer.page.locator("[name=filter]").fill("ENTRY 12")
+    viewer.press("Read")
+    shows([121, 123, 125, 127, 129])
+    viewer.open("topic", name="orders", tab="records")
+    viewer.page.locator("summary").nth(2).click()
+    viewer.sees("source: checkout")
+    viewer.check("records")
+    held("records from the end, the start, an offset and a time, and through a filter")
+
+
+def tail(viewer: Viewer, _shop: Shop) -> None:
+    def send(value: str, offset: int) -> None:
+        viewer.page.locator("[name=value]").fill(value)
+        viewer.press("Send")
+        viewer.sees(f"Written to partition 0 at offset {offset}")
+
+    viewer.open("topic", name="inbox", tab="tail")
+    expect(viewer.page.locator(".controls .badge")).to_have_text("Live")
+    viewer.press("Send a record")
+    viewer.page.locator("[name=key]").fill(HOSTILE)
+    viewer.page.locator("[name=headers]").fill(f"{MARKUP}: {HOSTILE}")
+    send(HOSTILE, 0)
+    expect(viewer.page.locator("summary :is(.key, .value)")).to_have_text([SHOWN, SHOWN])
+    viewer.page.locator("summary").click()
+    expect(viewer.page.locator(".record pre")).to_have_text([SHOWN, SHOWN, f"{MARKUP}: {SHOWN}"])
+    viewer.press("Pause")
+    send('{"id":12345678901234567890}', 1)
+    viewer.press("Resume")
+    expect(viewer.page.locator("summary .value")).to_have_text(['{"id":12345678901234567890}', SHOWN])
+    viewer.page.locator("summary").first.click()
+    viewer.sees('"id": 12345678901234567890')
+    viewer.check("tail")
+    held("a record is sent and appears in the tail; markup in its key, value and headers stays text")
+
+
+def groups(viewer: Viewer, shop: Shop) -> None:
+    viewer.open("group", id="billing")
+    expect(viewer.card("Members").locator("tbody tr")).to_have_count(2)
+    expect(viewer.card("Members").locator("tbody tr").first).to_contain_text(re.compile(r"orders \d"))
+    expect(viewer.figure("Lag")).to_have_text(POSITIVE)
+    expect(viewer.page.locator(".chart .line")).to_have_attribute("d", CURVE)
+    viewer.check("group")
+    with closing(shop.member(HOSTILE, MARKUP, "archive")) as stalled:
+        wait_until("a record for the first member", lambda: stalled.poll(0.1))
+        stalled.commit(asynchronous=False)
+        viewer.open("groups")
+        expect(viewer.row(SHOWN).locator("td").nth(1)).to_have_text("Stable")
+        viewer.check("groups")
+        viewer.row(SHOWN).get_by_role("link").first.click()
+        expect(viewer.page.locator("h1")).to_have_text(SHOWN)
+        # The first member no longer polls, so it does not join again.
+        with closing(shop.member(HOSTILE, "newcomer", "archive")):
+            expect(viewer.card("Why the rebalance waits")).to_contain_text(MARKUP)
+            viewer.check("rebalance")
+            stalled.unsubscribe()
+            stalled.poll(1)
+    held("groups with members, lag and a rebalance that waits; markup in group and client ids stays text")
+
+
+def transactions(viewer: Viewer, shop: Shop) -> None:
+    viewer.open("transactions")
+    viewer.sees("No transaction that you may see is open")
+    producer = shop.open_transaction(HOSTILE, "payments")
+    expect(viewer.row(SHOWN)).to_contain_text("Ongoing")
+    viewer.check("transactions")
+    viewer.page.get_by_role("link", name="payments/0").click()
+    viewer.sees(f"wait at offset 0 for the transaction {SHOWN}")
+    viewer.check("partition")
+    producer.abort_transaction(60)
+    expect(viewer.card("What holds it back").locator("li")).to_have_text([re.compile("All that was appended")])
+    held("an open transaction, and the partition that it holds back; markup in its id stays text")
+
+
+def failures(viewer: Viewer, shop: Shop) -> None:
+    """The viewer is at broker 1."""
+    shop.clients.close()
+    viewer.open("cluster")
+    expect(viewer.figure("Health")).to_have_text("Healthy")
+    began = time.monotonic()
+    shop.cluster.brokers[3].stop(signal.SIGKILL)
+    viewer.page.locator(".findings", has_text="Broker 3").wait_for()
+    held(f"a killed broker shows after {time.monotonic() - began:.1f} s")
+    expect(viewer.row("clicks").locator(".behind")).to_have_count(TOPICS["clicks"])
+    viewer.sees("below min.insync.replicas")
+    viewer.check("broker-down")
+    viewer.card("Findings").get_by_role("link", name="ledger/0").click()
+    viewer.sees("min.insync.replicas is 3, and the ISR has 2")
+    viewer.check("held-back")
+    held("the map shows its replicas out of sync, and a partition says why it is held back")
+    shop.cluster.brokers[2].stop(signal.SIGKILL)
+    viewer.open("cluster")
+    expect(viewer.card("Findings")).to_contain_text("No controller")
+    expect(viewer.row("clicks")).to_be_visible()
+    viewer.check("no-controller")
+    viewer.open("topics")
+    expect(viewer.card("6 topics")).to_contain_text("clicks")
+    shop.cluster.brokers[1].stop(signal.SIGKILL)
+    viewer.sees("This page is out of date")
+    viewer.check("disconnected")
+    held("pages load without a controller, and say when their own broker is gone")

@@ -1,0 +1,40 @@
+// The page that lists the consumer groups.
+
+import { sparkline } from './chart.js';
+import { h } from './dom.js';
+import { record, samples } from './history.js';
+import { Poll } from './poll.js';
+import { MINOR, numbers, table, words } from './table.js';
+import { plural, whole } from './text.js';
+import { badge, card, empty, filterBox, gaps, heading, href, loaded, notice, some, topicLink } from './widgets.js';
+
+export const lagSeries = (group) => `lag of ${group}`;
+export const stateBadge = (state) => badge({ Stable: 'good', Empty: 'plain' }[state] ?? 'warn', state);
+
+const COLUMNS = [
+  words('Group', (it) => it.id, { cell: ({ id }) => h('a.name', { href: href('group', { id }) }, id || h('i', 'empty id')) }),
+  words('State', (it) => it.state, { cell: (it) => stateBadge(it.state) }),
+  words('Protocol', (it) => it.protocol, MINOR),
+  { title: 'Topics', isMinor: true, cell: (it) => some(it.topics.slice(0, 3).map(topicLink), 3, it.topics.length) },
+  numbers('Members', (it) => it.member_count, whole, MINOR),
+  numbers('Lag', (it) => it.lag),
+  { title: 'Trend', class: 'trend', isMinor: true, cell: (it) => sparkline(samples(lagSeries(it.id))) },
+];
+
+export function groupsPage() {
+  const state = { filter: '', sort: 'Group' };
+  const received = ({ groups }, time) => groups.forEach((it) => record(lagSeries(it.id), time, it.lag));
+  const poll = new Poll('groups', { query: () => ({ filter: state.filter }), received });
+  const content = ({ groups, left_out, missing }) => {
+    const none = state.filter
+      ? empty('No group matches the filter')
+      : empty('There are no groups that you may see', ['Start one with ', h('code', 'seedlog consume TOPIC --group NAME'), '.']);
+    return [
+      card(plural(groups.length + left_out, 'group'), filterBox(state, 'Filter groups', () => poll.soon()),
+        left_out > 0 && notice('plain', `These are the first ${whole(groups.length)} by id. The filter finds the others.`),
+        table(state, COLUMNS, groups, (it) => it.id, none)),
+      gaps(missing),
+    ];
+  };
+  return { title: 'Groups', poll, view: () => [heading('Groups'), loaded(poll, content)] };
+}

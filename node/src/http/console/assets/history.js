@@ -1,0 +1,40 @@
+// Remembers the last minutes of each measured value. The broker keeps no history, so it starts when a page opens.
+
+export const WINDOW_MS = 5 * 60000;
+/** With more values than this, each keeps only a few samples. */
+const SERIES_MAX = 1000;
+const FEW_SAMPLES = 12;
+/** A rate spans at least this time, which evens out the bursts of producers. */
+const RATE_SPAN_MS = 3000;
+/** Samples that are further apart are not joined. */
+export const GAP_MS = 45000;
+
+const series = new Map();
+
+/** Adds a sample. An unknown value is null, and leaves a gap. */
+export function record(name, time, value) {
+  const old = samples(name).filter((it) => time - it.time <= WINDOW_MS);
+  series.set(name, [...(series.size > SERIES_MAX ? old.slice(-FEW_SAMPLES) : old), { time, value }]);
+}
+
+export const samples = (name) => series.get(name) ?? [];
+
+/** The growth per second of a value that only rises, such as an end offset. */
+export function rates(name) {
+  const all = samples(name);
+  return all.slice(1).map(({ time, value }, nth) => {
+    let from = nth;
+    while (from > 0 && time - all[from].time < RATE_SPAN_MS && all[from - 1].value != null) from--;
+    const before = all[from];
+    const isKnown = value != null && before.value != null && time - before.time < GAP_MS && value >= before.value;
+    return { time, value: isKnown ? (Number(value - before.value) * 1000) / (time - before.time) : null };
+  });
+}
+
+export const latest = (points) => points.at(-1)?.value ?? null;
+
+setInterval(() => {
+  for (const [name, all] of series) {
+    if (Date.now() - all.at(-1).time > WINDOW_MS) series.delete(name);
+  }
+}, 60000);

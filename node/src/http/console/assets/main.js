@@ -1,0 +1,121 @@
+// Shows the page that the address names, below the top bar.
+//
+// A page is a function of the address's query. It returns a `title`, a `poll` for its data and a `view`, and optionally
+// `show` for a change of tab and `close`.
+
+import { accessPage } from './access.js';
+import { session } from './api.js';
+import { clusterPage } from './cluster.js';
+import { h, mount, redraw } from './dom.js';
+import { groupPage } from './group.js';
+import { groupsPage } from './groups.js';
+import { brokersBadge, cluster } from './health.js';
+import { loginForm } from './login.js';
+import { partitionPage } from './partition.js';
+import { clock, escapeHidden } from './text.js';
+import { topicPage } from './topic.js';
+import { topicsPage } from './topics.js';
+import { transactionsPage } from './transactions.js';
+import { empty, heading, href } from './widgets.js';
+
+const SECTIONS = ['Cluster', 'Topics', 'Groups', 'Transactions', 'Access'];
+const PAGES = new Map([
+  ['cluster', ['Cluster', clusterPage]],
+  ['topics', ['Topics', topicsPage]],
+  ['topic', ['Topics', topicPage]],
+  ['partition', ['Topics', partitionPage]],
+  ['groups', ['Groups', groupsPage]],
+  ['group', ['Groups', groupPage]],
+  ['transactions', ['Transactions', transactionsPage]],
+  ['access', ['Access', accessPage]],
+]);
+const notFoundPage = () => ({ title: 'Not found', view: () => [heading('Not found'), h('section.card', empty('The console has no such page'))] });
+
+let current = null;
+/** What gets the focus after the next drawing. */
+let focusNext = null;
+
+function closePage() {
+  current?.page.poll?.stop();
+  current?.page.close?.();
+  current = null;
+}
+
+function navigate() {
+  if (session.refusal) return;
+  const [, name, search] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
+  const query = new URLSearchParams(search);
+  // The tabs of a page share its state.
+  const id = JSON.stringify([name, [...query].filter(([it]) => it !== 'tab')]);
+  if (id !== current?.id) {
+    if (current) focusNext = 'h1';
+    closePage();
+    const [section, open] = PAGES.get(name || 'cluster') ?? [null, notFoundPage];
+    current = { id, section, page: open(query) };
+    current.page.poll?.start();
+    document.title = `${escapeHidden(current.page.title)} · Seedlog`;
+    scrollTo(0, 0);
+  }
+  current.page.show?.(query);
+  redraw();
+}
+
+function start() {
+  cluster.start();
+  navigate();
+}
+
+function toggleTheme() {
+  const { dataset } = document.documentElement;
+  const isDark = dataset.theme ? dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
+  dataset.theme = isDark ? 'light' : 'dark';
+  localStorage.setItem('theme', dataset.theme);
+}
+
+function topBar() {
+  const link = (it) => h('a', { href: href(it.toLowerCase()), 'aria-current': it === current.section && 'page' }, it);
+  const principal = cluster.data?.principal;
+  return h('header.top', h('div',
+    h('a.brand', { href: href('cluster') }, h('img', { src: 'icon.svg', alt: '' }), 'Seedlog'),
+    h('nav.tabs', { 'aria-label': 'Sections' }, SECTIONS.map(link)),
+    h('div.tools',
+      brokersBadge(),
+      principal !== 'User:ANONYMOUS' && h('span.muted.minor', principal),
+      session.hasLogin && h('button.quiet', { onclick: () => location.reload() }, 'Log out'),
+      h('button.quiet.theme', { onclick: toggleTheme, title: 'Light or dark', 'aria-label': 'Switch between light and dark' }))));
+}
+
+function view() {
+  if (session.refusal) {
+    if (current) focusNext = 'input';
+    closePage();
+    cluster.stop();
+    cluster.data = cluster.error = null;
+    return loginForm(start);
+  }
+  const { data } = cluster;
+  const time = current.page.poll?.time;
+  return [
+    topBar(),
+    h('main.stack', { key: current.id }, current.page.view()),
+    h('footer.bottom', data && `Seedlog ${data.version} · served by broker ${data.node}`, time && ` · updated ${clock(time)}`),
+  ];
+}
+
+addEventListener('hashchange', navigate);
+addEventListener('keydown', (event) => {
+  const filter = document.querySelector('.filter');
+  if (event.key !== '/' || !filter || event.target.matches('input, textarea, select')) return;
+  event.preventDefault();
+  filter.focus();
+});
+try {
+  document.documentElement.dataset.theme = localStorage.getItem('theme') ?? '';
+} catch {
+  // A browser that blocks storage follows the system's theme.
+}
+start();
+mount(document.getElementById('app'), view, () => {
+  if (focusNext) document.querySelector(focusNext)?.focus({ preventScroll: true });
+  focusNext = null;
+});

@@ -1,0 +1,124 @@
+// The tab that reads a topic's records from its end, its start, an offset or a time.
+
+import { json, topicPath } from './api.js';
+import { act, bind, h, redraw } from './dom.js';
+import { chosen, decodeRecord, partitionBox, passes, recordList } from './record-list.js';
+import { dateTime, plural, ranges, whole } from './text.js';
+import { empty, failure, field, filterBox, muted, notice } from './widgets.js';
+
+/** One step shows this many more records, or gives up after it has searched that many. */
+const STEP = 50;
+const SEARCHED_MAX = 20000;
+/** The list drops its first records beyond this number. */
+const KEPT_MAX = 500;
+const STARTS = { newest: 'Newest', oldest: 'Oldest', offset: 'Offset', time: 'Time' };
+
+/** Yields a partition's records from an `offset` or a `timestamp` on. */
+async function* forwards(read, position) {
+  for (let page = await read(position); page.length; page = await read({ offset: page.at(-1).offset + 1 })) yield* page;
+}
+
+/** Yields a partition's records before `end`, the newest first. */
+async function* backwards(read, start, end, pageSize) {
+  for (let span = pageSize; end > start; ) {
+    const [from, found] = [Math.max(start, end - span), []];
+    for await (const it of forwards(read, { offset: from })) {
+      if (it.offset < end) found.push(it);
+      if (it.offset >= end - 1) break;
+    }
+    yield* found.toReversed();
+    // Compaction and aborted transactions leave stretches without records.
+    [end, span] = [from, found.length ? pageSize : Math.min(span * 4, 4096)];
+  }
+}
+
+/** Merges the partitions by timestamp. Each keeps its own order. */
+async function* merged(sources, direction) {
+  const heads = await Promise.all(sources.map(async (source) => ({ source, record: (await source.next()).value })));
+  for (;;) {
+    const left = heads.filter((it) => it.record);
+    if (!left.length) return;
+    const first = left.reduce((a, b) => (direction * (b.record.timestamp - a.record.timestamp) < 0 ? b : a));
+    yield first.record;
+    first.record = (await first.source.next()).value;
+  }
+}
+
+function source(topic, partitions, form, signal) {
+  const pageSize = Math.max(8, Math.ceil((form.filter ? 1000 : STEP) / partitions.length));
+  const each = partitions.map(({ index, start, stable }) => {
+    const read = (position) =>
+      json(`${topicPath(topic)}/partitions/${index}/records`, { ...position, format: 'binary', timeout: 0, max_records: pageSize }, { signal });
+    if (form.from === 'newest') return backwards(read, Number(start), Number(stable), pageSize);
+    if (form.from === 'time') return forwards(read, { timestamp: Math.max(0, new Date(form.time).getTime()) });
+    const offset = Math.min(Math.max(Number(form.offset), Number(start)), Number(stable));
+    return forwards(read, form.from === 'offset' ? { offset } : {});
+  });
+  return merged(each, form.from === 'newest' ? -1 : 1);
+}
+
+export function recordsTab(topic, partitions) {
+  const form = { partition: '', from: 'newest', offset: '0', time: dateTime(Date.now() - 600000).slice(0, 19).replace(' ', 'T'), filter: '' };
+  let search = null;
+
+  async function step(it) {
+    if (it.isBusy) return;
+    it.isBusy = true;
+    try {
+      const limit = it.searched + SEARCHED_MAX;
+      for (let found = 0; found < STEP && it.searched < limit; it.searched++) {
+        const { value, done } = await it.source.next();
+        if ((it.isDone = done)) break;
+        const record = decodeRecord(value);
+        if (passes(record, it.filter)) {
+          it.records.push(record);
+          found++;
+        }
+        redraw();
+      }
+    } catch (error) {
+      Object.assign(it, { error, isDone: true });
+    }
+    Object.assign(it, { isBusy: false, records: it.records.slice(-KEPT_MAX) });
+    redraw();
+  }
+
+  function open() {
+    close();
+    const abort = new AbortController();
+    const all = chosen(partitions(), form.partition);
+    const readable = all.filter((it) => it.start != null && it.stable != null);
+    const skipped = all.filter((it) => !readable.includes(it)).map((it) => it.index);
+    const isHeld = readable.some((it) => Number(it.stable) < Number(it.end));
+    search = { id: performance.now(), abort, skipped, isHeld, filter: form.filter, records: [], searched: 0 };
+    search.source = source(topic, readable, { ...form }, abort.signal);
+    step(search);
+  }
+
+  const close = () => search?.abort.abort();
+
+  function results() {
+    const { records, searched, filter, error, isBusy, isDone } = search;
+    if (!records.length && error) return failure(error);
+    if (!records.length && isDone) return empty(filter ? `None of ${plural(searched, 'record')} matches the filter` : 'There are no records here');
+    const count = filter ? `${whole(records.length)} shown of ${plural(searched, 'record')} searched` : plural(records.length, 'record');
+    return [
+      h('div', { key: search.id }, recordList(records)),
+      error && notice('bad', error.message),
+      h('footer.pager', muted(isBusy ? 'Reading…' : count), !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more')),
+    ];
+  }
+
+  const view = (data) => h('section.card',
+    h('form.controls', { onsubmit: act(open) },
+      field('Partition', partitionBox(bind(form, 'partition'), data.partitions.length)),
+      field('From', h('select', bind(form, 'from'), Object.entries(STARTS).map(([value, text]) => h('option', { value }, text)))),
+      form.from === 'offset' && field('Offset', h('input.short', { type: 'number', min: 0, required: true, ...bind(form, 'offset') })),
+      form.from === 'time' && field('Local time', h('input', { type: 'datetime-local', step: 1, required: true, ...bind(form, 'time') })),
+      field('Filter', filterBox(form, 'Text in a key, value or header')),
+      h('button.primary', 'Read')),
+    search.skipped.length > 0 && notice('warn', `These partitions are left out, because no leader responds: ${ranges(search.skipped)}`),
+    search.isHeld && notice('plain', 'An open transaction hides the newest records. The console reads only committed ones.'),
+    results());
+  return { open, close, view };
+}
