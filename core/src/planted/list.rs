@@ -394,8 +394,8 @@ bugs! {
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
 
     // The producer of the HTTP API.
-    ProxyResendsWithNewSequence = 950, [Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
-    ProxyTellsFirstOffsets = 951, [Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";
-    ProxyMergesIdentities = 952, [Test("a_batch_has_one_identity")], "The HTTP API merges the records of two clients into one batch.";
-    ProxyKeepsEpochInDoubt = 953, [Test("a_batch_in_doubt_is_not_mistaken_for_the_next")], "The HTTP API reuses the sequence of a batch that may have been written.";
+    ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
+    ProxyTellsFirstOffsets = 951, [Scenario("scenarios/cluster/http-producer.sim"), Test("merged_requests_learn_their_own_offsets")], "Each request of a merged batch is told the batch's first offsets.";
+    ProxyMergesIdentities = 952, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_batch_has_one_identity")], "The HTTP API merges the records of two clients into one batch.";
+    ProxyKeepsEpochInDoubt = 953, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_batch_in_doubt_is_not_mistaken_for_the_next")], "The HTTP API reuses the sequence of a batch that may have been written.";
 }

@@ -146,6 +146,9 @@ impl World {
     /// Judges what a client has just added to the history.
     fn judge_step(&mut self) -> Verdict {
         self.history.judge_load(&mut self.findings)?;
+        if self.plan.workload.http.is_some() {
+            self.history.poll_proxy(&mut self.findings)?;
+        }
         for promise in std::mem::take(&mut self.history.promises) {
             let verdict = self
                 .promises

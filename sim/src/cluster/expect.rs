@@ -5,7 +5,7 @@ use std::fmt;
 use super::findings::Findings;
 
 /// The counts that a scenario can put a bound on.
-pub const COUNTS: [&str; 22] = [
+pub const COUNTS: [&str; 31] = [
     "acknowledged",
     "read-back",
     "deleted",
@@ -28,6 +28,15 @@ pub const COUNTS: [&str; 22] = [
     "copied",
     "request-held",
     "late-end-refused",
+    "http-acknowledged",
+    "http-failed",
+    "http-in-doubt",
+    "http-merged",
+    "http-concurrent",
+    "http-resent",
+    "http-late",
+    "http-repeated",
+    "http-restarted",
 ];
 
 pub const COMPARISONS: [&str; 3] = [">=", "<=", "="];

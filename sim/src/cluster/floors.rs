@@ -114,6 +114,19 @@ const TRANSACTION_FLOORS: &[(&str, u64)] = &[
 ];
 /// What few of those seeds have. It must happen once in 120 of them.
 const RARE_IN_TRANSACTIONS: [&str; 2] = ["late-end-refused", "void-grant"];
+/// The same for eight seeds with the HTTP API's producer.
+const HTTP_FLOORS: &[(&str, u64)] = &[
+    ("http-acknowledged", 1_500),
+    ("http-concurrent", 300),
+    ("http-failed", 150),
+    ("http-in-doubt", 300),
+    ("http-invalid-batch", 60),
+    ("http-late", 30),
+    ("http-merged", 250),
+    ("http-repeated", 40),
+    ("http-resent", 400),
+    ("http-restarted", 2),
+];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 4] = [
     DescribeClusterRequest::API.key,
@@ -142,6 +155,7 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     let of_security = security_floors().map(|(name, floor)| (name, floor * (seeds / 280)));
     let mut short = short_of(floors.chain(of_security), counters);
     short.extend(too_few_transactions(counters));
+    short.extend(too_few_http(counters));
     short
 }
 
@@ -152,6 +166,16 @@ pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 40)));
     let rare = RARE_IN_TRANSACTIONS.map(|name| (name, seeds / 120));
     short_of(floors.chain(rare), counters)
+}
+
+/// The same for the seeds with the HTTP API's producer.
+pub fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+    let seeds = counters.get("with-http").copied().unwrap_or(0);
+    let floors = HTTP_FLOORS.iter();
+    short_of(
+        floors.map(|(name, floor)| (*name, floor * (seeds / 8))),
+        counters,
+    )
 }
 
 fn short_of(

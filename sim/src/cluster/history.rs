@@ -1,5 +1,6 @@
 //! The black box: what clients have sent, and what they were told.
 
+mod http;
 mod retention;
 mod transactions;
 
@@ -16,6 +17,7 @@ use super::facts::{Contradicted, Fact};
 use super::findings::{require, Verdict, Violation};
 use super::groups::Group;
 use super::outcomes::{Outcomes, Written};
+use super::proxy::Proxy;
 use super::tenancy::Tenancy;
 use super::troubles::Troubles;
 use crate::check;
@@ -163,6 +165,7 @@ pub struct History {
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
     pub outcomes: Outcomes,
+    pub proxy: Proxy,
     pub tenancy: Tenancy,
     pub troubles: Troubles,
     /// What the clients of the numbered topics know, and what their own judges take for the brokers' troubles.

@@ -10,6 +10,7 @@
 //! - `clients/`, `history.rs`, `numbered.rs`, `groups.rs`, `ndjson.rs`: the black box; `troubles.rs`, `excuses.rs`: what explains an error
 //! - `tenancy.rs`, `secured.rs`, `security/`: users, ACLs and quotas, and their judge
 //! - `outcomes.rs`, `transactions/`: the black and the white box of transactions; `held.rs`: their late requests
+//! - `proxy.rs`: the HTTP API's producer, which `clients/http/` drives and `history/http.rs` judges
 //! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
@@ -48,6 +49,7 @@ mod phases;
 mod plan;
 pub mod planted;
 mod promises;
+mod proxy;
 mod rules;
 mod secured;
 mod security;

@@ -123,6 +123,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("topic-id", "A topic keeps its id."),
     ("two-leaders", "A leader epoch has one leader, and that leader never resumes it after a restart."),
     ("two-owners", "A partition has one owner in a group at a time."),
+    ("unanswered", "The HTTP API answers each request once, at its timeout at the latest."),
     ("unauthorized", "A request runs only if the ACLs of its broker, and of the controller, allow it."),
     ("uncommitted-offset", "A coordinator returns an offset only once its record is committed."),
     ("undeleted", "Records whose deletion was acknowledged do not come back."),
@@ -136,6 +137,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("watermark-back", "A replica's high watermark never goes back while its broker runs."),
     ("wiped-votes", "A node that has lost its directory does not vote until it is admitted again."),
     ("wire", "Each side can decode the other's bytes, and the API versions are right."),
+    ("wrong-identity", "The HTTP API sends each record under the identity of the client that has posted it."),
     ("wrong-time", "A record keeps its timestamp, and a lookup by time finds the first that fits."),
     ("wrongly-denied", "A broker refuses a request only for a right that its client lacks."),
 ];
@@ -169,9 +171,11 @@ mod tests {
             .concat();
         for file in [
             "history",
+            "history/http",
             "history/retention",
             "history/transactions",
             "outcomes",
+            "proxy",
             "numbered",
             "groups",
             "tenancy",

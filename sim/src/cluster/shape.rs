@@ -1,10 +1,13 @@
 //! The plan of a seed. Each seed has only some kinds of faults (swarm testing), and they come in bursts: what breaks a
 //! protocol is the second fault, while it deals with the first.
 
+mod http;
 mod transactions;
 
 use super::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::choices::Choices;
+#[cfg(test)]
+pub use http::http_seeds;
 pub use transactions::transaction_seeds;
 
 /// One seed in so many runs its shards as madsim's tasks.
@@ -122,6 +125,9 @@ impl Plan {
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
         if transactions::has_transactions(seed) {
             plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
+        }
+        if http::has_http(seed) {
+            plan.add_http(&mut Choices::new(seed, "cluster-http", 0));
         }
         plan
     }

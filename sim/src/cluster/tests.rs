@@ -10,11 +10,11 @@ use seedlog_net::records::{self, Record};
 use super::commits::Commits;
 use super::driver::run;
 use super::findings::{Findings, Violation};
-use super::floors::{too_few, too_few_transactions};
+use super::floors::{too_few, too_few_http, too_few_transactions};
 use super::history::{History, Phase, Promise};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
-use super::shape::transaction_seeds;
+use super::shape::{http_seeds, transaction_seeds};
 use super::workload::{PLAIN, TRIMMED};
 use super::world::{Options, World};
 use super::wounds::{Harm, Wound};
@@ -276,6 +276,19 @@ fn seeds_with_transactions_hold_and_are_not_vacuous() {
     }
     assert_eq!(counters["with-transactions"], 120);
     assert_eq!(too_few_transactions(&counters), [""; 0]);
+}
+
+#[test]
+fn seeds_with_http_hold_and_are_not_vacuous() {
+    assert!(!too_few_http(&BTreeMap::from([("with-http", 8)])).is_empty());
+    let mut counters = BTreeMap::new();
+    for seed in http_seeds().take(8) {
+        for (name, count) in holds(&Plan::of_seed(seed)).counters {
+            *counters.entry(name).or_default() += count;
+        }
+    }
+    assert_eq!(counters["with-http"], 8);
+    assert_eq!(too_few_http(&counters), [""; 0]);
 }
 
 #[test]

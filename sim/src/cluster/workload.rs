@@ -28,6 +28,40 @@ pub const TRANSACTION_GROUPS: [&str; 3] = ["writers", "copiers", "classic-copier
 /// The session timeout of the copiers, unless a scenario declares groups.
 pub const COPIER_SESSION_MS: u64 = 1_000;
 
+/// A key of a `with` line, its field, and the lowest and the highest value.
+pub type Setting<'a> = (&'static str, &'a mut u64, u64, u64);
+
+/// The line `with http`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HttpPlan {
+    /// Each has an identity of its own.
+    pub clients: u64,
+    /// The most requests that the producer has open at the brokers.
+    pub connections: u64,
+    /// The time after which a request's remaining records fail.
+    pub timeout_ms: u64,
+    /// The mean time between restarts of the producer; 0 for none.
+    pub restart_ms: u64,
+}
+
+impl HttpPlan {
+    pub const DEFAULT: HttpPlan = HttpPlan {
+        clients: 3,
+        connections: 8,
+        timeout_ms: 1_000,
+        restart_ms: 3_000,
+    };
+
+    pub fn settings(&mut self) -> [Setting<'_>; 4] {
+        [
+            ("clients", &mut self.clients, 1, 8),
+            ("connections", &mut self.connections, 1, 8),
+            ("timeout_ms", &mut self.timeout_ms, 400, 30_000),
+            ("restart_ms", &mut self.restart_ms, 0, 60_000),
+        ]
+    }
+}
+
 /// The line `with transactions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionsPlan {
@@ -51,8 +85,7 @@ impl TransactionsPlan {
         id_expiration_ms: 604_800_000,
     };
 
-    /// Each key of the line with its field and its range.
-    pub fn settings(&mut self) -> [(&'static str, &mut u64, u64, u64); 6] {
+    pub fn settings(&mut self) -> [Setting<'_>; 6] {
         let most = TransactionsPlan::DEFAULT;
         [
             ("writers", &mut self.writers, 1, 10),
@@ -113,6 +146,7 @@ pub struct Workload {
     pub consumers: u64,
     pub groups: Vec<GroupPlan>,
     pub transactions: Option<TransactionsPlan>,
+    pub http: Option<HttpPlan>,
 }
 
 impl Default for Workload {
@@ -123,6 +157,7 @@ impl Default for Workload {
             consumers: 2,
             groups: Vec::new(),
             transactions: None,
+            http: None,
         }
     }
 }

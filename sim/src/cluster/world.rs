@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::ids::{CallId, ConnId, NodeId};
+use seedlog_core::planted::Knobs;
 use seedlog_net::client;
 
 use super::clients::Client;
@@ -19,6 +20,7 @@ use super::monitor::Monitor;
 use super::node::Node;
 use super::plan::{Fault, Plan};
 use super::promises::Promises;
+use super::proxy::Proxy;
 use super::security::Judge;
 use super::timeline::Timeline;
 use super::transactions;
@@ -189,11 +191,23 @@ impl World {
             world.after(fault.at_ms * 1_000, Event::Fault(*fault));
         }
         world.after(0, Event::Look);
-        let has_transactions = plan.has_transactions().into();
+        world.add_features();
         world
-            .findings
-            .count_many("with-transactions", has_transactions);
-        world
+    }
+
+    /// Acts on the plan's `with` lines. The floors depend on their counts.
+    fn add_features(&mut self) {
+        if self.plan.has_transactions() {
+            self.findings.count("with-transactions");
+        }
+        if let Some(http) = self.plan.workload.http {
+            let knobs = Knobs {
+                number: self.options.bug,
+                ..Knobs::default()
+            };
+            self.history.proxy = Proxy::new(http.timeout_ms, knobs);
+            self.findings.count("with-http");
+        }
     }
 
     /// Takes these steps, and completes the findings.

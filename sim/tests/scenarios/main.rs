@@ -50,19 +50,20 @@ fn meets_its_expectations(plan: &cluster::Plan) {
 
 fn of_a_cluster(plan: &cluster::Plan, text: &str) {
     meets_its_expectations(plan);
-    let Some(bug) = text
-        .lines()
-        .find_map(|it| it.strip_prefix("# Fails with --bug "))
-    else {
-        return;
-    };
+    let lines = text.lines();
+    for bug in lines.filter_map(|it| it.strip_prefix("# Fails with --bug ")) {
+        shows_its_bug(plan, bug);
+    }
+}
+
+fn shows_its_bug(plan: &cluster::Plan, bug: &str) {
     let options = cluster::Options {
         bug: Bug::find(bug).expect("a planted bug").number(),
         ..Default::default()
     };
     let mut timings = (0..SEEDS_FOR_A_BUG).map(|nth| plan.with_seed(plan.seed + nth));
     let shown = timings.find(|it| cluster::run(it, options).violation.is_some());
-    let shown = shown.expect("no seed shows the bug");
+    let shown = shown.unwrap_or_else(|| panic!("no seed shows {bug}"));
     if shown != *plan {
         meets_its_expectations(&shown);
     }

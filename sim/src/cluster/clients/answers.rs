@@ -1,10 +1,11 @@
 //! The errors after which a client tries again, and what must have happened for a broker to return each.
 
+use seedlog_core::api::InitProducerIdResponse;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
 use super::scene::Scene;
-use crate::cluster::findings::{require, Verdict};
+use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::troubles::UNFIT_US;
 
 /// What a request depends on.
@@ -87,6 +88,16 @@ impl Scene<'_> {
             .get(&id)
             .is_some_and(|it| it.start_asked > 0);
         error == ErrorCode::NotEnoughReplicas && (is_trimmed || self.history.may_expire_producers())
+    }
+
+    /// Judges the response to an InitProducerId without a transactional id, and returns the id if it has one.
+    pub fn producer_id(&mut self, told: &InitProducerIdResponse) -> Result<Option<i64>, Violation> {
+        self.allows("InitProducerId", Subject::Controller, told.error, &[])?;
+        if told.error != ErrorCode::None {
+            return Ok(None);
+        }
+        self.history.producer_id(told.producer_id)?;
+        Ok(Some(told.producer_id))
     }
 
     /// The response has no error, one of the `refusals` that its request may get, or one that a trouble explains.

@@ -9,6 +9,7 @@ mod committer;
 mod consumer;
 mod creator;
 mod group_consumer;
+mod http;
 mod mixed;
 mod mover;
 mod operator;
@@ -31,6 +32,7 @@ use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::plan::Plan;
 use super::tenancy::{Peer, TENANTS};
+use super::workload::HttpPlan;
 use answers::Subject;
 pub use scene::Scene;
 use scene::{Call, LastCall, Route, Routes, Script};
@@ -132,7 +134,18 @@ impl Client {
             }
         }
         all.extend(Client::of_transactions(plan));
+        all.extend(plan.workload.http.into_iter().flat_map(Client::of_http));
         all
+    }
+
+    /// The clients that the line `with http` adds.
+    fn of_http(plan: HttpPlan) -> Vec<Client> {
+        let requests = Client::new("http clients".into(), http::Requests::new(plan), 1);
+        let connections = (0..plan.connections).map(|nth| {
+            let script = http::ProxyConnection::default();
+            Client::new(format!("http connection {nth}"), script, 1)
+        });
+        std::iter::once(requests).chain(connections).collect()
     }
 
     /// The clients that the line `with transactions` adds.

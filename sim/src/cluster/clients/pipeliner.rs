@@ -142,13 +142,11 @@ impl Script for Pipeliner {
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         match response {
-            Response::InitProducerId(told) if told.error == ErrorCode::None => {
-                scene.history.producer_id(told.producer_id)?;
-                self.id = Some(told.producer_id);
-                self.sequences.clear();
-            }
             Response::InitProducerId(told) => {
-                scene.allows("InitProducerId", Subject::Controller, told.error, &[])?
+                if let Some(id) = scene.producer_id(&told)? {
+                    self.id = Some(id);
+                    self.sequences.clear();
+                }
             }
             Response::Produce(told) => self.produced(&told.topics[0].partitions[0], scene)?,
             other => return Err(unasked(&other)),

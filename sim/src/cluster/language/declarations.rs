@@ -5,7 +5,8 @@ use crate::cluster::expect::{Expectation, COMPARISONS, COUNTS};
 use crate::cluster::plan::Plan;
 use crate::cluster::rules::RULES;
 use crate::cluster::workload::{
-    GroupPlan, TopicPlan, TransactionsPlan, RETENTION_BYTES, RETENTION_MS, TRANSACTION_GROUPS,
+    GroupPlan, HttpPlan, Setting, TopicPlan, TransactionsPlan, Workload, RETENTION_BYTES,
+    RETENTION_MS, TRANSACTION_GROUPS,
 };
 use crate::plan::line::{Line, TextError};
 
@@ -145,12 +146,23 @@ pub fn clients(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
     Ok(())
 }
 
-/// Reads the rest of the line `with transactions`.
-pub fn transactions(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
-    choice(line, "feature", &["transactions"])?;
-    let transactions = plan.workload.transactions.insert(TransactionsPlan::DEFAULT);
-    let mut settings = transactions.settings();
-    let mut pairs = Pairs::of(&settings.each_ref().map(|it| it.0));
+/// Reads the rest of a `with` line.
+pub fn feature(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
+    let Workload {
+        transactions, http, ..
+    } = &mut plan.workload;
+    match choice(line, "feature", &["transactions", "http"])? {
+        "transactions" if transactions.is_none() => {
+            let plan = transactions.insert(TransactionsPlan::DEFAULT);
+            settings(line, &mut plan.settings())
+        }
+        "http" if http.is_none() => settings(line, &mut http.insert(HttpPlan::DEFAULT).settings()),
+        name => Err(line.error(format!("with {name} is there twice"))),
+    }
+}
+
+fn settings(line: &mut Line, settings: &mut [Setting]) -> Result<(), TextError> {
+    let mut pairs = Pairs::of(&Vec::from_iter(settings.iter().map(|it| it.0)));
     while let Some((key, value)) = pairs.next(line)? {
         for (_, field, low, high) in settings.iter_mut().filter(|it| it.0 == key) {
             **field = line.parse(value, key, *low, *high)?;

@@ -91,7 +91,7 @@ fn read_header(text: &str) -> Result<Plan, TextError> {
     let (mut plan, mut seen) = (Plan::default(), BTreeSet::new());
     for (nth, mut line) in lines(text).enumerate() {
         let key = line.word("a key")?;
-        if !["sim", "at", "topic", "group", "expect"].contains(&key) && !seen.insert(key) {
+        if !["sim", "at", "topic", "group", "with", "expect"].contains(&key) && !seen.insert(key) {
             return Err(line.error(format!("{key} is there twice")));
         }
         match key {
@@ -106,7 +106,7 @@ fn read_header(text: &str) -> Result<Plan, TextError> {
             }
             "duration" => plan.chaos_ms = time::read(&mut line, DURATION_MAX_MS)?,
             "clients" => declarations::clients(&mut line, &mut plan)?,
-            "with" => declarations::transactions(&mut line, &mut plan)?,
+            "with" => declarations::feature(&mut line, &mut plan)?,
             "expect" => plan.expected.push(declarations::expectation(&mut line)?),
             _ => match plan.setting(key) {
                 Some((field, range)) => *field = line.number(key, *range.start(), *range.end())?,

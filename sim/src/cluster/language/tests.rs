@@ -5,7 +5,7 @@ use super::format_scenario;
 use super::read::read;
 use crate::cluster::expect::COUNTS;
 use crate::cluster::plan::{Cue, Kind, Plan};
-use crate::cluster::shape::transaction_seeds;
+use crate::cluster::shape::{http_seeds, transaction_seeds};
 
 const HEAD: &str = "sim 3\ntopic orders partitions=3\ngroup billing members=4\n";
 
@@ -45,6 +45,7 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
         ("clients producers=0", 9, "from 1 to 8"),
         ("with transaction", 6, "'transactions'?"),
         ("with transactions writers=0", 19, "from 1 to 10"),
+        ("with http clients=9", 11, "from 1 to 8"),
         ("at 1s hold-request n0", 7, "`with transactions`"),
         ("at 1s crash next-marker", 13, "`with transactions`"),
         ("members 2", 9, "standard topics"),
@@ -64,12 +65,14 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
 fn a_scenario_is_read_as_it_is_written() {
     let lines = "group late start=1.5s\nclients producers=3\nat 2s crash follower of orders/2 for 1s\n\
                  at 4s cut n1 controller for 1500ms value 3\nat 5s stop billing/3\nat 6s power-loss all\n\
-                 at 7s pause all for 1s\nexpect fails lost\nexpect consumed >= 1\n";
+                 at 7s pause all for 1s\nexpect fails lost\nexpect consumed >= 1\n\
+                 with http restart_ms=0\nwith transactions\n";
     let plan = read(&format!("{HEAD}{lines}")).expect("it is valid");
     assert_eq!((plan.faults.len(), plan.chaos_ms), (7, 10_000));
     assert_eq!(read(&plan.to_string()), Ok(plan));
     for plan in (0..200)
         .chain(transaction_seeds().take(50))
+        .chain(http_seeds().take(50))
         .map(Plan::of_seed)
     {
         let is_sim_3 = true;
@@ -98,6 +101,11 @@ fn a_line_that_would_not_do_what_it_says_is_refused_with_its_place() {
         ),
         ("broker 3", (1, 1), "did you mean 'brokers'?"),
         ("expect holds", (1, 1), "begin the file with `sim 3`"),
+        (
+            "sim 3\nwith http\nwith http",
+            (3, 6),
+            "with http is there twice",
+        ),
         ("brokers 9", (1, 9), "from 1 to 7"),
         ("brokers 3 5", (1, 11), "'5' is left over"),
         ("observers 3\ncontrollers 1", (1, 11), "fewer than the 3"),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{faults, read, time};
 use crate::cluster::plan::{Fault, Kind, Plan, Target, UNTIL_END};
-use crate::cluster::workload::{TransactionsPlan, Workload};
+use crate::cluster::workload::{HttpPlan, Setting, TransactionsPlan, Workload};
 use crate::plan::line::Line;
 
 /// Prints a plan in the form that it was read in. A seed's plan is a `.plan`, with every header key.
@@ -79,6 +79,14 @@ impl Plan {
     }
 }
 
+/// A `with` line, without the keys that have their defaults.
+fn feature(name: &str, settings: &[Setting], defaults: &[Setting]) -> String {
+    let settings = settings.iter().zip(defaults);
+    let set = settings.filter(|(it, default)| *it.1 != *default.1);
+    let pairs = String::from_iter(set.map(|(it, _)| format!(" {}={}", it.0, it.1)));
+    format!("with {name}{pairs}")
+}
+
 fn declarations(workload: &Workload) -> Vec<String> {
     let mut lines = Vec::new();
     for topic in &workload.topics {
@@ -101,10 +109,15 @@ fn declarations(workload: &Workload) -> Vec<String> {
     }
     if let Some(mut transactions) = workload.transactions {
         let mut defaults = TransactionsPlan::DEFAULT;
-        let settings = transactions.settings().into_iter().zip(defaults.settings());
-        let set = settings.filter(|(it, default)| it.1 != default.1);
-        let pairs = String::from_iter(set.map(|(it, _)| format!(" {}={}", it.0, it.1)));
-        lines.push(format!("with transactions{pairs}"));
+        lines.push(feature(
+            "transactions",
+            &transactions.settings(),
+            &defaults.settings(),
+        ));
+    }
+    if let Some(mut http) = workload.http {
+        let mut defaults = HttpPlan::DEFAULT;
+        lines.push(feature("http", &http.settings(), &defaults.settings()));
     }
     for group in &workload.groups {
         let (name, topic, members) = (&group.name, &group.topic, group.members);

@@ -1,0 +1,135 @@
+//! Carries the requests of the HTTP API's producer to the brokers, each on a new connection.
+
+use seedlog_core::api::{PartitionProduced, Response};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::clients::answers::Subject;
+use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::{records_of, Phase};
+use crate::cluster::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
+
+/// Without work it looks again within this time.
+const POLL_US: u64 = 30_000;
+/// In the chaos, the network delays one Produce in so many, by up to [`DELAY_US`].
+const DELAYED_ONE_IN: u64 = 25;
+const DELAY_US: u64 = 1_200_000;
+/// The producer gives a delayed Produce up after this time.
+const PATIENCE_US: u64 = 200_000;
+
+#[derive(Clone, Default)]
+pub struct ProxyConnection {
+    call: Option<ProxyCall>,
+    /// The call is sent at `wakes_us`.
+    is_delayed: bool,
+    wakes_us: u64,
+}
+
+impl ProxyConnection {
+    fn end_call(&mut self, response: Result<Response, ErrorCode>, scene: &mut Scene) {
+        if let Some(call) = self.call.take() {
+            let now_us = scene.findings.now_us;
+            scene.history.proxy.end_call(now_us, call.number, response);
+        }
+        self.wakes_us = scene.findings.now_us;
+    }
+
+    /// Takes the producer's next request, if it has one.
+    fn begin_call(&mut self, scene: &mut Scene) {
+        let now_us = scene.findings.now_us;
+        let is_delayed =
+            scene.history.phase == Phase::Chaos && scene.draw.chance(1, DELAYED_ONE_IN);
+        let until_us = match is_delayed {
+            true => now_us + PATIENCE_US,
+            false => u64::MAX,
+        };
+        self.call = scene.history.proxy.begin_call(now_us, until_us);
+        let route = self.call.as_ref().and_then(|it| it.route);
+        self.is_delayed = is_delayed && route.is_some();
+        let wait_us = if self.is_delayed { DELAY_US } else { POLL_US };
+        self.wakes_us = now_us + scene.draw.between(1_000, wait_us);
+        if route.is_some_and(|it| scene.history.proxy.in_flight(it.0) > 1) {
+            scene.findings.count("http-concurrent");
+        }
+    }
+}
+
+/// The leader has taken the batch of this call, or has a reason not to.
+fn judge_response(
+    call: &ProxyCall,
+    id: PartitionId,
+    told: &PartitionProduced,
+    scene: &mut Scene,
+) -> Verdict {
+    use ErrorCode::*;
+    let is_given_up = !scene.history.proxy.awaits(call.number);
+    let is_explained = match told.error {
+        // The producer has gone on, perhaps in a higher epoch.
+        InvalidProducerEpoch => is_given_up,
+        // Neither a former leader nor one that began anew knows all batches.
+        OutOfOrderSequenceNumber => {
+            is_given_up || !scene.has_led(id) || scene.history.log(id).restarted_at > 0
+        }
+        // A batch may take an eighth of a journal, less the journal's own overhead.
+        MessageTooLarge => batch_of(&call.request).len() as u64 > scene.plan.journal_kib * 64,
+        InvalidTimestamp => {
+            scene.findings.count("http-invalid-batch");
+            let (records, _) = records_of(&[batch_of(&call.request)])?;
+            records.iter().any(|it| it.timestamp == INVALID_TIMESTAMP)
+        }
+        error => scene.has_forgotten_producer(id, error),
+    };
+    match is_explained {
+        true => Ok(()),
+        false => scene.allows("Produce", Subject::Partition(id), told.error, &[]),
+    }
+}
+
+impl Script for ProxyConnection {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        if !std::mem::take(&mut self.is_delayed) {
+            self.begin_call(scene);
+        } else if scene.history.phase != Phase::Chaos {
+            // No request of the chaos may arrive after the last read.
+            self.end_call(Err(ErrorCode::RequestTimedOut), scene);
+        }
+        let call = self.call.as_ref().filter(|_| !self.is_delayed)?;
+        if !scene.history.proxy.awaits(call.number) {
+            scene.findings.count("http-late");
+        }
+        let node = call.route.map_or_else(|| scene.any_node(), |it| it.1);
+        Some((node, call.request.clone()))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let call = self.call.as_ref();
+        match (&response, call.zip(call.and_then(|it| it.route))) {
+            (Response::Produce(told), Some((call, (id, _)))) => {
+                judge_response(call, id, &told.topics[0].partitions[0], scene)?
+            }
+            (Response::InitProducerId(told), None) => {
+                scene.producer_id(told)?;
+            }
+            _ => return Err(unasked(&response)),
+        }
+        self.end_call(Ok(response), scene);
+        Ok(true)
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        let error = match scene.call.conn {
+            Some(_) => ErrorCode::RequestTimedOut,
+            None => ErrorCode::LeaderNotAvailable,
+        };
+        self.end_call(Err(error), scene);
+    }
+
+    fn takes_new_connection(&mut self) -> bool {
+        true
+    }
+
+    fn wakes_us(&self) -> Option<u64> {
+        Some(self.wakes_us)
+    }
+}

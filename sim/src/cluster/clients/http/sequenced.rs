@@ -1,0 +1,64 @@
+//! An HTTP client that chooses its own producer id and sequence, so that it may repeat a request.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::clients::scene::Scene;
+use crate::cluster::proxy::HttpRequest;
+
+#[derive(Clone)]
+pub struct Sequenced {
+    producer_id: i64,
+    /// The epoch and the next sequence of each partition.
+    next: BTreeMap<PartitionId, (i16, i32)>,
+    last: Option<HttpRequest>,
+    repeats_left: u64,
+}
+
+impl Sequenced {
+    pub fn new(producer_id: i64) -> Sequenced {
+        Sequenced {
+            producer_id,
+            next: BTreeMap::new(),
+            last: None,
+            repeats_left: 0,
+        }
+    }
+
+    /// Its next request, if it has one now. `new_request` makes one for a single partition.
+    ///
+    /// It repeats a request at any time: while the first copy waits, after its answer, or after a restart of the proxy.
+    pub fn next_request(
+        &mut self,
+        scene: &mut Scene,
+        new_request: impl FnOnce(&mut Scene) -> HttpRequest,
+    ) -> Option<HttpRequest> {
+        if self.repeats_left > 0 {
+            self.repeats_left -= 1;
+            return self.last.clone();
+        }
+        let proxy = &scene.history.proxy;
+        if proxy.waiting.values().any(|it| it.1.producer.is_some()) {
+            return None;
+        }
+        if let Some(last) = self.last.take() {
+            let id = last.records[0].0;
+            let next = self.next.entry(id).or_default();
+            // After a failure, the old sequence may or may not be used up.
+            *next = match proxy.last_sequenced == last.producer.map(|it| (id, it)) {
+                true => (next.0, next.1 + last.records.len() as i32),
+                false => (next.0 + 1, 0),
+            };
+        }
+        let request = new_request(scene);
+        let (epoch, sequence) = *self.next.entry(request.records[0].0).or_default();
+        self.repeats_left = scene.draw.below(3);
+        self.last = Some(HttpRequest {
+            producer: Some((self.producer_id, epoch, sequence)),
+            is_repeated: self.repeats_left > 0,
+            ..request
+        });
+        self.last.clone()
+    }
+}
