@@ -159,7 +159,7 @@ impl Producer {
             None if self.requests.next_deadline().is_some() => {
                 self.ids.due = Some(now.plus_millis(ID_BACKOFF_MS))
             }
-            // If all requests have timed out, this drops their queues. A client's next request then asks for an id again.
+            // If all requests have timed out, this drops their queues, so that idle partitions can be forgotten.
             _ => self.changed.append(&mut self.without_id),
         }
     }
