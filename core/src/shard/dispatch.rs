@@ -262,7 +262,7 @@ impl Shard {
                 } else if Some(id.topic) == self.transactions_topic {
                     self.transactions.follow(turn, id, self.storage.replica(id));
                 }
-                self.marker_writer.follow(id, watermark);
+                self.marker_writer.follow(turn, id, watermark);
                 self.requests.visible(turn, id, watermark, moved)
             }
             Released::Start {
@@ -279,7 +279,7 @@ impl Shard {
             Released::Gone(id) => {
                 self.groups.follow(turn, id, None);
                 self.transactions.follow(turn, id, None);
-                self.marker_writer.follow(id, Watermark::NONE);
+                self.marker_writer.follow(turn, id, Watermark::NONE);
                 self.requests.gone(turn, id)
             }
         }

@@ -6,7 +6,7 @@ use super::{turn, Shard};
 use crate::api::Request;
 use crate::batch::{parse_header, BatchHeader, Marker};
 use crate::contract::peer::{Address, PartitionMarker};
-use crate::contract::{Effects, PartitionRequest, ShardEvent, TransactionEvent, TransactionRef};
+use crate::contract::{Effects, PartitionRequest, TransactionEvent, TransactionRef};
 use crate::error_code::ErrorCode;
 use crate::group::Command;
 use crate::ids::{Caller, PartId, PartitionId, ProducerIdAndEpoch};
@@ -157,11 +157,12 @@ impl Shard {
                 .granted(replica, producer_id)
                 .map_or(-1, |it| it.epoch),
         };
-        let is_aborted = self.append_marker(now, id, marker, out).is_ok();
+        let Ok(until) = self.append_marker(now, id, marker, out) else {
+            return false;
+        };
         let event = TransactionEvent::HangingAborted { dir, producer_id };
-        out.notes
-            .extend(is_aborted.then_some(ShardEvent::Transaction(event)));
-        is_aborted
+        self.marker_writer.report_on_commit(id, until, event);
+        true
     }
 
     /// Takes a coordinator's marker. If it cannot be appended now, the coordinator sends it again.

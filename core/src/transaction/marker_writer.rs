@@ -13,11 +13,18 @@ use crate::ids::PartitionId;
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
 use crate::turn::Turn;
 
+/// What follows once a marker is committed.
+#[derive(Clone, Debug)]
+enum OnCommit {
+    Confirm(Address, PartitionMarker),
+    Report(TransactionEvent),
+}
+
 /// The markers of a shard's partitions that are not confirmed yet.
 #[derive(Clone, Debug, Default)]
 pub struct MarkerWriter {
     uncommitted: BTreeSet<(PartitionId, CoordinatorPosition)>,
-    waiters: Waiters<(Address, PartitionMarker)>,
+    waiters: Waiters<OnCommit>,
     confirmations: BTreeMap<Address, Vec<PartitionMarker>>,
 }
 
@@ -66,15 +73,28 @@ impl MarkerWriter {
     /// Confirms the marker once its partition is committed so far.
     pub fn appended(&mut self, from: Address, marker: PartitionMarker, until: Watermark) {
         self.uncommitted.insert((marker.id, marker.position));
-        self.waiters.park(marker.id, until, (from, marker));
+        self.waiters
+            .park(marker.id, until, OnCommit::Confirm(from, marker));
+    }
+
+    /// Reports the abort of a hanging transaction once it is committed. A leader that has been replaced may have missed
+    /// the real marker, and commits nothing.
+    pub fn report_on_commit(&mut self, id: PartitionId, until: Watermark, event: TransactionEvent) {
+        self.waiters.park(id, until, OnCommit::Report(event));
     }
 
     /// The partition's high watermark has moved, or its leadership has ended.
-    pub fn follow(&mut self, id: PartitionId, now: Watermark) {
-        while let Some(((to, marker), outcome)) = self.waiters.release(id, now) {
-            self.uncommitted.remove(&(id, marker.position));
-            if outcome == Outcome::Definite {
-                self.confirmations.entry(to).or_default().push(marker);
+    pub fn follow(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark) {
+        while let Some((waiter, outcome)) = self.waiters.release(id, now) {
+            if let OnCommit::Confirm(_, marker) = &waiter {
+                self.uncommitted.remove(&(id, marker.position));
+            }
+            match waiter {
+                _ if outcome != Outcome::Definite => {}
+                OnCommit::Confirm(to, marker) => {
+                    self.confirmations.entry(to).or_default().push(marker)
+                }
+                OnCommit::Report(event) => turn.out.notes.push(ShardEvent::Transaction(event)),
             }
         }
     }
