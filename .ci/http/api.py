@@ -1,0 +1,81 @@
+"""A small client of the HTTP API, and a single broker that serves it."""
+import json
+import signal
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import wire
+from broker import Broker, free_port
+
+TOPIC = "clicks"
+PARTITIONS = range(3)
+PATIENCE_SECONDS = 120
+JSON = {"Content-Type": "application/json"}
+# What a request raises when its broker dies or does not answer in time.
+BROKEN = (OSError, HTTPException)
+
+
+class Answer(NamedTuple):
+    status: int
+    text: str
+
+    @property
+    def json(self) -> Any:
+        return json.loads(self.text)
+
+
+def call(address: str, method: str, path: str, body: object = None, headers: Mapping[str, str] = JSON,
+         timeout: float = PATIENCE_SECONDS) -> Answer:
+    """One request on its own connection. A dict is sent as JSON, and a list of bytes in chunks."""
+    with closing(HTTPConnection(address, timeout=timeout)) as connection:
+        payload: Any = json.dumps(body).encode() if isinstance(body, dict) else body
+        connection.request(method, path, payload, headers)
+        response = connection.getresponse()
+        return Answer(response.status, response.read().decode())
+
+
+def succeed(address: str, method: str, path: str, body: object = None) -> Any:
+    answer = call(address, method, path, body)
+    assert answer.status < 300, f"{method} {path}: {answer}"
+    return answer.json if answer.text else None
+
+
+def events(response: HTTPResponse) -> Iterator[dict[str, str]]:
+    """The fields of each server-sent event that has arrived whole."""
+    fields: dict[str, str] = {}
+    for line in response:
+        if line == b"\n":
+            yield fields
+            fields = {}
+        else:
+            name, _, value = line.decode().rstrip("\n").partition(": ")
+            fields[name] = value
+
+
+class Served(NamedTuple):
+    address: str
+    pid: int
+    folder: Path
+
+
+@contextmanager
+def single_broker(binary: str) -> Iterator[Served]:
+    """A fresh broker that has the topic. It must still run at the end."""
+    with tempfile.TemporaryDirectory() as folder:
+        port = free_port()
+        broker = Broker(binary, f"{folder}/broker", options=["--http-port", str(port)])
+        try:
+            with closing(wire.Client(broker.port)) as client:
+                assert wire.topic_error(client.call(wire.create(TOPIC, len(PARTITIONS)))) == 0
+            yield Served(f"127.0.0.1:{port}", broker.process.pid, Path(folder))
+            broker.stop(signal.SIGKILL)
+        except BaseException:
+            print(f"The end of the broker's log:\n{Path(broker.path('err')).read_text()[-1500:]}")
+            raise
+        finally:
+            broker.process.kill()
+            broker.process.wait()

@@ -1,0 +1,117 @@
+"""Points most of schemathesis's requests at things that exist, so that they reach the handlers."""
+import os
+import re
+import zlib
+from collections import deque
+from itertools import count
+from typing import Any
+
+import schemathesis
+from api import PARTITIONS, TOPIC, call, succeed
+from schemathesis import Case, HookContext, Response
+from schemathesis.core.failures import AcceptedNegativeData, Failure
+from schemathesis.openapi.checks import RejectedPositiveData
+
+ADDRESS = os.environ["HTTP_ADDRESS"]
+CLUSTER = succeed(ADDRESS, "GET", "/v3/clusters")["data"][0]["cluster_id"]
+# The refusals for rules that the document states in words, because JSON Schema cannot express them.
+RULES_IN_WORDS = re.compile("|".join([
+    "give offset or timestamp, not both",
+    r"offset \d+ is outside",
+    "a record names another partition than the path",
+    "Seedlog-Producer and Seedlog-Sequence must both be",
+    "each needs an id of its own",
+    "a name must have 1 to 249 bytes",
+]))
+numbers = count()
+# The paths of the instances that may still exist.
+instances: deque[str] = deque()
+
+
+def mostly(value: object) -> bool:
+    """True for seven of eight values. The others test what happens if a thing does not exist."""
+    return zlib.crc32(ascii(value).encode()) % 8 != 0
+
+
+def existing(value: Any, name: str = "") -> Any:
+    """Replaces valid topics and partitions with ones that exist. An invalid value stays."""
+    if isinstance(value, dict):
+        return {key: existing(it, key) for key, it in value.items()}
+    if isinstance(value, list):
+        return [existing(it, name) for it in value]
+    if name in ("partition", "partition_id", "offset") and isinstance(value, float) and value.is_integer():
+        # JSON Schema counts 1.0 as an integer. The API does not, which the document can say only in words.
+        value = int(value)
+    if name in ("topic", "topics") and isinstance(value, str) and 0 < len(value) < 250 and mostly(value):
+        return TOPIC
+    if name in ("partition", "partition_id") and type(value) is int and 0 <= value < 2**31 and mostly(value):
+        return value % len(PARTITIONS)
+    return value
+
+
+def remember(path: str) -> None:
+    """Ends old instances, because a broker with 1,000 of them rightly answers 503."""
+    instances.append(path)
+    if len(instances) > 50:
+        assert call(ADDRESS, "DELETE", instances.popleft()).status < 500
+
+
+def new_instance(operation: str) -> dict[str, str]:
+    """An instance in a state that allows the operation."""
+    number = next(numbers)
+    group, path = f"group-{number}", f"/consumers/group-{number}/instances/it"
+    options = {"name": "it", "format": ("json", "binary")[number % 2], "auto.offset.reset": "earliest"}
+    succeed(ADDRESS, "POST", f"/consumers/{group}", options)
+    remember(path)
+    if operation in ("getSubscription", "unsubscribe"):
+        succeed(ADDRESS, "POST", f"{path}/subscription", {"topics": [TOPIC]})
+    elif operation != "subscribe":
+        partitions = [{"topic": TOPIC, "partition": it} for it in PARTITIONS]
+        succeed(ADDRESS, "POST", f"{path}/assignments", {"partitions": partitions})
+    return {"group": group, "instance": "it"}
+
+
+def operation_id(case: Case) -> str:
+    return str(case.operation.definition.raw["operationId"])
+
+
+def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> None:
+    operation, path = operation_id(case), dict(case.path_parameters)
+    if "cluster" in path and mostly(path):
+        path["cluster"] = CLUSTER
+    if re.fullmatch(r"[A-Za-z0-9._-]{1,249}", str(path.get("topic", ""))):
+        # A tail of another topic would wait for ever.
+        path["topic"] = TOPIC if mostly(path) else "absent" if operation == "tail" else path["topic"]
+    if "partition" in path:
+        path["partition"] = existing(path["partition"], "partition")
+    # A sequence of the stateful phase uses the instances that it has created itself.
+    is_stateful = case.meta is not None and case.meta.phase.name == "stateful"
+    if re.fullmatch(r".{1,249}", str(path.get("instance", ""))) and not is_stateful and mostly(path):
+        path |= new_instance(operation)
+    case.path_parameters = path
+    if isinstance(case.body, dict):
+        case.body = existing(case.body)
+    wait = str(case.query.get("timeout", 1000))
+    if operation in ("poll", "readPartition") and re.fullmatch("[0-9]+", wait) and 10 < int(wait) < 2**63:
+        case.query["timeout"] = 10
+
+
+def after_call(context: HookContext, case: Case, response: Response) -> None:
+    with open(os.environ["STATUS_LOG"], "a") as log:
+        print(operation_id(case), response.status_code, file=log)
+    if operation_id(case) == "createInstance" and response.status_code == 200:
+        remember(response.json()["base_uri"].removeprefix(f"http://{ADDRESS}"))
+
+
+def filter_failure(context: HookContext, failure: Failure, case: Case, response: Response) -> bool:
+    """Returns whether a failure counts."""
+    if isinstance(failure, RejectedPositiveData) and response.status_code == 422:
+        return not RULES_IN_WORDS.search(response.json()["message"])
+    if isinstance(failure, AcceptedNegativeData) and response.status_code == 207:
+        # A batch refuses an invalid entry in its list of failures, and not by its status.
+        return not response.json()["failures"]
+    return True
+
+
+for hook in (before_call, after_call, filter_failure):
+    schemathesis.hook(hook)
