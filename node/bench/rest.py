@@ -1,0 +1,88 @@
+"""Compares the records a second that one broker acknowledges over HTTP and over the Kafka port.
+
+rest.py BROKER [--runs N] [--seconds S]      needs a C compiler and the package crc32c
+
+Both get the same JSON values of 100 bytes for one partition, with acks=all, from 64 connections with one request in
+flight each. Every measurement has a fresh broker, and the order alternates. Nothing is asserted.
+"""
+
+import argparse
+import json
+import os
+import statistics
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from overhead import cpu_seconds
+
+HERE = Path(__file__).resolve().parent
+sys.path += [str(HERE / "../../.ci" / it) for it in ("clients", "power")]
+import wire  # noqa: E402
+from broker import Broker, free_port  # noqa: E402
+
+CONNECTIONS, TOPIC, BATCHES = 64, "clicks", (100, 1)
+VALUE = json.dumps({"user": 4711, "page": "/products/42", "note": "x" * 55}, separators=(",", ":")).encode()
+assert len(VALUE) == 100
+
+
+def http_request(records: int) -> bytes:
+    body = b'{"records":[%s]}' % b",".join([b'{"value":%s}' % VALUE] * records)
+    head = f"POST /topics/{TOPIC} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/vnd.kafka.json.v2+json\r\n"
+    return f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body
+
+
+def kafka_request(records: int) -> bytes:
+    key, version, body = wire.produce(TOPIC, [VALUE] * records, [0])
+    frame: bytes = struct.pack(">hhi", key, version, 0) + wire.text("bench") + body
+    return struct.pack(">i", len(frame)) + frame
+
+
+REQUESTS = {"kafka": kafka_request, "http": http_request}
+
+
+def measure(binary: str, tool: str, protocol: str, records: int, seconds: float) -> tuple[float, float]:
+    """Records a second, and the cores that the broker has used."""
+    with tempfile.TemporaryDirectory() as folder:
+        http_port, request = free_port(), Path(folder, "request")
+        request.write_bytes(REQUESTS[protocol](records))
+        broker = Broker(binary, f"{folder}/broker", options=["--http-port", str(http_port)])
+        try:
+            assert wire.topic_error(wire.Client(broker.port).call(wire.create(TOPIC, 1))) == 0
+            port, before = http_port if protocol == "http" else broker.port, cpu_seconds(broker.process.pid)
+            began = time.monotonic()
+            rate = subprocess.check_output([tool, *map(str, (protocol, port, request, records, CONNECTIONS, seconds))])
+            return float(rate), (cpu_seconds(broker.process.pid) - before) / (time.monotonic() - began)
+        finally:
+            broker.process.kill()
+            broker.process.wait()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("binary", type=os.path.abspath)
+    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=5)
+    args = parser.parse_args()
+    rates: dict[tuple[int, str], list[float]] = {}
+    with tempfile.TemporaryDirectory() as folder:
+        tool = os.path.join(folder, "replay")
+        subprocess.run(["cc", "-O2", HERE / "replay.c", "-o", tool], check=True)
+        for run in range(args.runs):
+            for records in BATCHES:
+                for protocol in list(REQUESTS)[::-1 if run % 2 else 1]:
+                    rate, cores = measure(args.binary, tool, protocol, records, args.seconds)
+                    rates.setdefault((records, protocol), []).append(rate)
+                    print(f"run {run + 1}, {protocol}, {records} a request: {rate:,.0f} records/s, "
+                          f"broker at {cores:.2f} cores", flush=True)
+    print("medians")
+    for records in BATCHES:
+        kafka, http = (statistics.median(rates[records, it]) for it in REQUESTS)
+        print(f"{records} a request: {http:,.0f} records/s over HTTP, {kafka:,.0f} over Kafka, x{http / kafka:.2f}")
+
+
+if __name__ == "__main__":
+    main()
