@@ -22,6 +22,8 @@ RULES_IN_WORDS = re.compile("|".join([
     "Seedlog-Producer and Seedlog-Sequence must both be",
     "each needs an id of its own",
     "a name must have 1 to 249 bytes",
+    "INVALID_TIMESTAMP",
+    "INVALID_REGULAR_EXPRESSION",
 ]))
 numbers = count()
 # The paths of the instances that may still exist.
