@@ -36,10 +36,9 @@ class Shop(NamedTuple):
     issuer: Any
     clients: ExitStack
 
-    def member(self, group: str, name: str, topic: str) -> Any:
-        settings = client(self.cluster.addresses, group_id=group, client_id=name, auto_offset_reset="earliest")
-        timers = {"auto.commit.interval.ms": 500, "heartbeat.interval.ms": 500}
-        consumer = Consumer(settings | timers)
+    def member(self, group: str, name: str, topic: str, protocol: str = "classic") -> Any:
+        consumer = Consumer(client(self.cluster.addresses, group_id=group, client_id=name, group_protocol=protocol,
+                                   auto_offset_reset="earliest", auto_commit_interval_ms=500))
         consumer.subscribe([topic])
         return consumer
 
@@ -58,6 +57,7 @@ def create_topics(brokers: Any) -> None:
         brokers.create(topic, partitions)
     brokers.seedlog("topic", "create", "ledger", "--partitions=1", "--replication-factor=3",
                     "--config", "min.insync.replicas=3")
+    brokers.seedlog("topic", "create", "scratch", "--partitions=3", "--replication-factor=1")
     producer = Producer(client(brokers.addresses))
     for nth in range(ARCHIVED):
         producer.produce("archive", f"entry {nth}.", partition=nth % 2, timestamp=1_700_000_000_000 + nth * 1000)
@@ -82,7 +82,7 @@ def create_users(brokers: Any, folder: Path, sasl_address: str) -> None:
 def start_traffic(running: Shop) -> None:
     """Writes to `clicks` and `orders`. The group `billing` reads `orders`, more slowly than it grows."""
     producer = Producer(client(running.cluster.addresses, linger_ms=50))
-    members = [running.member("billing", f"billing-{it}", "orders") for it in "ab"]
+    members = [running.member("billing", f"billing-{it}", "orders", "consumer") for it in "ab"]
 
     def step() -> None:
         for _ in range(random.randint(3, 6)):

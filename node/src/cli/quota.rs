@@ -226,15 +226,3 @@ fn print_quotas(entries: &[QuotaEntry], output: Output) -> Result<(), CommandErr
     });
     print_rows(output, ["ENTITY", "QUOTA", "VALUE"], rows)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::number;
-
-    #[test]
-    fn any_double_is_printed() {
-        for (value, text) in [(1e7, "10000000"), (12.5, "12.5"), (0.0, "0.0")] {
-            assert_eq!(quota_number(f64::to_bits(value)).to_string(), text);
-        }
-    }
-}

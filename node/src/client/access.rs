@@ -292,3 +292,15 @@ pub fn entity_json(entity: &[QuotaEntity]) -> Value {
 pub fn quota_number(bits: u64) -> Value {
     quota_rate(bits).map_or_else(|| f64::from_bits(bits).into(), Value::from)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::quota_number;
+
+    #[test]
+    fn any_double_is_printed() {
+        for (value, text) in [(1e7, "10000000"), (12.5, "12.5"), (0.0, "0.0")] {
+            assert_eq!(quota_number(f64::to_bits(value)).to_string(), text);
+        }
+    }
+}

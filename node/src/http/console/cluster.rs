@@ -5,7 +5,6 @@ use serde_json::{json, Value};
 
 use super::survey::{ask, join_all, offset_json, Survey};
 use crate::client::cluster::{address_of, only_quorum, BrokerProblems};
-use crate::client::error::{ClientError, ClientErrorKind};
 use crate::http::error::ApiError;
 
 async fn problems(
@@ -38,10 +37,7 @@ async fn broker(survey: &Survey<'_>, broker: &DescribedBroker) -> Value {
 
 async fn quorum(survey: &Survey<'_>) -> Result<Value, ApiError> {
     let request = Request::DescribeQuorum(DescribeQuorumRequest::of_metadata());
-    // This broker holds the request while it has no controller.
-    let response = survey.ask(survey.node(), request).await;
-    let response = response.or(Err(ClientError::from(ClientErrorKind::NoController)))?;
-    let quorum = only_quorum(response, "the quorum")?;
+    let quorum = only_quorum(survey.ask_controller(request).await?, "the quorum")?;
     // The controller's own entry tells the time by its clock.
     let now = quorum.voters.iter().map(|it| it.last_fetch_timestamp).max();
     let replica = |it: &QuorumReplica| {

@@ -166,11 +166,20 @@ pub async fn list(survey: &Survey<'_>, filter: &str) -> Result<Value, ApiError> 
 }
 
 pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
-    let coordinator = survey.client.coordinator(id).await?;
+    // The lookup of a coordinator would create its topic. Without that topic, any broker says whether the id is denied.
+    let offsets_topic = survey.client.brokers.leaders(OFFSETS_TOPIC).await;
+    let has_groups = !matches!(offsets_topic, Err(ErrorCode::UnknownTopicOrPartition));
+    let coordinator = match has_groups {
+        true => survey.client.coordinator(id).await?,
+        false => survey.node(),
+    };
     let groups = describe(survey, coordinator, vec![id.into()], true).await?;
     let Some(group) = groups.first() else {
-        let absent = || ApiError::new(404, format!("group {id} does not exist"));
-        return Err(survey.error_of("groups").unwrap_or_else(absent));
+        let error = survey.error_of("groups");
+        let error = error.filter(|it| has_groups || it.code == ApiError::FORBIDDEN);
+        return Err(
+            error.unwrap_or_else(|| ApiError::new(404, format!("group {id} does not exist")))
+        );
     };
     let ends = ends(survey, &groups, survey.partitions(None).await?).await;
     let members = &group.described.members;

@@ -15,9 +15,9 @@ use crate::http::error::{check, ApiError};
 
 const TOPICS_PER_PAGE: usize = 12;
 /// The map folds a topic with more partitions. It shows the worst ones.
-const PARTITIONS_SHOWN: usize = 48;
+const PARTITIONS_SHOWN: usize = 50;
 /// The most partitions that are named for one kind of trouble.
-const EXAMPLES_MAX: usize = 6;
+const EXAMPLES_MAX: usize = 4;
 
 /// A partition, and what is wrong with it.
 struct Row<'a> {
@@ -61,6 +61,7 @@ async fn config(survey: &Survey<'_>, all: &Partitions, name: &str) -> BTreeMap<S
 
 async fn disk_faults(survey: &Survey<'_>, all: &Partitions) -> DiskFaults {
     let of_broker = async |(node, keys): (NodeId, Vec<&TopicPartition>)| {
+        survey.check_describes_cluster().await?;
         let mut responses = Vec::new();
         for some in keys.chunks(PARTITIONS_PER_REQUEST) {
             let request = cluster::status_request(some.iter().copied());
@@ -93,8 +94,13 @@ pub async fn troubles(
             timeout_ms: TIMEOUT_MS,
             topics: None,
         };
-        let response = ask!(survey, ListPartitionReassignments, request);
-        Ok(cluster::targets_in(&response)?)
+        let response = survey
+            .ask_controller(Request::ListPartitionReassignments(request))
+            .await?;
+        Ok(cluster::targets_in(&response!(
+            ListPartitionReassignments,
+            response
+        ))?)
     };
     let min_isrs = config(survey, all, "min.insync.replicas");
     let (targets, min_isrs, faults) = tokio::join!(targets, min_isrs, disk_faults(survey, all));
@@ -165,7 +171,9 @@ pub async fn page(survey: &Survey<'_>, filter: &str, page: usize) -> Result<Valu
     }));
     let mut summaries = Vec::from_iter(KINDS.iter().filter_map(|kind| {
         let of_kind = troubles.iter().filter(|it| it.1 == kind);
-        summary(kind, &Vec::from_iter(of_kind.map(|it| it.0)))
+        let mut keys = Vec::from_iter(of_kind.map(|it| it.0));
+        keys.sort_by_key(|it| survey.is_internal(&it.topic));
+        summary(kind, &keys)
     }));
     let losses = trouble::losses(&losses);
     summaries.extend(summary(

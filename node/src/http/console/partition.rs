@@ -67,6 +67,7 @@ pub async fn why(survey: &Survey<'_>, topic: &str, index: i64) -> Result<Value, 
                 node.0
             )));
         }
+        survey.check_describes_cluster().await?;
         let response = survey.ask(*node, status_request([key].into_iter())).await?;
         Ok(replica_status_in(response, *node)?)
     };

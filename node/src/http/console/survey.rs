@@ -9,11 +9,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use serde_json::Value;
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
 use crate::client::cluster::{add_page, Disk, Partitions, TopicPartition};
+use crate::client::error::{ClientError, ClientErrorKind};
 use crate::client::topics::{topic_ref, Isolation};
 use crate::http::client::{response, Client};
 use crate::http::error::{check, ApiError};
@@ -73,6 +76,7 @@ pub struct Survey<'a> {
     /// The first error of each part.
     missing: RefCell<BTreeMap<&'static str, ApiError>>,
     internal_topics: RefCell<BTreeSet<String>>,
+    cluster: OnceCell<DescribeClusterResponse>,
 }
 
 impl Survey<'_> {
@@ -81,6 +85,7 @@ impl Survey<'_> {
             client,
             missing: RefCell::default(),
             internal_topics: RefCell::default(),
+            cluster: OnceCell::new(),
         }
     }
 
@@ -122,18 +127,37 @@ impl Survey<'_> {
     }
 
     /// The cluster's id and brokers, including fenced ones.
-    pub async fn cluster(&self) -> Result<DescribeClusterResponse, ApiError> {
+    pub async fn cluster(&self) -> Result<&DescribeClusterResponse, ApiError> {
         let request = DescribeClusterRequest {
             include_fenced_brokers: true,
+            operations: true,
             ..Default::default()
         };
-        let cluster = ask!(self, DescribeCluster, request);
-        check(cluster.error, "the cluster").map(|()| cluster)
+        let describe = async || {
+            let cluster = ask!(self, DescribeCluster, request);
+            check(cluster.error, "the cluster").map(|()| cluster)
+        };
+        self.cluster.get_or_try_init(describe).await
+    }
+
+    /// Fails unless the viewer may describe the cluster. Without this check, each refresh would log denied requests.
+    pub async fn check_describes_cluster(&self) -> Result<(), ApiError> {
+        match self.cluster().await?.operations & (1 << AclOperation::Describe.code()) {
+            0 => check(ErrorCode::ClusterAuthorizationFailed, "the cluster"),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends a request that this broker passes to the controller, and holds while there is none.
+    pub async fn ask_controller(&self, request: Request) -> Result<Response, ApiError> {
+        self.check_describes_cluster().await?;
+        let response = self.ask(self.node(), request).await;
+        Ok(response.map_err(|_| ClientError::from(ClientErrorKind::NoController))?)
     }
 
     /// The brokers that are not fenced.
     pub async fn live_brokers(&self) -> Result<Vec<NodeId>, ApiError> {
-        let brokers = self.cluster().await?.brokers.into_iter();
+        let brokers = self.cluster().await?.brokers.iter();
         Ok(brokers
             .filter(|it| !it.is_fenced)
             .map(|it| it.node)
@@ -221,7 +245,11 @@ impl Survey<'_> {
                 Disk::new(node, self.ask(node, request.clone()).await?)?,
             ))
         };
-        let nodes = self.note("sizes", self.live_brokers().await);
+        let nodes = self
+            .check_describes_cluster()
+            .await
+            .and(self.live_brokers().await);
+        let nodes = self.note("sizes", nodes);
         let disks = self.gather("sizes", nodes.into_iter().flatten().map(disk));
         BTreeMap::from_iter(disks.await)
     }

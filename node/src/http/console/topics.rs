@@ -80,10 +80,16 @@ async fn configs(survey: &Survey<'_>, topic: &str) -> Result<Value, ApiError> {
 pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     let all = survey.partitions(Some(name)).await?;
     let sizes = SizeQuery::new(topic_ref(name), all.keys().map(|it| it.index).collect());
-    let (starts, stable, ends, disks, troubles, configs) = tokio::join!(
+    // The last stable offsets come second, so that one is behind its end only if a transaction is open.
+    let ends_and_stable = async {
+        let ends = survey.offsets(&all, LATEST, ReadUncommitted).await;
+        let mut known = all.clone();
+        known.retain(|key, _| ends.contains_key(key));
+        (ends, survey.offsets(&known, LATEST, ReadCommitted).await)
+    };
+    let (starts, (ends, stable), disks, troubles, configs) = tokio::join!(
         survey.offsets(&all, EARLIEST, ReadUncommitted),
-        survey.offsets(&all, LATEST, ReadCommitted),
-        survey.offsets(&all, LATEST, ReadUncommitted),
+        ends_and_stable,
         survey.disks(Some(vec![sizes])),
         troubles(survey, &all),
         configs(survey, name),
@@ -91,7 +97,7 @@ pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
     let partitions = all.iter().map(|(key, it)| {
         let mut object = partition_json(it, troubles.get(key).copied());
         object["start"] = offset_json(starts.get(key));
-        object["stable"] = offset_json(stable.get(key));
+        object["stable"] = offset_json(stable.get(key).min(ends.get(key)));
         object["end"] = offset_json(ends.get(key));
         object["bytes"] = size(&disks, key).into();
         object

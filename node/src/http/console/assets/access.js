@@ -8,27 +8,60 @@ import { UNKNOWN, capital, contains, size, whole } from './text.js';
 import { badge, card, empty, failure, filterBox, gaps, heading, loaded, muted, some, stats } from './widgets.js';
 
 const NAME = { class: 'name' };
-const entity = (quota) => Object.entries(quota.entity).reverse().map(([type, name]) => `${type} ${name ?? '(default)'}`).join(', ');
-const resource = (it) => [muted(it.resource.toLowerCase().replace('_', ' ')), ' ', h('span.name', it.name), ' ', it.pattern === 'PREFIXED' && badge('plain', 'prefix')];
+const entity = (quota) =>
+  Object.entries(quota.entity)
+    .reverse()
+    .map(([type, name]) => `${type} ${name ?? '(default)'}`)
+    .join(', ');
+const resource = (it) => [
+  muted(it.resource.toLowerCase().replace('_', ' ')),
+  ' ',
+  h('span.name', it.name),
+  ' ',
+  it.pattern === 'PREFIXED' && badge('plain', 'prefix'),
+];
 
 /** For each part: its title, the command that adds to it, and its columns. */
 const PARTS = {
-  acls: ['ACLs', 'seedlog acl add', [
-    words('Principal', (it) => it.principal, NAME),
-    words('Permission', (it) => it.permission, { cell: (it) => badge(it.permission === 'ALLOW' ? 'good' : 'bad', capital(it.permission.toLowerCase())) }),
-    words('Operation', (it) => capital(it.operation.toLowerCase().replaceAll('_', ' '))),
-    words('Resource', (it) => `${it.resource} ${it.name}`, { cell: resource }),
-    words('Host', (it) => it.host, MINOR),
-  ]],
-  users: ['Users', 'seedlog user set', [
-    words('User', (it) => it.name, NAME),
-    { title: 'Mechanisms', cell: (it) => some(it.mechanisms.map((name) => badge('plain', name)), 2) },
-  ]],
-  quotas: ['Quotas', 'seedlog quota set', [
-    words('Applies to', entity, NAME),
-    words('Quota', (it) => it.name, { class: 'mono' }),
-    numbers('Limit', (it) => it.value, String, { cell: (it) => (it.name.endsWith('byte_rate') ? `${size(it.value)}/s` : it.value) }),
-  ]],
+  acls: [
+    'ACLs',
+    'seedlog acl add',
+    [
+      words('Principal', (it) => it.principal, NAME),
+      words('Permission', (it) => it.permission, {
+        cell: (it) => badge(it.permission === 'ALLOW' ? 'good' : 'bad', capital(it.permission.toLowerCase())),
+      }),
+      words('Operation', (it) => capital(it.operation.toLowerCase().replaceAll('_', ' '))),
+      words('Resource', (it) => `${it.resource} ${it.name}`, { cell: resource }),
+      words('Host', (it) => it.host, MINOR),
+    ],
+  ],
+  users: [
+    'Users',
+    'seedlog user set',
+    [
+      words('User', (it) => it.name, NAME),
+      {
+        title: 'Mechanisms',
+        cell: (it) =>
+          some(
+            it.mechanisms.map((name) => badge('plain', name)),
+            2,
+          ),
+      },
+    ],
+  ],
+  quotas: [
+    'Quotas',
+    'seedlog quota set',
+    [
+      words('Applies to', entity, NAME),
+      words('Quota', (it) => it.name, { class: 'mono name' }),
+      numbers('Limit', (it) => it.value, String, {
+        cell: (it) => (it.name.endsWith('byte_rate') ? `${size(it.value)}/s` : it.value),
+      }),
+    ],
+  ],
 };
 
 export function accessPage() {
@@ -40,21 +73,43 @@ export function accessPage() {
       return card(title, null, empty('The authorizer is off', ['Start with ', h('code', 'seedlog acl mode log'), '.']));
     }
     if (!data[name]) return card(title, null, failure(data.missing[name]));
-    const rows = data[name].filter((row) => columns.some((it) => it.sort && contains(String(it.sort(row)), state.filter)));
-    const none = data[name].length ? empty('Nothing matches the filter') : empty('There are none', ['Add one with ', h('code', command), '.']);
+    const rows = data[name].filter((row) =>
+      columns.some((it) => it.sort && contains(String(it.sort(row)), state.filter)),
+    );
+    const none = data[name].length
+      ? empty('Nothing matches the filter')
+      : empty('There are none', ['Add one with ', h('code', command), '.']);
     return card(title, muted(whole(rows.length)), table(state[name], columns, rows, JSON.stringify, none));
   };
   const content = (data) => {
     const { mode, super_users: superUsers } = data.authorizer ?? {};
     return [
       stats(
-        ['Authorizer', mode ? capital(mode) : UNKNOWN, mode && (mode === 'enforce' ? 'ACLs decide each request' : 'ACLs refuse nothing'), mode === 'enforce' && 'good'],
-        ['Super users', whole(superUsers?.length), superUsers?.length > 0 && some(superUsers.map((it) => h('span.name', it)), 4)],
-        ['You are', h('span.name', cluster.data?.principal ?? UNKNOWN), 'the console has your rights']),
+        [
+          'Authorizer',
+          mode ? capital(mode) : UNKNOWN,
+          mode && (mode === 'enforce' ? 'ACLs decide each request' : 'ACLs refuse nothing'),
+          mode === 'enforce' && 'good',
+        ],
+        [
+          'Super users',
+          whole(superUsers?.length),
+          superUsers?.length > 0 &&
+            some(
+              superUsers.map((it) => h('span.name', it)),
+              4,
+            ),
+        ],
+        ['You are', h('span.name', cluster.data?.principal ?? UNKNOWN), 'the console has your rights'],
+      ),
       part(data, 'acls'),
       h('div.columns.even', part(data, 'users'), part(data, 'quotas')),
       gaps(data.missing, Object.keys(PARTS)),
     ];
   };
-  return { title: 'Access', poll, view: () => [heading('Access', { tools: filterBox(state, 'Filter') }), loaded(poll, content)] };
+  return {
+    title: 'Access',
+    poll,
+    view: () => [heading('Access', { tools: filterBox(state, 'Filter') }), loaded(poll, content)],
+  };
 }

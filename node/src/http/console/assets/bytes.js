@@ -5,7 +5,8 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 /** Deeper levels of JSON get no further indent. */
 const INDENT_MAX = 20;
 
-export const toBase64 = (text) => btoa(Array.from(new TextEncoder().encode(text), (it) => String.fromCharCode(it)).join(''));
+export const toBase64 = (text) =>
+  btoa(Array.from(new TextEncoder().encode(text), (it) => String.fromCharCode(it)).join(''));
 
 /** Returns null, or the size and the text. The text is null if the bytes are not UTF-8. */
 export function decode(base64) {

@@ -47,9 +47,10 @@ function setProperty(node, name, value) {
 
 function update(node, view) {
   const old = drawn.get(node);
+  if (old === view) return;
   drawn.set(node, view);
   if (!view.tag) {
-    if (old !== view) node.data = view;
+    node.data = view;
     return;
   }
   const { key, value, checked, ...props } = { ...old?.props, ...view.props };

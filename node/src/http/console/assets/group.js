@@ -7,36 +7,78 @@ import { record, samples } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { UNKNOWN, capital, plural, ranges, whole } from './text.js';
-import { badge, card, empty, gaps, heading, href, loaded, meter, muted, partitionLink, some, stats, topicLink } from './widgets.js';
+import {
+  badge,
+  card,
+  empty,
+  gaps,
+  heading,
+  href,
+  loaded,
+  meter,
+  muted,
+  partitionLink,
+  some,
+  stats,
+  topicLink,
+} from './widgets.js';
 
 const REASONS_MAX = 20;
 
 function rebalanceCard({ state, members }) {
   const awaited = members.filter((it) => it.why);
   if (!awaited.length && ['Stable', 'Empty'].includes(state)) return null;
-  const reason = (it) => h('li', badge('warn', 'Waiting'), h('span', h('strong.name', it.client), ' ', muted(it.id), h('br'), capital(it.why)));
-  return card('Why the rebalance waits', null, h('ul.findings',
-    awaited.slice(0, REASONS_MAX).map(reason),
-    awaited.length > REASONS_MAX && h('li', muted(`and ${whole(awaited.length - REASONS_MAX)} more`)),
-    !awaited.length && h('li', 'No member keeps it waiting.')));
+  const reason = (it) =>
+    h(
+      'li',
+      badge('warn', 'Waiting'),
+      h('span', h('strong.name', it.client), ' ', muted(it.id), h('br'), capital(it.why)),
+    );
+  return card(
+    'Why the rebalance waits',
+    null,
+    h(
+      'ul.findings',
+      awaited.slice(0, REASONS_MAX).map(reason),
+      awaited.length > REASONS_MAX && h('li', muted(`and ${whole(awaited.length - REASONS_MAX)} more`)),
+      !awaited.length && h('li', 'No member keeps it waiting.'),
+    ),
+  );
 }
 
 function assignment(owned) {
   const byTopic = [...Map.groupBy(owned, (it) => it.topic)];
-  return some(byTopic.map(([topic, all]) => h('span', topicLink(topic), ' ', ranges(all.map((it) => it.index)))), 6);
+  return some(
+    byTopic.map(([topic, all]) => h('span', topicLink(topic), ' ', ranges(all.map((it) => it.index)))),
+    6,
+  );
 }
 
 function membersCard(state, { members, partitions }) {
   const byOwner = Map.groupBy(partitions, (it) => members[it.owner]);
   const owned = (member) => byOwner.get(member) ?? [];
-  const lags = (member) => owned(member).map((it) => it.lag).filter((it) => it != null);
+  const lags = (member) =>
+    owned(member)
+      .map((it) => it.lag)
+      .filter((it) => it != null);
   const columns = [
-    words('Member', (it) => it.client, { cell: (it) => [h('strong.name', it.client), ' ', it.is_behind && badge('warn', 'Rebalancing'), h('small.muted.name', it.id)] }),
-    words('Host', (it) => it.host, MINOR),
+    words('Member', (it) => it.client, {
+      cell: (it) => [
+        h('strong.name', it.client),
+        ' ',
+        it.is_behind && badge('warn', 'Rebalancing'),
+        h('small.muted.name', it.id),
+      ],
+    }),
+    words('Host', (it) => it.host.replace(/^\//, ''), MINOR),
     { title: 'Assignment', cell: (it) => assignment(owned(it)) },
     numbers('Lag', (it) => (lags(it).length ? lags(it).reduce((a, b) => a + b) : null)),
   ];
-  return card('Members', null, table(state, columns, members, (it) => it.id, empty('The group has no members')));
+  return card(
+    'Members',
+    null,
+    table(state, columns, members, (it) => it.id, empty('The group has no members')),
+  );
 }
 
 function offsetsCard(state, { members, partitions }) {
@@ -49,25 +91,36 @@ function offsetsCard(state, { members, partitions }) {
     numbers('Lag', (it) => it.lag),
     { title: 'Relative lag', class: 'trend', isMinor: true, cell: (it) => meter(it.lag / largest) },
   ];
-  return card('Offsets', null, table(state, columns, partitions, (it) => `${it.topic}/${it.index}`, empty('The group has committed no offsets')));
+  return card(
+    'Offsets',
+    null,
+    table(state, columns, partitions, (it) => `${it.topic}/${it.index}`, empty('The group has committed no offsets')),
+  );
 }
 
 export function groupPage(query) {
   const id = query.get('id') ?? '';
   const [cursor, members, offsets] = [{}, { sort: 'Member' }, { sort: 'Partition' }];
-  const poll = new Poll('group', { query: () => ({ id }), received: (it, time) => record(lagSeries(id), time, it.lag) });
+  const poll = new Poll('group', {
+    query: () => ({ id }),
+    received: (it, time) => record(lagSeries(id), time, it.lag),
+  });
   const content = (group) => [
     stats(
       ['Lag', whole(group.lag), 'records after the commits'],
       ['Members', whole(group.member_count), `${group.protocol} protocol`],
       ['Partitions', whole(group.partitions.length), `in ${plural(group.topics.length, 'topic')}`],
-      ['Coordinator', `Broker ${group.coordinator}`]),
+      ['Coordinator', `Broker ${group.coordinator}`],
+    ),
     rebalanceCard(group),
     chart(cursor, 'Lag', samples(lagSeries(id))),
     membersCard(members, group),
     offsetsCard(offsets, group),
     gaps(group.missing),
   ];
-  const view = () => [heading(id, { parent: [['Groups', href('groups')]], beside: poll.data && stateBadge(poll.data.state) }), loaded(poll, content)];
+  const view = () => [
+    heading(id, { parent: [['Groups', href('groups')]], beside: poll.data && stateBadge(poll.data.state) }),
+    loaded(poll, content),
+  ];
   return { title: id, poll, view };
 }

@@ -6,13 +6,27 @@ import { record, samples } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { plural, whole } from './text.js';
-import { badge, card, empty, filterBox, gaps, heading, href, loaded, notice, some, topicLink } from './widgets.js';
+import {
+  badge,
+  card,
+  empty,
+  filterBox,
+  gaps,
+  heading,
+  href,
+  leftOutNotice,
+  loaded,
+  some,
+  topicLink,
+} from './widgets.js';
 
 export const lagSeries = (group) => `lag of ${group}`;
 export const stateBadge = (state) => badge({ Stable: 'good', Empty: 'plain' }[state] ?? 'warn', state);
 
 const COLUMNS = [
-  words('Group', (it) => it.id, { cell: ({ id }) => h('a.name', { href: href('group', { id }) }, id || h('i', 'empty id')) }),
+  words('Group', (it) => it.id, {
+    cell: ({ id }) => h('a.name', { href: href('group', { id }) }, id || h('i', 'empty id')),
+  }),
   words('State', (it) => it.state, { cell: (it) => stateBadge(it.state) }),
   words('Protocol', (it) => it.protocol, MINOR),
   { title: 'Topics', isMinor: true, cell: (it) => some(it.topics.slice(0, 3).map(topicLink), 3, it.topics.length) },
@@ -28,12 +42,19 @@ export function groupsPage() {
   const content = ({ groups, left_out, missing }) => {
     const none = state.filter
       ? empty('No group matches the filter')
-      : empty('There are no groups that you may see', ['Start one with ', h('code', 'seedlog consume TOPIC --group NAME'), '.']);
+      : empty('There are no groups that you may see', [
+          'Start one with ',
+          h('code', 'seedlog consume TOPIC --group NAME'),
+          '.',
+        ]);
     return [
-      card(plural(groups.length + left_out, 'group'), filterBox(state, 'Filter groups', () => poll.soon()),
-        left_out > 0 && notice('plain', `These are the first ${whole(groups.length)} by id. The filter finds the others.`),
-        table(state, COLUMNS, groups, (it) => it.id, none)),
       gaps(missing),
+      card(
+        plural(groups.length + left_out, 'group'),
+        filterBox(state, 'Filter groups', () => poll.soon()),
+        leftOutNotice(groups.length, left_out),
+        table(state, COLUMNS, groups, (it) => it.id, none),
+      ),
     ];
   };
   return { title: 'Groups', poll, view: () => [heading('Groups'), loaded(poll, content)] };

@@ -13,11 +13,11 @@ export const cluster = new Poll('cluster', { everyMs: 1000, timeoutMs: 6000, isS
 
 /** For each kind of trouble: its tone, its name, and what it means. */
 const TROUBLES = {
-  'offline': ['bad', 'Offline', 'without a leader'],
+  offline: ['bad', 'Offline', 'without a leader'],
   'under-min-isr': ['bad', 'Under min ISR', 'below min.insync.replicas'],
   'under-replicated': ['warn', 'Under-replicated', 'with a replica out of sync'],
   'disk-trouble': ['bad', 'Disk trouble', 'with a replica that cannot be read or written'],
-  'reassigning': ['info', 'Reassigning', 'being reassigned'],
+  reassigning: ['info', 'Reassigning', 'being reassigned'],
   'data-loss': ['warn', 'Data loss', 'with an unclean election'],
 };
 
@@ -34,17 +34,21 @@ export function nodeFindings({ brokers, quorum, missing }) {
   const unheard = quorum?.voters.filter((it) => !isBroker(it) && (it.silent_ms ?? Infinity) > SILENT_MS) ?? [];
   return [
     ...(outage ? [['bad', 'No controller', `${capital(outage)}. This page shows what one broker last knew.`]] : []),
-    ...down.map((it) =>
-      ['bad', 'Broker down', `Broker ${it.id} (${it.address}) ${it.state === 'fenced' ? 'is fenced' : 'does not respond'}`]),
+    ...down.map((it) => [
+      'bad',
+      'Broker down',
+      `Broker ${it.id} (${it.address}) ${it.state === 'fenced' ? 'is fenced' : 'does not respond'}`,
+    ]),
     ...unheard.map((it) => ['bad', 'Voter down', `The controller does not hear voter ${it.id}`]),
     ...brokers.filter((it) => it.is_disk_full).map((it) => ['bad', 'Disk full', `The disk of broker ${it.id} is full`]),
   ];
 }
 
-export const partitionFindings = (troubles) => troubles.map(({ kind, count, examples }) => {
-  const [tone, name, meaning] = TROUBLES[kind];
-  return [tone, name, [`${plural(count, 'partition')} ${meaning}: `, some(examples.map(partitionLink), 4, count)]];
-});
+export const partitionFindings = (troubles) =>
+  troubles.map(({ kind, count, examples }) => {
+    const [tone, name, meaning] = TROUBLES[kind];
+    return [tone, name, [`${plural(count, 'partition')} ${meaning}: `, some(examples.map(partitionLink), 4, count)]];
+  });
 
 /** The state of the brokers in a few words, for the top bar. */
 export function brokersBadge() {

@@ -15,7 +15,8 @@ export function loginForm(done) {
   const onsubmit = act(async (event) => {
     const { user, password, token } = Object.fromEntries(new FormData(event.target));
     try {
-      if (usesToken && /[^!-~]/.test(token.trim())) throw { message: 'a token has only ASCII characters, and no space' };
+      if (usesToken && /[^!-~]/.test(token.trim()))
+        throw { message: 'a token has only ASCII characters, and no space' };
       await logIn(usesToken ? `Bearer ${token.trim()}` : `Basic ${toBase64(`${user}:${password}`)}`);
       state.error = null;
       done();
@@ -26,14 +27,28 @@ export function loginForm(done) {
   });
   const input = (name, type, autocomplete) => h('input', { key: name, name, type, autocomplete, required: true });
   const error = state.error ?? (session.hasLogin ? session.refusal : null);
-  return h('main.login', { key: 'login' }, h('form.card', { onsubmit },
-    h('h1', h('img', { src: 'icon.svg', alt: '' }), 'Log in to Seedlog'),
-    usesToken
-      ? h('div.stack', field('Token', input('token', 'password', 'off')))
-      : h('div.stack', field('User', input('user', 'text', 'username')), field('Password', input('password', 'password', 'current-password'))),
-    error && notice('bad', capital(error)),
-    h('button.primary', 'Log in'),
-    h('button.quiet', { type: 'button', onclick: act(() => Object.assign(state, { usesToken: !usesToken, error: null })) },
-      usesToken ? 'Use a password' : 'Use a token'),
-    h('p.muted', 'Only this tab keeps the login, until you reload it.')));
+  return h(
+    'main.login',
+    { key: 'login' },
+    h(
+      'form.card',
+      { onsubmit },
+      h('h1', h('img', { src: 'icon.svg', alt: '' }), 'Log in to Seedlog'),
+      usesToken
+        ? h('div.stack', field('Token', input('token', 'password', 'off')))
+        : h(
+            'div.stack',
+            field('User', input('user', 'text', 'username')),
+            field('Password', input('password', 'password', 'current-password')),
+          ),
+      error && notice('bad', capital(error)),
+      h('button.primary', 'Log in'),
+      h(
+        'button.quiet',
+        { type: 'button', onclick: act(() => Object.assign(state, { usesToken: !usesToken, error: null })) },
+        usesToken ? 'Use a password' : 'Use a token',
+      ),
+      h('p.muted', 'Only this tab keeps the login, until you reload it.'),
+    ),
+  );
 }

@@ -29,7 +29,10 @@ const PAGES = new Map([
   ['transactions', ['Transactions', transactionsPage]],
   ['access', ['Access', accessPage]],
 ]);
-const notFoundPage = () => ({ title: 'Not found', view: () => [heading('Not found'), h('section.card', empty('The console has no such page'))] });
+const notFoundPage = () => ({
+  title: 'Not found',
+  view: () => [heading('Not found'), h('section.card', empty('The console has no such page'))],
+});
 
 let current = null;
 /** What gets the focus after the next drawing. */
@@ -75,14 +78,25 @@ function toggleTheme() {
 function topBar() {
   const link = (it) => h('a', { href: href(it.toLowerCase()), 'aria-current': it === current.section && 'page' }, it);
   const principal = cluster.data?.principal;
-  return h('header.top', h('div',
-    h('a.brand', { href: href('cluster') }, h('img', { src: 'icon.svg', alt: '' }), 'Seedlog'),
-    h('nav.tabs', { 'aria-label': 'Sections' }, SECTIONS.map(link)),
-    h('div.tools',
-      brokersBadge(),
-      principal !== 'User:ANONYMOUS' && h('span.muted.minor', principal),
-      session.hasLogin && h('button.quiet', { onclick: () => location.reload() }, 'Log out'),
-      h('button.quiet.theme', { onclick: toggleTheme, title: 'Light or dark', 'aria-label': 'Switch between light and dark' }))));
+  return h(
+    'header.top',
+    h(
+      'div',
+      h('a.brand', { href: href('cluster') }, h('img', { src: 'icon.svg', alt: '' }), 'Seedlog'),
+      h('nav.tabs', { 'aria-label': 'Sections' }, SECTIONS.map(link)),
+      h(
+        'div.tools',
+        brokersBadge(),
+        principal !== 'User:ANONYMOUS' && h('span.muted.minor', principal),
+        session.hasLogin && h('button.quiet', { onclick: () => location.reload() }, 'Log out'),
+        h('button.quiet.theme', {
+          onclick: toggleTheme,
+          title: 'Light or dark',
+          'aria-label': 'Switch between light and dark',
+        }),
+      ),
+    ),
+  );
 }
 
 function view() {
@@ -98,7 +112,11 @@ function view() {
   return [
     topBar(),
     h('main.stack', { key: current.id }, current.page.view()),
-    h('footer.bottom', data && `Seedlog ${data.version} · served by broker ${data.node}`, time && ` · updated ${clock(time)}`),
+    h(
+      'footer.bottom',
+      data && `Seedlog ${data.version} · served by broker ${data.node}`,
+      time && ` · updated ${clock(time)}`,
+    ),
   ];
 }
 

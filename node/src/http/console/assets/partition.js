@@ -11,20 +11,42 @@ import { badge, card, failure, gaps, heading, href, loaded, muted, stats } from 
 
 const TONES = { leader: 'info', follower: 'good', behind: 'warn', offline: 'bad' };
 
-function transactionFinding({ first_offset, producer_id, id }, name) {
-  const who = id == null
-    ? [`producer id ${producer_id}. No coordinator lists its transaction to you; `, h('code', `seedlog cluster status --why ${name}`), ' tells whether it hangs']
-    : ['the transaction ', h('a.name', { href: href('transactions', { filter: id }) }, id)];
-  return h('li', badge('warn', 'Last stable offset'), h('span', `Consumers with read_committed wait at offset ${whole(first_offset)} for `, who));
+function problem({ id, error, disk_fault }) {
+  if (error) return isDenied(error) ? 'Its offsets are denied' : capital(error.message);
+  return disk_fault && `Broker ${id} ${disk_fault}`;
 }
 
-function reasonsCard({ reasons, transaction, missing }, name) {
-  return card('What holds it back', null,
+function transactionFinding({ first_offset, producer_id, id }, name) {
+  const who =
+    id == null
+      ? [
+          `producer id ${producer_id}. No coordinator lists its transaction to you; `,
+          h('code', `seedlog cluster status --why ${name}`),
+          ' tells whether it hangs',
+        ]
+      : ['the transaction ', h('a.name', { href: href('transactions', { filter: id }) }, id)];
+  return h(
+    'li',
+    badge('warn', 'Last stable offset'),
+    h('span', `Consumers with read_committed wait at offset ${whole(first_offset)} for `, who),
+  );
+}
+
+function reasonsCard({ reasons, transaction, trouble, missing }, name) {
+  return card(
+    'What holds it back',
+    !trouble && reasons?.length > 0 && h('span.muted.minor', 'Under writes, a replica is often a few records behind'),
     !reasons && failure(missing.reasons),
-    h('ul.findings',
-      reasons?.length === 0 && h('li', badge('good', 'High watermark'), h('span', 'All that was appended is committed')),
-      reasons?.map((it) => h('li', badge('warn', 'High watermark'), h('span', it.startsWith('min.') ? it : capital(it)))),
-      transaction && transactionFinding(transaction, name)));
+    h(
+      'ul.findings',
+      reasons?.length === 0 &&
+        h('li', badge('good', 'High watermark'), h('span', 'All that was appended is committed')),
+      reasons?.map((it) =>
+        h('li', badge('warn', 'High watermark'), h('span', it.startsWith('min.') ? it : capital(it))),
+      ),
+      transaction && transactionFinding(transaction, name),
+    ),
+  );
 }
 
 export function partitionPage(query) {
@@ -34,24 +56,46 @@ export function partitionPage(query) {
   const content = (data) => {
     const columns = [
       { title: 'Broker', cell: (it) => h('strong', it.id) },
-      { title: 'Role', cell: (it) => badge(TONES[roleOf(data, it.id)], roleName(data, it.id)) },
+      {
+        title: 'Role',
+        cell: (it) => [badge(TONES[roleOf(data, it.id)], roleName(data, it.id)), h('small.muted', problem(it))],
+      },
       numbers('High watermark', (it) => it.high_watermark, whole, MINOR),
       numbers('Synced', (it) => it.synced),
       numbers('Log end', (it) => it.end),
-      { title: 'Problem', class: 'wide', cell: (it) => (isDenied(it.error) ? muted('Denied') : capital(it.error?.message ?? it.disk_fault ?? '')) },
     ];
     return [
       stats(
-        ['Leader', data.leader == null ? 'None' : `Broker ${data.leader}`, `epoch ${whole(data.epoch)}`, data.leader == null && 'bad'],
-        ['In sync', `${data.isr.length} of ${data.replicas.length}`, data.isr.length > 0 && `ISR ${data.isr.join(', ')}`],
+        [
+          'Leader',
+          data.leader == null ? 'None' : `Broker ${data.leader}`,
+          `epoch ${whole(data.epoch)}`,
+          data.leader == null && 'bad',
+        ],
+        [
+          'In sync',
+          `${data.isr.length} of ${data.replicas.length}`,
+          data.isr.length > 0 && `ISR ${data.isr.join(', ')}`,
+        ],
         ['Eligible leaders', data.elr.join(', ') || 'None', 'outside the ISR'],
-        ['High watermark', whole(data.statuses.find((it) => it.id === data.leader)?.high_watermark), 'by the leader']),
+        ['High watermark', whole(data.statuses.find((it) => it.id === data.leader)?.high_watermark), 'by the leader'],
+      ),
       reasonsCard(data, name),
-      card('Replicas', null, table(state, columns, data.statuses, (it) => it.id)),
+      card(
+        'Replicas',
+        null,
+        table(state, columns, data.statuses, (it) => it.id),
+      ),
       gaps(data.missing, ['reasons']),
     ];
   };
-  const parent = [['Topics', href('topics')], [topic, href('topic', { name: topic })]];
-  const view = () => [heading(name, { parent, beside: poll.data && troubleBadge(poll.data.trouble) }), loaded(poll, content)];
+  const parent = [
+    ['Topics', href('topics')],
+    [topic, href('topic', { name: topic })],
+  ];
+  const view = () => [
+    heading(name, { parent, beside: poll.data && troubleBadge(poll.data.trouble) }),
+    loaded(poll, content),
+  ];
   return { title: name, poll, view };
 }

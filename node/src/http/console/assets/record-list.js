@@ -3,7 +3,7 @@
 import { decode, hex, jsonLines } from './bytes.js';
 import { act, h } from './dom.js';
 import { contains, dateTime, size, whole } from './text.js';
-import { muted } from './widgets.js';
+import { muted, notice } from './widgets.js';
 
 /** The most characters of a key or value in a line, and in an open record. */
 const PREVIEW_MAX = 200;
@@ -26,10 +26,25 @@ export function passes({ key, value, headers }, filter) {
 }
 
 /** The partitions that the viewer has chosen: one, or as many as possible. */
-export const chosen = (all, index) => (index === '' ? all.slice(0, PARTITIONS_MAX) : all.filter((it) => it.index === Number(index)));
+export const chosen = (all, index) =>
+  index === '' ? all.slice(0, PARTITIONS_MAX) : all.filter((it) => it.index === Number(index));
 
 export const partitionBox = (props, count) =>
-  h('input.short', { type: 'number', min: 0, max: count - 1, placeholder: count > PARTITIONS_MAX ? `0–${PARTITIONS_MAX - 1}` : 'All', ...props });
+  h('input.short', {
+    type: 'number',
+    min: 0,
+    max: count - 1,
+    placeholder: count > PARTITIONS_MAX ? `0–${PARTITIONS_MAX - 1}` : 'All',
+    ...props,
+  });
+
+export const partitionsNotice = (index, count) =>
+  index === '' &&
+  count > PARTITIONS_MAX &&
+  notice(
+    'plain',
+    `This reads the first ${PARTITIONS_MAX} of ${whole(count)} partitions. Enter a partition to read another.`,
+  );
 
 function preview(data, most = PREVIEW_MAX) {
   if (!data?.size) return h('span.muted', h('i', data ? 'empty' : 'null'));
@@ -41,27 +56,60 @@ function block(title, data) {
   const fits = data?.text && data.text.length <= SHOWN_MAX;
   const json = fits && jsonLines(data.text);
   const kind = !data ? '' : `${json ? 'JSON' : data.text == null ? 'binary' : 'text'} · ${size(data.size)}`;
-  const lines = json || (fits ? data.text.split('\n') : [preview(data, SHOWN_MAX)]);
-  return [h('h3', title, ' ', muted(kind)), h('pre', lines.map((it, nth) => [nth > 0 && h('br'), it]))];
+  const text = data?.text && data.text.slice(0, SHOWN_MAX) + (fits ? '' : '…');
+  const lines = json || (text ? text.split('\n') : [preview(data, SHOWN_MAX)]);
+  return [
+    h('h3', title, ' ', muted(kind)),
+    h(
+      'pre',
+      lines.map((it, nth) => [nth > 0 && h('br'), it]),
+    ),
+  ];
 }
 
 function body({ key, value, headers }) {
   const header = (it) => h('div', h('strong', it.name), ': ', preview(it.value, SHOWN_MAX / 16));
-  return h('div.record-body',
+  return h(
+    'div.record-body',
     h('div', block('Value', value)),
-    h('div', block('Key', key),
-      headers.length > 0 && [h('h3', 'Headers ', muted(whole(headers.length))), h('pre', headers.slice(0, HEADERS_MAX).map(header), headers.length > HEADERS_MAX && '…')]));
+    h(
+      'div',
+      block('Key', key),
+      headers.length > 0 && [
+        h('h3', 'Headers ', muted(whole(headers.length))),
+        h('pre', headers.slice(0, HEADERS_MAX).map(header), headers.length > HEADERS_MAX && '…'),
+      ],
+    ),
+  );
 }
 
 function row(it) {
   const time = dateTime(it.timestamp);
-  return h('details.record', { key: `${it.partition} ${it.offset}`, ontoggle: act((event) => (it.body = event.target.open && body(it))) },
-    h('summary',
-      h('span.muted', time), h('span.number', it.partition), h('span.number', whole(it.offset)),
-      h('span.key', preview(it.key)), h('span.value', preview(it.value))),
-    it.body);
+  return h(
+    'details.record',
+    { key: `${it.partition} ${it.offset}`, ontoggle: act((event) => (it.body = event.target.open && body(it))) },
+    h(
+      'summary',
+      h('span.muted', time),
+      h('span.number', it.partition),
+      h('span.number', whole(it.offset)),
+      h('span.key', preview(it.key)),
+      h('span.value', preview(it.value)),
+    ),
+    it.body,
+  );
 }
 
-export const recordList = (records) => h('div.records',
-  h('div.record-titles', h('span', 'Time'), h('span.number', 'Partition'), h('span.number', 'Offset'), h('span.key', 'Key'), h('span.value', 'Value')),
-  records.map(row));
+export const recordList = (records) =>
+  h(
+    'div.records',
+    h(
+      'div.record-titles',
+      h('span', 'Time'),
+      h('span.number', 'Partition'),
+      h('span.number', 'Offset'),
+      h('span.key', 'Key'),
+      h('span.value', 'Value'),
+    ),
+    records.map(row),
+  );

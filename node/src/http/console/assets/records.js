@@ -2,7 +2,7 @@
 
 import { json, topicPath } from './api.js';
 import { act, bind, h, redraw } from './dom.js';
-import { chosen, decodeRecord, partitionBox, passes, recordList } from './record-list.js';
+import { chosen, decodeRecord, partitionBox, partitionsNotice, passes, recordList } from './record-list.js';
 import { dateTime, plural, ranges, whole } from './text.js';
 import { empty, failure, field, filterBox, muted, notice } from './widgets.js';
 
@@ -20,7 +20,7 @@ async function* forwards(read, position) {
 
 /** Yields a partition's records before `end`, the newest first. */
 async function* backwards(read, start, end, pageSize) {
-  for (let span = pageSize; end > start; ) {
+  for (let span = pageSize; end > start;) {
     const [from, found] = [Math.max(start, end - span), []];
     for await (const it of forwards(read, { offset: from })) {
       if (it.offset < end) found.push(it);
@@ -48,7 +48,11 @@ function source(topic, partitions, form, signal) {
   const pageSize = Math.max(8, Math.ceil((form.filter ? 1000 : STEP) / partitions.length));
   const each = partitions.map(({ index, start, stable }) => {
     const read = (position) =>
-      json(`${topicPath(topic)}/partitions/${index}/records`, { ...position, format: 'binary', timeout: 0, max_records: pageSize }, { signal });
+      json(
+        `${topicPath(topic)}/partitions/${index}/records`,
+        { ...position, format: 'binary', timeout: 0, max_records: pageSize },
+        { signal },
+      );
     if (form.from === 'newest') return backwards(read, Number(start), Number(stable), pageSize);
     if (form.from === 'time') return forwards(read, { timestamp: Math.max(0, new Date(form.time).getTime()) });
     const offset = Math.min(Math.max(Number(form.offset), Number(start)), Number(stable));
@@ -58,7 +62,15 @@ function source(topic, partitions, form, signal) {
 }
 
 export function recordsTab(topic, partitions) {
-  const form = { partition: '', from: 'newest', offset: '0', time: dateTime(Date.now() - 600000).slice(0, 19).replace(' ', 'T'), filter: '' };
+  const form = {
+    partition: '',
+    from: 'newest',
+    offset: '0',
+    time: dateTime(Date.now() - 600000)
+      .slice(0, 19)
+      .replace(' ', 'T'),
+    filter: '',
+  };
   let search = null;
 
   async function step(it) {
@@ -90,7 +102,7 @@ export function recordsTab(topic, partitions) {
     const readable = all.filter((it) => it.start != null && it.stable != null);
     const skipped = all.filter((it) => !readable.includes(it)).map((it) => it.index);
     const isHeld = readable.some((it) => Number(it.stable) < Number(it.end));
-    search = { id: performance.now(), abort, skipped, isHeld, filter: form.filter, records: [], searched: 0 };
+    search = { id: performance.now(), abort, skipped, isHeld, ...form, records: [], searched: 0 };
     search.source = source(topic, readable, { ...form }, abort.signal);
     step(search);
   }
@@ -100,25 +112,50 @@ export function recordsTab(topic, partitions) {
   function results() {
     const { records, searched, filter, error, isBusy, isDone } = search;
     if (!records.length && error) return failure(error);
-    if (!records.length && isDone) return empty(filter ? `None of ${plural(searched, 'record')} matches the filter` : 'There are no records here');
-    const count = filter ? `${whole(records.length)} shown of ${plural(searched, 'record')} searched` : plural(records.length, 'record');
+    if (!records.length && isDone)
+      return empty(filter ? `None of ${plural(searched, 'record')} matches the filter` : 'There are no records here');
+    const count = filter
+      ? `${whole(records.length)} shown of ${plural(searched, 'record')} searched`
+      : plural(records.length, 'record');
     return [
       h('div', { key: search.id }, recordList(records)),
       error && notice('bad', error.message),
-      h('footer.pager', muted(isBusy ? 'Reading…' : count), !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more')),
+      h(
+        'footer.pager',
+        muted(isBusy ? 'Reading…' : count),
+        !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more'),
+      ),
     ];
   }
 
-  const view = (data) => h('section.card',
-    h('form.controls', { onsubmit: act(open) },
-      field('Partition', partitionBox(bind(form, 'partition'), data.partitions.length)),
-      field('From', h('select', bind(form, 'from'), Object.entries(STARTS).map(([value, text]) => h('option', { value }, text)))),
-      form.from === 'offset' && field('Offset', h('input.short', { type: 'number', min: 0, required: true, ...bind(form, 'offset') })),
-      form.from === 'time' && field('Local time', h('input', { type: 'datetime-local', step: 1, required: true, ...bind(form, 'time') })),
-      field('Filter', filterBox(form, 'Text in a key, value or header')),
-      h('button.primary', 'Read')),
-    search.skipped.length > 0 && notice('warn', `These partitions are left out, because no leader responds: ${ranges(search.skipped)}`),
-    search.isHeld && notice('plain', 'An open transaction hides the newest records. The console reads only committed ones.'),
-    results());
+  const view = (data) =>
+    h(
+      'section.card',
+      h(
+        'form.controls',
+        { onsubmit: act(open) },
+        field('Partition', partitionBox(bind(form, 'partition'), data.partitions.length)),
+        field(
+          'From',
+          h(
+            'select',
+            bind(form, 'from'),
+            Object.entries(STARTS).map(([value, text]) => h('option', { value }, text)),
+          ),
+        ),
+        form.from === 'offset' &&
+          field('Offset', h('input.short', { type: 'number', min: 0, required: true, ...bind(form, 'offset') })),
+        form.from === 'time' &&
+          field('Local time', h('input', { type: 'datetime-local', step: 1, required: true, ...bind(form, 'time') })),
+        field('Filter', filterBox(form, 'Text in a key, value or header')),
+        h('button.primary', 'Read'),
+      ),
+      partitionsNotice(search.partition, data.partitions.length),
+      search.skipped.length > 0 &&
+        notice('warn', `These partitions are left out, because no leader responds: ${ranges(search.skipped)}`),
+      search.isHeld &&
+        notice('plain', 'An open transaction hides the newest records. The console reads only committed ones.'),
+      results(),
+    );
   return { open, close, view };
 }

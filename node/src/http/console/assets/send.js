@@ -25,10 +25,17 @@ export function sendForm(topic) {
         key: form.key ? toBase64(form.key) : null,
         value: form.isNull ? null : toBase64(form.value),
         partition: form.partition ? Number(form.partition) : null,
-        headers: form.headers.split('\n').filter((it) => it.trim()).map(parseHeader),
+        headers: form.headers
+          .split('\n')
+          .filter((it) => it.trim())
+          .map(parseHeader),
       };
       const headers = { 'Content-Type': 'application/vnd.kafka.binary.v2+json' };
-      const { offsets } = await json(topicPath(topic), {}, { method: 'POST', headers, body: JSON.stringify({ records: [record] }) });
+      const { offsets } = await json(
+        topicPath(topic),
+        {},
+        { method: 'POST', headers, body: JSON.stringify({ records: [record] }) },
+      );
       outcome = ['good', `Written to partition ${offsets[0].partition} at offset ${whole(offsets[0].offset)}`];
     } catch (error) {
       outcome = ['bad', capital(error.message) + (error.isUnanswered ? '; the record may have been written' : '')];
@@ -38,15 +45,47 @@ export function sendForm(topic) {
   }
 
   const onchange = act((event) => (form.isNull = event.target.checked));
-  return (count) => card('Send a record', null,
-    h('form.send', { onsubmit: act(send) },
-      field('Value', h('textarea', { rows: 5, spellcheck: 'false', disabled: form.isNull, placeholder: 'Text or JSON, sent as typed', ...bind(form, 'value') })),
-      h('div.send-more',
-        field('Key', h('input', { spellcheck: 'false', placeholder: 'None', ...bind(form, 'key') })),
-        field('Partition', h('input.short', { type: 'number', min: 0, max: count - 1, placeholder: 'By key', ...bind(form, 'partition') })),
-        field('Headers', h('textarea', { rows: 2, spellcheck: 'false', placeholder: 'name: value', ...bind(form, 'headers') }))),
-      h('footer',
-        h('button.primary', 'Send'),
-        h('label.check', h('input', { type: 'checkbox', checked: form.isNull, onchange }), 'Null value (tombstone)'),
-        h('span.outcome', { role: 'status', class: outcome?.[0] }, outcome?.[1]))));
+  return (count) =>
+    card(
+      'Send a record',
+      null,
+      h(
+        'form.send',
+        { onsubmit: act(send) },
+        field(
+          'Value',
+          h('textarea', {
+            rows: 5,
+            spellcheck: 'false',
+            disabled: form.isNull,
+            placeholder: 'Text or JSON, sent as typed',
+            ...bind(form, 'value'),
+          }),
+        ),
+        h(
+          'div.send-more',
+          field('Key', h('input', { spellcheck: 'false', placeholder: 'None', ...bind(form, 'key') })),
+          field(
+            'Partition',
+            h('input.short', {
+              type: 'number',
+              min: 0,
+              max: count - 1,
+              placeholder: 'By key',
+              ...bind(form, 'partition'),
+            }),
+          ),
+          field(
+            'Headers',
+            h('textarea', { rows: 2, spellcheck: 'false', placeholder: 'name: value', ...bind(form, 'headers') }),
+          ),
+        ),
+        h(
+          'footer',
+          h('button.primary', 'Send'),
+          h('label.check', h('input', { type: 'checkbox', checked: form.isNull, onchange }), 'Null value (tombstone)'),
+          h('span.outcome', { role: 'status', class: outcome?.[0] }, outcome?.[1]),
+        ),
+      ),
+    );
 }

@@ -13,9 +13,17 @@ export function pager(page, pageSize, count, turn) {
   // A disabled button would lose the focus.
   const button = (text, to) =>
     h('button', { 'aria-disabled': String(to === page), onclick: act(() => turn(to)) }, text);
-  return h('footer.pager',
-    h('span.muted', `${whole(page * pageSize + 1)}–${whole(Math.min(count, (page + 1) * pageSize))} of ${whole(count)}`),
-    button('First', 0), button('Previous', Math.max(0, page - 1)), button('Next', Math.min(last, page + 1)), button('Last', last));
+  return h(
+    'footer.pager',
+    h(
+      'span.muted',
+      `${whole(page * pageSize + 1)}–${whole(Math.min(count, (page + 1) * pageSize))} of ${whole(count)}`,
+    ),
+    button('First', 0),
+    button('Previous', Math.max(0, page - 1)),
+    button('Next', Math.min(last, page + 1)),
+    button('Last', last),
+  );
 }
 
 function sorted(rows, column, isDescending) {
@@ -25,16 +33,24 @@ function sorted(rows, column, isDescending) {
   return pairs.sort(([a], [b]) => (isDescending ? compare(b, a) : compare(a, b))).map(([, row]) => row);
 }
 
-const classOf = (column) => [column.isNumber && 'number', column.isMinor && 'minor', column.class].filter(Boolean).join(' ');
+const classOf = (column) =>
+  [column.isNumber && 'number', column.isMinor && 'minor', column.class].filter(Boolean).join(' ');
 
 function header(state, column) {
   const isSorted = state.sort === column.title;
   const onclick = act(() => {
-    Object.assign(state, { sort: column.title, isDescending: isSorted ? !state.isDescending : column.isNumber, page: 0 });
+    Object.assign(state, {
+      sort: column.title,
+      isDescending: isSorted ? !state.isDescending : column.isNumber,
+      page: 0,
+    });
   });
   const order = isSorted && (state.isDescending ? 'descending' : 'ascending');
-  return h('th', { scope: 'col', class: classOf(column), 'aria-sort': order },
-    column.sort ? h('button', { onclick }, column.title) : column.title);
+  return h(
+    'th',
+    { scope: 'col', class: classOf(column), 'aria-sort': order },
+    column.sort ? h('button', { onclick }, column.title) : column.title,
+  );
 }
 
 /**
@@ -44,19 +60,44 @@ function header(state, column) {
 export function table(state, columns, rows, key, whenEmpty) {
   if (!rows.length) return whenEmpty;
   const page = Math.min(state.page ?? 0, Math.ceil(rows.length / PAGE_SIZE) - 1);
-  const all = sorted(rows, columns.find((it) => it.title === state.sort), state.isDescending);
-  const row = (it) => h('tr', { key: key(it) }, columns.map((column) => h('td', { class: classOf(column) }, column.cell(it))));
+  const all = sorted(
+    rows,
+    columns.find((it) => it.title === state.sort),
+    state.isDescending,
+  );
+  const row = (it) =>
+    h(
+      'tr',
+      { key: key(it) },
+      columns.map((column) => h('td', { class: classOf(column) }, column.cell(it))),
+    );
   return [
-    h('div.scroll', h('table',
-      h('thead', h('tr', columns.map((it) => header(state, it)))),
-      h('tbody', all.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(row)))),
+    h(
+      'div.scroll',
+      h(
+        'table',
+        h(
+          'thead',
+          h(
+            'tr',
+            columns.map((it) => header(state, it)),
+          ),
+        ),
+        h('tbody', all.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE).map(row)),
+      ),
+    ),
     pager(page, PAGE_SIZE, rows.length, (to) => (state.page = to)),
   ];
 }
 
 /** A column of numbers that can be sorted. */
-export const numbers = (title, value, format = whole, more = {}) =>
-  ({ title, isNumber: true, sort: value, cell: (it) => format(value(it)), ...more });
+export const numbers = (title, value, format = whole, more = {}) => ({
+  title,
+  isNumber: true,
+  sort: value,
+  cell: (it) => format(value(it)),
+  ...more,
+});
 
 /** A column of text that can be sorted. */
 export const words = (title, value, more = {}) => ({ title, sort: value, cell: value, ...more });

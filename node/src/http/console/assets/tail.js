@@ -2,7 +2,15 @@
 
 import { request, topicPath } from './api.js';
 import { act, bind, h, redraw } from './dom.js';
-import { PARTITIONS_MAX, chosen, decodeRecord, partitionBox, passes, recordList } from './record-list.js';
+import {
+  PARTITIONS_MAX,
+  chosen,
+  decodeRecord,
+  partitionBox,
+  partitionsNotice,
+  passes,
+  recordList,
+} from './record-list.js';
 import { plural, whole } from './text.js';
 import { badge, empty, failure, field, filterBox, muted, notice } from './widgets.js';
 
@@ -10,12 +18,18 @@ const KEPT_MAX = 100;
 const RETRY_MS = 1000;
 /** A busy topic is drawn no more often than this. */
 const DRAW_MS = 200;
-const STATES = { connecting: ['warn', 'Connecting'], live: ['good', 'Live'], paused: ['plain', 'Paused'], failed: ['bad', 'Stopped'] };
+const STATES = {
+  connecting: ['warn', 'Connecting'],
+  live: ['good', 'Live'],
+  paused: ['plain', 'Paused'],
+  failed: ['bad', 'Stopped'],
+};
 
 /** Yields the events of each chunk, as objects with the fields `event`, `data` and `id`. */
 async function* events(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  const fields = (block) => Object.fromEntries(block.split('\n').map((it) => [it.split(':', 1)[0], it.slice(it.indexOf(':') + 2)]));
+  const fields = (block) =>
+    Object.fromEntries(block.split('\n').map((it) => [it.split(':', 1)[0], it.slice(it.indexOf(':') + 2)]));
   let rest = '';
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     const blocks = (rest + chunk.value).split('\n\n');
@@ -58,7 +72,11 @@ export function tailTab(topic, partitions) {
       it.state = 'connecting';
       try {
         const headers = it.lastId ? { 'Last-Event-ID': it.lastId } : {};
-        const response = await request(`${topicPath(topic)}/events`, { format: 'binary', partitions: it.indexes }, { headers, signal });
+        const response = await request(
+          `${topicPath(topic)}/events`,
+          { format: 'binary', partitions: it.indexes },
+          { headers, signal },
+        );
         Object.assign(it, { state: 'live', error: null });
         for await (const some of events(response)) {
           some.forEach((event) => take(it, event));
@@ -78,7 +96,9 @@ export function tailTab(topic, partitions) {
   function open() {
     close();
     const all = partitions();
-    const first = chosen(all, '').map((it) => it.index).join();
+    const first = chosen(all, '')
+      .map((it) => it.index)
+      .join();
     const indexes = form.partition || (all.length > PARTITIONS_MAX ? first : null);
     tail = { indexes, records: [], offsets: {}, count: 0 };
     follow(tail);
@@ -93,20 +113,32 @@ export function tailTab(topic, partitions) {
     const shown = tail.records.filter((it) => passes(it, form.filter));
     if (shown.length) return [tail.error && notice('warn', tail.error.message), recordList(shown)];
     if (tail.error) return failure(tail.error);
-    return empty(form.filter ? 'No new record matches the filter yet' : 'Waiting for records', 'New records appear here once they are committed.');
+    return empty(
+      form.filter ? 'No new record matches the filter yet' : 'Waiting for records',
+      'New records appear here once they are committed.',
+    );
   }
 
   function view(data) {
     const { state, count, gap } = tail;
     const toggle = { paused: ['Resume', () => follow(tail)], failed: ['Start again', open] }[state] ?? ['Pause', close];
-    return h('section.card',
-      h('div.controls',
+    return h(
+      'section.card',
+      h(
+        'div.controls',
         field('Partition', partitionBox({ ...bind(form, 'partition'), onchange: act(open) }, data.partitions.length)),
         field('Filter', filterBox(form, 'Text in a key, value or header')),
         h('button', { onclick: act(toggle[1]) }, toggle[0]),
-        h('span.tools', muted(`${plural(count, 'record')} received`), badge(...STATES[state]))),
-      gap && notice('warn', `Partition ${gap.partition} no longer has offset ${whole(gap.from)}, so the tail went on at ${whole(gap.to)}.`),
-      results());
+        h('span.tools', muted(`${plural(count, 'record')} received`), badge(...STATES[state])),
+      ),
+      partitionsNotice(form.partition, data.partitions.length),
+      gap &&
+        notice(
+          'warn',
+          `Partition ${gap.partition} no longer has offset ${whole(gap.from)}, so the tail went on at ${whole(gap.to)}.`,
+        ),
+      results(),
+    );
   }
   return { open, close, view };
 }

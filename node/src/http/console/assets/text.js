@@ -13,7 +13,7 @@ const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSig
 
 /** A whole number, which may be given as a string. */
 export const whole = (value) => (value == null ? UNKNOWN : WHOLE.format(BigInt(value)));
-export const compact = (value) => (value == null ? UNKNOWN : COMPACT.format(value));
+export const compact = (value) => (value == null ? UNKNOWN : COMPACT.format(Math.round(value * 10) / 10));
 export const plural = (count, noun) => `${whole(count)} ${noun}${count === 1 ? '' : 's'}`;
 export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
@@ -27,7 +27,12 @@ export function size(bytes) {
 export function duration(ms) {
   if (ms == null) return UNKNOWN;
   if (ms < 1000) return `${Math.round(ms)} ms`;
-  const units = [['d', 86400], ['h', 3600], ['min', 60], ['s', 1]];
+  const units = [
+    ['d', 86400],
+    ['h', 3600],
+    ['min', 60],
+    ['s', 1],
+  ];
   const seconds = Math.floor(ms / 1000);
   const first = units.findIndex(([, length]) => seconds >= length);
   const [[name, length], smaller] = units.slice(first);

@@ -12,7 +12,20 @@ import { MINOR, numbers, table, words } from './table.js';
 import { tailTab } from './tail.js';
 import { UNKNOWN, compact, contains, distance, duration, size, total, whole } from './text.js';
 import { endSeries } from './topics.js';
-import { badge, card, empty, failure, filterBox, gaps, heading, href, loaded, muted, partitionHref, stats } from './widgets.js';
+import {
+  badge,
+  card,
+  empty,
+  failure,
+  filterBox,
+  gaps,
+  heading,
+  href,
+  loaded,
+  muted,
+  partitionHref,
+  stats,
+} from './widgets.js';
 
 const TABS = { partitions: 'Partitions', records: 'Records', tail: 'Live tail', configs: 'Configs' };
 
@@ -32,10 +45,16 @@ function partitionsTab(name) {
     numbers('Size', (it) => it.bytes, size, MINOR),
   ];
   const view = ({ partitions }) => [
-    h('div.columns.even',
+    h(
+      'div.columns.even',
       chart(rate, 'Records per second', rates(endSeries(name))),
-      chart(stored, 'Size', samples(`size of ${name}`), size, 1024)),
-    card('Partitions', legend(), table(state, columns, partitions, (it) => it.index)),
+      chart(stored, 'Size', samples(`size of ${name}`), size, 1024),
+    ),
+    card(
+      'Partitions',
+      legend(),
+      table(state, columns, partitions, (it) => it.index),
+    ),
   ];
   return { view };
 }
@@ -50,14 +69,23 @@ function configsTab() {
   const state = { filter: '' };
   const columns = [
     words('Name', (it) => it.name, { class: 'mono name' }),
-    { title: 'Value', cell: (it) => [h('span.mono.name', it.value ?? UNKNOWN), ' ', muted(inUnits(it))] },
-    words('Source', (it) => it.source, { cell: (it) => (it.source === 'default' ? muted('default') : badge('info', it.source)) }),
+    {
+      title: 'Value',
+      cell: (it) => [h('span.mono.name', it.value ?? UNKNOWN), ' ', inUnits(it) && muted(`(${inUnits(it)})`)],
+    },
+    words('Source', (it) => it.source, {
+      cell: (it) => (it.source === 'default' ? muted('default') : badge('info', it.source)),
+    }),
   ];
   const view = ({ configs, missing }) => {
     if (!configs) return card('Configs', null, failure(missing.configs));
     const rows = configs.filter((it) => contains(it.name, state.filter));
     rows.sort((a, b) => (b.source === 'topic') - (a.source === 'topic'));
-    return card('Configs', filterBox(state, 'Filter configs'), table(state, columns, rows, (it) => it.name, empty('No config matches the filter')));
+    return card(
+      'Configs',
+      filterBox(state, 'Filter configs'),
+      table(state, columns, rows, (it) => it.name, empty('No config matches the filter')),
+    );
   };
   return { view };
 }
@@ -66,12 +94,23 @@ function figures(name, { partitions, configs }) {
   const config = (key) => configs?.find((it) => it.name === key)?.value;
   const troubled = partitions.filter((it) => it.trouble).length;
   const retention = Number(config('retention.ms'));
-  const kept = config('cleanup.policy') === 'compact' ? 'compacted' : retention < 0 ? 'no time limit' : `kept for ${duration(retention)}`;
+  const kept =
+    config('cleanup.policy') === 'compact'
+      ? 'compacted'
+      : retention < 0
+        ? 'no time limit'
+        : `kept for ${duration(retention)}`;
   return stats(
-    ['Partitions', whole(partitions.length), troubled ? `${whole(troubled)} with trouble` : `replication factor ${partitions[0].replicas.length}`, troubled && 'warn'],
+    [
+      'Partitions',
+      whole(partitions.length),
+      troubled ? `${whole(troubled)} with trouble` : `replication factor ${partitions[0].replicas.length}`,
+      troubled && 'warn',
+    ],
     ['Records', whole(distance(sum(partitions, 'start'), sum(partitions, 'end'))), configs && kept],
     ['Size', size(asNumber(sum(partitions, 'bytes'))), 'of one replica'],
-    ['Records/s', compact(latest(rates(endSeries(name)))), 'from the end offsets']);
+    ['Records/s', compact(latest(rates(endSeries(name)))), 'from the end offsets'],
+  );
 }
 
 export function topicPage(query) {
@@ -83,7 +122,12 @@ export function topicPage(query) {
   };
   const poll = new Poll('topic', { query: () => ({ name }), received });
   const partitions = () => poll.data?.partitions ?? [];
-  const tabs = { partitions: partitionsTab(name), records: recordsTab(name, partitions), tail: tailTab(name, partitions), configs: configsTab() };
+  const tabs = {
+    partitions: partitionsTab(name),
+    records: recordsTab(name, partitions),
+    tail: tailTab(name, partitions),
+    configs: configsTab(),
+  };
   const form = sendForm(name);
   let [current, isOpen, isSending] = [null, false, false];
 
@@ -101,7 +145,8 @@ export function topicPage(query) {
     current = Object.hasOwn(TABS, to.get('tab')) ? to.get('tab') : 'partitions';
     openTab();
   }
-  const tab = ([id, text]) => h('a', { href: href('topic', { name, tab: id }), 'aria-current': id === current && 'page' }, text);
+  const tab = ([id, text]) =>
+    h('a', { href: href('topic', { name, tab: id }), 'aria-current': id === current && 'page' }, text);
   const content = (data) => [
     isSending && form(data.partitions.length),
     figures(name, data),
@@ -111,7 +156,8 @@ export function topicPage(query) {
   ];
   const view = () => {
     const onclick = act(() => (isSending = !isSending));
-    const tools = poll.data?.is_internal === false && h('button', { onclick, 'aria-expanded': String(isSending) }, 'Send a record');
+    const tools =
+      poll.data?.is_internal === false && h('button', { onclick, 'aria-expanded': String(isSending) }, 'Send a record');
     return [heading(name, { parent: [['Topics', href('topics')]], tools }), loaded(poll, content)];
   };
   return { title: name, poll, view, show, close };

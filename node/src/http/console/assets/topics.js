@@ -10,6 +10,8 @@ import { badge, card, empty, filterBox, gaps, heading, loaded, topicLink } from 
 
 export const endSeries = (topic) => `end of ${topic}`;
 const ALL = 'ends';
+/** The topics in the last sample of ALL. */
+let names = null;
 
 function health({ offline, out_of_sync }) {
   if (offline) return badge('bad', `${whole(offline)} offline`);
@@ -17,7 +19,9 @@ function health({ offline, out_of_sync }) {
 }
 
 const COLUMNS = [
-  words('Topic', (it) => it.name, { cell: (it) => [topicLink(it.name), ' ', it.is_internal && badge('plain', 'internal')] }),
+  words('Topic', (it) => it.name, {
+    cell: (it) => [topicLink(it.name), ' ', it.is_internal && badge('plain', 'internal')],
+  }),
   { title: 'State', cell: health, sort: (it) => `${it.offline} ${it.out_of_sync}` },
   numbers('Partitions', (it) => it.partitions, whole, MINOR),
   numbers('Replicas', (it) => it.replicas, whole, MINOR),
@@ -30,7 +34,6 @@ const COLUMNS = [
 export function topicsPage() {
   const state = { filter: '', showsInternal: false, sort: 'Topic' };
   const cursor = {};
-  let names = null;
   const received = ({ topics }, time) => {
     topics.forEach((it) => record(endSeries(it.name), time, total([it.end])));
     const own = topics.filter((it) => !it.is_internal);
@@ -49,10 +52,18 @@ export function topicsPage() {
     ];
     const none = state.filter
       ? empty('No topic matches the filter')
-      : empty('There are no topics that you may see', ['Create one with ', h('code', 'seedlog topic create NAME'), '.']);
+      : empty('There are no topics that you may see', [
+          'Create one with ',
+          h('code', 'seedlog topic create NAME'),
+          '.',
+        ]);
     return [
       chart(cursor, 'Records per second, all topics', rates(ALL)),
-      card(plural(rows.length, 'topic'), tools, table(state, COLUMNS, rows, (it) => it.name, none)),
+      card(
+        plural(rows.length, 'topic'),
+        tools,
+        table(state, COLUMNS, rows, (it) => it.name, none),
+      ),
       gaps(missing),
     ];
   };

@@ -2,14 +2,29 @@
 
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
-import { duration, plural, whole } from './text.js';
-import { badge, card, empty, filterBox, gaps, heading, loaded, meter, notice, partitionLink, some } from './widgets.js';
+import { duration, plural } from './text.js';
+import {
+  badge,
+  card,
+  empty,
+  filterBox,
+  gaps,
+  heading,
+  leftOutNotice,
+  loaded,
+  meter,
+  partitionLink,
+  some,
+} from './widgets.js';
 
 const used = (it) => it.age_ms / it.timeout_ms;
 
 const COLUMNS = [
   words('Transactional id', (it) => it.id, { class: 'name' }),
-  words('State', (it) => it.state, { isMinor: true, cell: (it) => badge(it.state === 'Ongoing' ? 'info' : 'warn', it.state) }),
+  words('State', (it) => it.state, {
+    isMinor: true,
+    cell: (it) => badge(it.state === 'Ongoing' ? 'info' : 'warn', it.state),
+  }),
   { title: 'Partitions', cell: (it) => some(it.partitions.map(partitionLink), 8, it.partition_count) },
   numbers('Producer id', (it) => it.producer_id, String, MINOR),
   numbers('Epoch', (it) => it.epoch, String, MINOR),
@@ -25,12 +40,18 @@ export function transactionsPage(query) {
   const content = ({ transactions, left_out, missing }) => {
     const none = state.filter
       ? empty('No open transaction matches the filter')
-      : empty('No transaction that you may see is open', 'An open transaction holds back read_committed consumers in its partitions.');
+      : empty(
+          'No transaction that you may see is open',
+          'An open transaction holds back read_committed consumers in its partitions.',
+        );
     return [
-      card(plural(transactions.length + left_out, 'open transaction'), filterBox(state, 'Filter ids', () => poll.soon()),
-        left_out > 0 && notice('plain', `These are the first ${whole(transactions.length)} by id. The filter finds the others.`),
-        table(state, COLUMNS, transactions, (it) => it.id, none)),
       gaps(missing),
+      card(
+        plural(transactions.length + left_out, 'open transaction'),
+        filterBox(state, 'Filter ids', () => poll.soon()),
+        leftOutNotice(transactions.length, left_out),
+        table(state, COLUMNS, transactions, (it) => it.id, none),
+      ),
     ];
   };
   return { title: 'Transactions', poll, view: () => [heading('Transactions'), loaded(poll, content)] };

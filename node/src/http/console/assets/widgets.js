@@ -8,7 +8,8 @@ import { UNKNOWN, capital, whole } from './text.js';
 export const href = (page, query) => `#/${page}${query ? `?${new URLSearchParams(query)}` : ''}`;
 export const topicLink = (name) => h('a.name', { href: href('topic', { name }) }, name);
 export const partitionHref = (topic, index) => href('partition', { topic, index });
-export const partitionLink = ({ topic, index }) => h('a.name', { href: partitionHref(topic, index) }, `${topic}/${index}`);
+export const partitionLink = ({ topic, index }) =>
+  h('a.name', { href: partitionHref(topic, index) }, `${topic}/${index}`);
 
 /** `tone` is good, warn, bad, info or plain. */
 export const badge = (tone, text) => h('span.badge', { class: tone }, text);
@@ -23,23 +24,45 @@ export function some(items, most, count = items.length) {
   return h('span.items', items.slice(0, most), rest > 0 && muted(`and ${whole(rest)} more`), !count && UNKNOWN);
 }
 
+export const leftOutNotice = (shown, leftOut) =>
+  leftOut > 0 && notice('plain', `These are the first ${whole(shown)} by id. The filter finds the others.`);
+
 export const card = (title, tools, ...content) =>
   h('section.card', h('header', h('h2', title), tools && h('div.tools', tools)), content);
 
 /** A row of figures. Each is a label, a value, and optionally a remark and a tone. */
 export const stats = (...all) =>
-  h('dl.stats', all.map(([label, value, remark, tone]) =>
-    h('div', h('dt', label), h('dd.figure', { class: tone }, value), h('dd.muted', remark))));
+  h(
+    'dl.stats',
+    all.map(([label, value, remark, tone]) =>
+      h('div', h('dt', label), h('dd.figure', { class: tone }, value), h('dd.muted', remark)),
+    ),
+  );
 
 export function heading(title, { parent, beside, tools } = {}) {
-  return h('div.heading',
-    parent && h('nav.parents', { 'aria-label': 'Breadcrumb' }, parent.map(([text, to]) => h('a', { href: to }, text))),
-    h('h1', { tabindex: -1 }, title), beside, tools && h('div.tools', tools));
+  return h(
+    'div.heading',
+    parent &&
+      h(
+        'nav.parents',
+        { 'aria-label': 'Breadcrumb' },
+        parent.map(([text, to]) => h('a', { href: to }, text)),
+      ),
+    h('h1', { tabindex: -1 }, title),
+    beside,
+    tools && h('div.tools', tools),
+  );
 }
 
 /** A box that edits `state.filter`. The key / moves the focus to it. */
 export const filterBox = (state, label, changed) =>
-  h('input.filter', { type: 'search', placeholder: label, 'aria-label': label, spellcheck: 'false', ...bind(state, 'filter', changed) });
+  h('input.filter', {
+    type: 'search',
+    placeholder: label,
+    'aria-label': label,
+    spellcheck: 'false',
+    ...bind(state, 'filter', changed),
+  });
 
 export const meter = (share, tone) =>
   h('span.meter', { class: tone, 'aria-hidden': 'true', vars: { share: `${Math.min(100, share * 100 || 0)}%` } });
@@ -47,25 +70,42 @@ export const meter = (share, tone) =>
 /** Stands in for content that was denied or has failed. */
 export function failure(error) {
   const title = isDenied(error) ? 'Denied' : error.status === 404 ? 'Not found' : 'Not available';
-  return h('div.empty.failure', { role: 'status' }, h('strong', title), h('p', error.message));
+  return h('div.empty.failure', { role: 'status' }, h('strong', title), h('p', capital(error.message)));
 }
 
 /** Says which parts of a response are incomplete. The page itself shows those in `except`. */
 export function gaps(missing, except = []) {
   const all = Object.entries(missing).filter(([part]) => !except.includes(part));
   const denied = all.filter(([, error]) => isDenied(error));
-  const failed = all.filter(([, error]) => !isDenied(error));
-  return h('div.notices',
-    denied.length > 0 && h('p.notice', { title: denied.map(([, it]) => it.message).join('; ') },
-      h('strong', 'Denied: '), `your ACLs hide ${denied.map(([part]) => part).join(', ')}.`),
-    failed.map(([part, error]) => notice('warn', h('strong', `${capital(part)} are incomplete: `), error.message)));
+  const failed = Map.groupBy(
+    all.filter((it) => !denied.includes(it)),
+    ([, error]) => error.message,
+  );
+  const names = (parts) => new Intl.ListFormat('en').format(parts.map(([part]) => part));
+  return h(
+    'div.notices',
+    denied.length > 0 &&
+      h(
+        'p.notice',
+        { title: denied.map(([, it]) => it.message).join('; ') },
+        h('strong', 'Denied: '),
+        `your ACLs hide ${names(denied)}.`,
+      ),
+    [...failed].map(([message, parts]) =>
+      notice('warn', h('strong', `${capital(names(parts))} are incomplete: `), message),
+    ),
+  );
 }
 
 /** Shows a poll's data through `view`, or its loading or error state. Old data stays while the broker fails. */
 export function loaded(poll, view) {
   if (poll.data) {
-    return h('div.stack', { class: poll.error && 'stale' },
-      poll.error && notice('bad', h('strong', 'This page is out of date: '), poll.error.message), view(poll.data));
+    return h(
+      'div.stack',
+      { class: poll.error && 'stale' },
+      poll.error && notice('bad', h('strong', 'This page is out of date: '), poll.error.message),
+      view(poll.data),
+    );
   }
   return h('section.card', poll.error ? failure(poll.error) : h('div.empty.loading', { role: 'status' }, 'Loading…'));
 }
