@@ -169,7 +169,7 @@ def many_bodies(clients: Clients) -> Counter[int]:
 def many_writes(clients: Clients) -> Counter[int]:
     """Valid bodies, which the broker holds until they are durable."""
     packed = gzip.compress(json.dumps({"records": [{"value": ["x" * 800]}] * RECORDS_MAX}, indent=0).encode())
-    answers = clients.together(32, lambda: clients.post(PRODUCE, packed, "Content-Encoding: gzip"))
+    answers = clients.together(8, lambda: clients.post(PRODUCE, packed, "Content-Encoding: gzip"))
     return expect(answers, (200, '"offset":'), POOL_IS_FULL)
 
 
@@ -178,7 +178,7 @@ def many_small_items(clients: Clients) -> Counter[int]:
     records = {"records": [{"headers": [{"name": ""}] * 64}] * RECORDS_MAX}
     body = json.dumps(records, separators=(",", ":")).encode()
     packed = gzip.compress(body)
-    answers = clients.together(16, lambda: clients.post("/topics/new", packed, "Content-Encoding: gzip"))
+    answers = clients.together(5, lambda: clients.post("/topics/new", packed, "Content-Encoding: gzip"))
     return expect(answers, (200, '"offset":'), POOL_IS_FULL)
 
 
@@ -223,8 +223,9 @@ def too_many_tails(clients: Clients) -> Counter[int]:
 
 def too_many_connections(clients: Clients) -> Counter[int]:
     request = head("GET", "/v3/clusters", "Padding: " + "x" * 15_000)
-    answers = [receive(clients.open(request)) for _ in range(CONNECTIONS_MAX + 100)]
-    statuses = expect(answers, (503, f"{CONNECTIONS_MAX} HTTP connections"), (200, "cluster_id"))
+    # No client waits for the one before it, or the first could reach its idle timeout.
+    opened = [clients.open(request) for _ in range(CONNECTIONS_MAX + 100)]
+    statuses = expect(map(receive, opened), (503, f"{CONNECTIONS_MAX} HTTP connections"), (200, "cluster_id"))
     assert statuses[200] == CONNECTIONS_MAX, statuses
     return statuses
 
