@@ -1,6 +1,5 @@
 //! The bodies of the consumer routes.
 
-use serde::de::IgnoredAny;
 use serde::Deserialize;
 
 use crate::http::call::Format;
@@ -59,8 +58,8 @@ impl TryFrom<Box<serde_json::value::RawValue>> for Flag {
     }
 }
 
+/// Other settings are ignored, because tools send those of their own proxy.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Creation {
     #[serde(alias = "id")]
     pub name: Option<Name>,
@@ -69,11 +68,6 @@ pub struct Creation {
     pub reset: Option<Reset>,
     #[serde(rename = "auto.commit.enable", alias = "enable.auto.commit")]
     pub auto_commit: Option<Flag>,
-    /// These two only tune the other proxies.
-    #[serde(rename = "fetch.min.bytes")]
-    _min_bytes: Option<IgnoredAny>,
-    #[serde(rename = "consumer.request.timeout.ms")]
-    _timeout: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
