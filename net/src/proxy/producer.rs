@@ -43,6 +43,10 @@ pub struct Attempt(u64);
 
 /// What the driver must do.
 #[derive(Clone, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "an action lives for one poll, and about half are sends"
+)]
 pub enum Action {
     /// Send this Produce to the partition's leader as this client, and call [`Producer::responded`] exactly once.
     Send {
