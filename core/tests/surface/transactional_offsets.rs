@@ -184,6 +184,11 @@ fn an_offset_is_refused_at_once_while_no_transaction_coordinator_exists() {
     let request = Producer::start(broker, "x", true).offsets_of(1);
     let unused = &mut Broker::start();
     unused.create("t", 1, &[]);
+    let lookup = FindCoordinatorRequest {
+        keys: vec!["g".into()],
+        ..Default::default()
+    };
+    ask!(unused, FindCoordinator, lookup);
     assert_eq!(offset(unused, false), Ok(-1));
     let call = unused.send(1, Request::TxnOffsetCommit(request));
     assert!(unused.is_answered(call));

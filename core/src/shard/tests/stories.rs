@@ -274,7 +274,7 @@ fn the_log_start_never_passes_the_last_stable_offset() {
     (0..5).for_each(|_| broker.rest());
     assert_eq!(broker.log().start(), 2, "retention takes what it may");
     let all = broker.call(PartitionRequest::Delete(-1), ReadUncommitted);
-    assert_eq!(all, PartitionResult::Deleted(0, 2, ErrorCode::None));
+    assert_eq!(all, refused, "-1 stands for the high watermark");
     broker.end(1, true);
     (0..5).for_each(|_| broker.rest());
     assert_eq!(broker.log().start(), 4);
