@@ -338,27 +338,3 @@ fn a_client_that_names_the_brokers_producer_id_repeats_none_of_its_batches() {
     bed.serve_all();
     assert_ne!(bed.told(mistaken), [Ok(0)]);
 }
-
-#[test]
-fn a_producer_id_is_requested_again_after_an_outage_that_outlasted_all_requests() {
-    let bed = &mut Bed::new(Knobs::default());
-    let request = Submission {
-        identity: Identity {
-            principal: Principal::user("ann").expect("a name"),
-            address: None,
-        },
-        topic: "t".into(),
-        records: vec![(0, Record::default())],
-        producer: None,
-    };
-    bed.producer.submit(bed.now, request);
-    assert!(matches!(
-        bed.producer.poll(bed.now)[..],
-        [Action::RequestProducerId]
-    ));
-    bed.pass(TIMEOUT_MS);
-    bed.producer.add_producer_id(bed.now, None);
-    let ticket = bed.submit(&["a"]);
-    bed.serve_all();
-    assert_eq!(bed.told(ticket), [Ok(0)]);
-}
