@@ -2,7 +2,7 @@
 //!
 //! An EndTxn's response, a reader and a marker each tell the outcome of a transaction. All of them must agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::ids::PartitionId;
 
@@ -37,7 +37,11 @@ pub struct Transaction {
     pub id: String,
     /// The partition of its coordinator.
     pub home: PartitionId,
+    /// The producer id and epoch of its EndTxn, once that is sent.
+    pub ended_by: Option<(i64, i16)>,
     pub is_commit_sent: bool,
+    /// The same pair, if an Enlist with it has arrived since then, and before the next transaction.
+    late_enlist: Option<(i64, i16)>,
     /// It is open, and an EndTxn of an earlier transaction in the same epoch is held.
     pub follows_held_end: bool,
     /// Its coordinator has also loaded meanwhile. It has then forgotten the connections, and may take that EndTxn.
@@ -77,6 +81,8 @@ pub struct Outcomes {
     owners: BTreeMap<(i64, i16), u64>,
     /// The transactional id of each producer id.
     pub ids: BTreeMap<i64, String>,
+    /// The producer ids and epochs that a timeout has fenced, in a transaction that a late Enlist has opened.
+    pub fenced_by_late_enlist: BTreeSet<(i64, i16)>,
     processes: u64,
 }
 
@@ -130,6 +136,26 @@ impl Outcomes {
         for it in self.transactions.iter_mut().filter(|it| it.home == home) {
             it.is_exposed |= it.follows_held_end;
         }
+    }
+
+    /// An Enlist that adds partitions for this producer id and epoch reaches a coordinator.
+    pub fn note_enlist(&mut self, pair: (i64, i16)) {
+        let id = self.ids.get(&pair.0);
+        let last = self.transactions.iter_mut().rfind(|it| Some(&it.id) == id);
+        if let Some(last) = last.filter(|it| it.ended_by == Some(pair)) {
+            last.late_enlist = Some(pair);
+        }
+    }
+
+    /// A coordinator aborts the open transaction of this id after its timeout.
+    pub fn note_timeout(&mut self, id: &str) {
+        let mut latest = self.transactions.iter().rev().filter(|it| it.id == id);
+        let late_enlist = latest.next().and_then(|last| match last.outcome {
+            // The producer's next transaction joins the empty one, whose timer has started earlier.
+            None => last.late_enlist.or_else(|| latest.next()?.late_enlist),
+            Some(_) => last.late_enlist,
+        });
+        self.fenced_by_late_enlist.extend(late_enlist);
     }
 
     /// A witness tells the outcome of a transaction. `what` names the evidence.
@@ -305,6 +331,36 @@ mod tests {
             };
             assert_eq!(rule(TORN, hold_write), expected);
         }
+    }
+
+    #[test]
+    fn a_timeout_is_excused_only_after_a_late_enlist() {
+        let is_excused = |steps: &str| {
+            let (mut outcomes, mut last) = (Outcomes::default(), 0);
+            outcomes.ids.insert(7, "a".into());
+            for step in steps.split(' ') {
+                match step {
+                    "begin" => last = outcomes.begin("a", PartitionId::default()),
+                    "end" => outcomes.transactions[last].ended_by = Some((7, 3)),
+                    "ended" => {
+                        outcomes.transactions[last].outcome = Some((true, Witness::Coordinator))
+                    }
+                    "enlist" => outcomes.note_enlist((7, 3)),
+                    "stale" => outcomes.note_enlist((7, 2)),
+                    _ => outcomes.note_timeout("a"),
+                }
+            }
+            outcomes.fenced_by_late_enlist.contains(&(7, 3))
+        };
+        assert!(is_excused("begin end enlist timeout"));
+        assert!(is_excused("begin end ended enlist stale timeout"));
+        assert!(is_excused("begin end ended enlist begin timeout"));
+        assert!(!is_excused("begin end ended enlist"));
+        assert!(!is_excused("begin enlist end timeout"));
+        assert!(!is_excused("begin end ended begin enlist timeout"));
+        assert!(!is_excused(
+            "begin end ended enlist begin end ended timeout"
+        ));
     }
 
     #[test]

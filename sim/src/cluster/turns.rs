@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use seedlog_core::codec::{Form, Reader, Writer};
-use seedlog_core::contract::peer::{Datagram, PeerMessage};
+use seedlog_core::contract::peer::{Datagram, Enlist, PeerMessage};
 use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note, TransactionEvent};
 use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
 use seedlog_core::metadata::{Image, METADATA};
@@ -187,6 +187,10 @@ impl World {
     pub fn receive(&mut self, bytes: Bytes) -> Verdict {
         let datagram = Datagram::read(&mut Reader::new(bytes, 0, Form::Flexible));
         let datagram = datagram.map_err(|bad| ("datagram", bad.0.to_string()))?;
+        if let PeerMessage::Enlist(it @ Enlist { adds: true, .. }) = &datagram.message {
+            let pair = (it.producer_id, it.producer_epoch);
+            self.history.outcomes.note_enlist(pair);
+        }
         let node = &mut self.nodes[datagram.to.node.0 as usize];
         if let PeerMessage::Status(status) = &datagram.message {
             node.answered_at = node.answered_at.max(Instant(status.answers));
@@ -283,6 +287,9 @@ impl World {
     }
 
     fn note_transaction(&mut self, place: Place, event: &TransactionEvent) -> Verdict {
+        if let TransactionEvent::TimedOut { id } = event {
+            self.history.outcomes.note_timeout(id);
+        }
         self.findings.count(match event {
             TransactionEvent::Committed => "transaction-committed",
             TransactionEvent::Aborted => "transaction-aborted",

@@ -72,6 +72,12 @@ impl Circumstances<'_> {
         })
     }
 
+    /// Only Flink's dialect lets leaders add partitions and also keeps its epoch, so that a late Enlist is still valid.
+    fn is_fenced_by_late_enlist(&self, scene: &Scene) -> bool {
+        let fenced = &scene.history.outcomes.fenced_by_late_enlist;
+        self.dialect == Dialect::Mixed && self.session.is_some_and(|it| fenced.contains(&it.pair))
+    }
+
     /// A former coordinator may have decided, by a state that its successor has changed since.
     fn may_be_stale(&self, responder: Responder, scene: &Scene) -> bool {
         let home = scene.coordinator_of(self.id);
@@ -122,6 +128,10 @@ impl Circumstances<'_> {
             || (is_fenced && self.may_be_fenced(scene))
             || (error == not_open && self.is_exposed)
         {
+            return Ok(Reaction::Restart);
+        }
+        if error == fenced && self.is_fenced_by_late_enlist(scene) {
+            scene.findings.count("late-enlist-fenced");
             return Ok(Reaction::Restart);
         }
         if (is_fenced || error == not_open) && self.may_be_stale(responder, scene) {

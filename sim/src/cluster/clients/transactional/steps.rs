@@ -235,6 +235,7 @@ impl Step {
             }
             Step::CommitOutside(offset) => offset.outside(),
             Step::End(committed) => {
+                outcomes.transactions[number].ended_by = Some(session.pair);
                 outcomes.transactions[number].is_commit_sent |= *committed;
                 Request::EndTxn(EndTxnRequest {
                     transactional_id,
