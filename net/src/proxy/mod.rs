@@ -6,7 +6,7 @@
 //! There is no linger timer. Each client has at most one batch in flight to a partition, and its later records form the
 //! next one. A batch never mixes clients, because the leader checks its sender's ACLs and quotas.
 
-mod flight;
+mod in_flight;
 mod partition;
 mod producer;
 mod requests;

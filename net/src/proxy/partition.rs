@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Instant;
 
-use super::requests::{Place, Ticket};
+use super::requests::{RecordRef, Ticket};
 use crate::records::{self, Record};
 
 /// Requests are merged up to this size, which is half of the default `max.message.bytes`.
@@ -24,9 +24,9 @@ fn size_of(record: &Record) -> usize {
 
 /// Records that become one batch, unless they are too many.
 #[derive(Clone, Debug, Default)]
-pub struct Run {
+pub struct PendingBatch {
     pub records: Vec<Record>,
-    pub places: Vec<Place>,
+    pub refs: Vec<RecordRef>,
     /// The producer id, epoch and sequence that the client has chosen.
     pub producer: Option<records::Producer>,
     /// No later record may join it.
@@ -36,68 +36,71 @@ pub struct Run {
     pub splits: u8,
 }
 
-/// The runs of one client, oldest first.
+/// The pending batches of one client, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
-    pub runs: VecDeque<Run>,
-    /// It has a batch in flight, or waits for a slot.
-    pub is_busy: bool,
+    pub pending: VecDeque<PendingBatch>,
 }
 
 impl Queue {
-    pub fn push(&mut self, record: Record, place: Place, producer: Option<records::Producer>) {
+    pub fn push(
+        &mut self,
+        record: Record,
+        record_ref: RecordRef,
+        producer: Option<records::Producer>,
+    ) {
         let bytes = size_of(&record);
-        let takes = |run: &Run| match producer {
-            Some(_) => run
-                .places
+        let takes = |pending: &PendingBatch| match producer {
+            Some(_) => pending
+                .refs
                 .last()
-                .is_some_and(|it| it.ticket == place.ticket),
-            None => !run.is_closed && run.bytes + bytes <= BATCH_BYTES,
+                .is_some_and(|it| it.ticket == record_ref.ticket),
+            None => !pending.is_closed && pending.bytes + bytes <= BATCH_BYTES,
         };
-        if !self.runs.back().is_some_and(takes) {
-            self.runs.push_back(Run {
+        if !self.pending.back().is_some_and(takes) {
+            self.pending.push_back(PendingBatch {
                 producer,
                 is_closed: producer.is_some(),
-                ..Run::default()
+                ..PendingBatch::default()
             });
         }
-        if let Some(run) = self.runs.back_mut() {
-            run.records.push(record);
-            run.places.push(place);
-            run.bytes += bytes;
+        if let Some(pending) = self.pending.back_mut() {
+            pending.records.push(record);
+            pending.refs.push(record_ref);
+            pending.bytes += bytes;
         }
     }
 
     /// Puts the two parts of a refused batch in front. It keeps each request whole as long as there are several.
-    pub fn split(&mut self, mut records: Vec<Record>, mut places: Vec<Place>, splits: u8) {
-        let middle = places.len() / 2;
-        let boundaries = (1..places.len()).filter(|at| places[at - 1].ticket != places[*at].ticket);
+    pub fn split(&mut self, mut records: Vec<Record>, mut refs: Vec<RecordRef>, splits: u8) {
+        let middle = refs.len() / 2;
+        let boundaries = (1..refs.len()).filter(|at| refs[at - 1].ticket != refs[*at].ticket);
         let boundary = boundaries.min_by_key(|at| at.abs_diff(middle));
         let (half, splits) = boundary.map_or((middle, splits + 1), |at| (at, splits));
-        let second = (records.split_off(half), places.split_off(half));
-        let halves = [second, (records, places)].into_iter();
-        for (records, places) in halves.filter(|it| !it.0.is_empty()) {
-            self.runs.push_front(Run {
+        let second = (records.split_off(half), refs.split_off(half));
+        let halves = [second, (records, refs)].into_iter();
+        for (records, refs) in halves.filter(|it| !it.0.is_empty()) {
+            self.pending.push_front(PendingBatch {
                 records,
-                places,
+                refs,
                 is_closed: true,
                 splits,
-                ..Run::default()
+                ..PendingBatch::default()
             });
         }
     }
 
-    /// Removes the records of this request and of all older ones, and returns their places.
-    pub fn expire(&mut self, last: Ticket) -> Vec<Place> {
+    /// Removes the records of this request and of all older ones, and returns their references.
+    pub fn expire(&mut self, last: Ticket) -> Vec<RecordRef> {
         let mut expired = Vec::new();
-        while let Some(run) = self.runs.front_mut() {
-            let count = run.places.partition_point(|it| it.ticket <= last);
-            expired.extend(run.places.drain(..count));
-            run.records.drain(..count);
-            if !run.places.is_empty() {
+        while let Some(pending) = self.pending.front_mut() {
+            let count = pending.refs.partition_point(|it| it.ticket <= last);
+            expired.extend(pending.refs.drain(..count));
+            pending.records.drain(..count);
+            if !pending.refs.is_empty() {
                 break;
             }
-            self.runs.pop_front();
+            self.pending.pop_front();
         }
         expired
     }
@@ -115,6 +118,7 @@ pub struct Slot {
 
 #[derive(Clone, Debug)]
 pub struct Partition {
+    /// The clients that have a batch in flight, or wait for a slot.
     pub queues: BTreeMap<Identity, Queue>,
     /// The clients that wait for a slot, in the order of their turns.
     pub ready: VecDeque<Identity>,
@@ -132,10 +136,18 @@ impl Partition {
         }
     }
 
+    /// The client's queue. A client without one begins to wait for a slot.
+    pub fn queue_of(&mut self, identity: Identity) -> &mut Queue {
+        self.queues.entry(identity).or_insert_with_key(|identity| {
+            self.ready.push_back(identity.clone());
+            Queue::default()
+        })
+    }
+
     /// The client has no batch in flight now. It gets another turn if it has records.
     pub fn release(&mut self, identity: &Identity) {
         match self.queues.get(identity) {
-            Some(queue) if !queue.runs.is_empty() => self.ready.push_back(identity.clone()),
+            Some(queue) if !queue.pending.is_empty() => self.ready.push_back(identity.clone()),
             _ => drop(self.queues.remove(identity)),
         }
     }

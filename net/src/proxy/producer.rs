@@ -10,9 +10,9 @@ use seedlog_core::planted::{Bug, Knobs};
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Instant;
 
-use super::flight::{Flight, Target};
+use super::in_flight::{InFlightBatch, Target};
 use super::partition::{Partition, Slot};
-use super::requests::{Failure, Outcome, Place, Requests, Ticket, Written};
+use super::requests::{Failure, Outcome, RecordRef, Requests, Ticket, Written};
 use crate::records::{self, Record};
 
 /// The time after which a request's remaining records fail, unless [`Producer::new`] gets another.
@@ -105,7 +105,7 @@ pub struct Producer {
     /// The partitions that wait for a producer id.
     without_id: BTreeSet<Target>,
     ids: Ids,
-    flights: BTreeMap<Attempt, Flight>,
+    in_flight: BTreeMap<Attempt, InFlightBatch>,
     resends: BTreeSet<(Instant, Attempt)>,
     next_attempt: u64,
     swept_at: Instant,
@@ -122,7 +122,7 @@ impl Producer {
             changed: BTreeSet::new(),
             without_id: BTreeSet::new(),
             ids: Ids::default(),
-            flights: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             resends: BTreeSet::new(),
             next_attempt: 0,
             swept_at: Instant(0),
@@ -133,23 +133,22 @@ impl Producer {
     pub fn submit(&mut self, now: Instant, request: Submission) -> Ticket {
         let deadline = now.plus_millis(self.timeout_ms);
         let ticket = self.requests.add(request.records.len(), deadline);
-        let mut records = request.records.into_iter().enumerate().peekable();
-        while let Some((_, (index, _))) = records.peek() {
+        let (count, mut records) = (request.records.len(), request.records.into_iter());
+        while let [(index, _), others @ ..] = records.as_slice() {
             let target = (request.topic.clone(), *index);
+            let first = count - records.len();
+            let last = first + others.iter().take_while(|it| it.0 == *index).count();
             let partition = self.partitions.entry(target.clone());
             let partition = partition.or_insert_with(|| Partition::new(now));
-            let other = partition.queues.keys().next().cloned();
-            let identity = other
-                .filter(|_| self.knobs.plants(Bug::ProxyMergesIdentities))
-                .unwrap_or_else(|| request.identity.clone());
-            let queue = partition.queues.entry(identity.clone()).or_default();
-            while let Some((index, (_, record))) = records.next_if(|it| it.1 .0 == target.1) {
-                queue.push(record, Place { ticket, index }, request.producer);
+            let identity = match partition.queues.keys().next() {
+                Some(other) if self.knobs.plants(Bug::ProxyMergesIdentities) => other,
+                _ => &request.identity,
+            };
+            let queue = partition.queue_of(identity.clone());
+            for (index, (_, record)) in (first..=last).zip(&mut records) {
+                queue.push(record, RecordRef { ticket, index }, request.producer);
             }
             partition.used_at = now;
-            if !std::mem::replace(&mut queue.is_busy, true) {
-                partition.ready.push_back(identity);
-            }
             // The partition may still lack a producer id, which nobody requests while no request waits.
             self.changed.insert(target);
         }
@@ -176,70 +175,69 @@ impl Producer {
         attempt: Attempt,
         response: Result<Response, ErrorCode>,
     ) {
-        let Some(mut flight) = self.flights.remove(&attempt) else {
+        let Some(mut batch) = self.in_flight.remove(&attempt) else {
             return;
         };
         let told = only_partition(response);
         if told.error == ErrorCode::None {
-            return self.acknowledge(flight, &told);
+            return self.acknowledge(batch, &told);
         }
-        flight.fail(told.error, told.error_message);
-        if flight.failure.is_retriable() && !flight.places.is_empty() {
-            flight.back_off(now);
+        batch.fail(told.error, told.error_message);
+        if batch.failure.is_retriable() && !batch.refs.is_empty() {
+            batch.back_off(now);
             if self.knobs.plants(Bug::ProxyResendsWithNewSequence) {
-                flight.producer.2 = sequence_after(flight.producer.2, flight.records.len() as i32);
+                batch.producer.2 = sequence_after(batch.producer.2, batch.records.len() as i32);
             }
-            self.resends.extend(flight.due.map(|due| (due, attempt)));
-            self.flights.insert(attempt, flight);
+            self.resends.extend(batch.due.map(|due| (due, attempt)));
+            self.in_flight.insert(attempt, batch);
         } else {
-            self.give_up(flight);
+            self.give_up(batch);
         }
     }
 
-    fn acknowledge(&mut self, flight: Flight, told: &PartitionProduced) {
-        let (id, epoch, sequence) = flight.producer;
-        let next = sequence_after(sequence, flight.records.len() as i32);
+    fn acknowledge(&mut self, batch: InFlightBatch, told: &PartitionProduced) {
+        let (id, epoch, sequence) = batch.producer;
+        let next = sequence_after(sequence, batch.records.len() as i32);
         // The records of expired requests are still in the batch, at its front.
-        let expired = flight.records.len() - flight.places.len();
+        let expired = batch.records.len() - batch.refs.len();
         let is_wrong = self.knobs.plants(Bug::ProxyTellsFirstOffsets);
-        self.requests
-            .resolve(&flight.places, |nth, nth_of_request| {
-                let nth = if is_wrong { nth_of_request } else { nth };
-                Ok(Written {
-                    offset: told.base_offset + (expired + nth) as i64,
-                    append_time_ms: Some(told.log_append_time_ms).filter(|it| *it >= 0),
-                })
-            });
-        self.release(&flight, Some((id, epoch, next)));
+        self.requests.resolve(&batch.refs, |nth, nth_of_request| {
+            let nth = if is_wrong { nth_of_request } else { nth };
+            Ok(Written {
+                offset: told.base_offset + (expired + nth) as i64,
+                append_time_ms: Some(told.log_append_time_ms).filter(|it| *it >= 0),
+            })
+        });
+        self.release(&batch, Some((id, epoch, next)));
     }
 
-    fn give_up(&mut self, mut flight: Flight) {
-        if flight.may_be_split() {
-            let records = flight
+    fn give_up(&mut self, mut batch: InFlightBatch) {
+        if batch.may_be_split() {
+            let records = batch
                 .records
-                .split_off(flight.records.len() - flight.places.len());
-            let partition = self.partitions.get_mut(&flight.target);
-            if let Some(queue) = partition.and_then(|it| it.queues.get_mut(&flight.identity)) {
-                queue.split(records, std::mem::take(&mut flight.places), flight.splits);
+                .split_off(batch.records.len() - batch.refs.len());
+            let partition = self.partitions.get_mut(&batch.target);
+            if let Some(queue) = partition.and_then(|it| it.queues.get_mut(&batch.identity)) {
+                queue.split(records, std::mem::take(&mut batch.refs), batch.splits);
             }
         }
         self.requests
-            .resolve(&flight.places, |_, _| Err(flight.failure.clone()));
+            .resolve(&batch.refs, |_, _| Err(batch.failure.clone()));
         let is_kept = self.knobs.plants(Bug::ProxyKeepsEpochInDoubt);
-        self.release(&flight, is_kept.then_some(flight.producer));
+        self.release(&batch, is_kept.then_some(batch.producer));
     }
 
     /// Frees the batch's slot, and lets its client send the next one.
-    fn release(&mut self, flight: &Flight, producer: Option<records::Producer>) {
-        if let Some(partition) = self.partitions.get_mut(&flight.target) {
-            if let Some(slot) = flight.slot {
+    fn release(&mut self, batch: &InFlightBatch, producer: Option<records::Producer>) {
+        if let Some(partition) = self.partitions.get_mut(&batch.target) {
+            if let Some(slot) = batch.slot {
                 partition.slots[slot] = Slot {
                     producer,
                     is_busy: false,
                 };
             }
-            partition.release(&flight.identity);
-            self.changed.insert(flight.target.clone());
+            partition.release(&batch.identity);
+            self.changed.insert(batch.target.clone());
         }
     }
 
@@ -251,36 +249,36 @@ impl Producer {
             self.requests
                 .resolve(&queue.expire(last), |_, _| Err(unsent.clone()));
         }
-        for flight in self.flights.values_mut() {
-            let count = flight.places.partition_point(|it| it.ticket <= last);
-            let expired = Vec::from_iter(flight.places.drain(..count));
+        for batch in self.in_flight.values_mut() {
+            let count = batch.refs.partition_point(|it| it.ticket <= last);
+            let expired = Vec::from_iter(batch.refs.drain(..count));
             // The batch goes on if it is on its way, or has records of a later request.
-            let goes_on = flight.due.is_none() || !flight.places.is_empty();
+            let goes_on = batch.due.is_none() || !batch.refs.is_empty();
             self.requests.resolve(&expired, |_, _| {
                 Err(Failure {
-                    is_in_doubt: flight.failure.is_in_doubt || goes_on,
-                    ..flight.failure.clone()
+                    is_in_doubt: batch.failure.is_in_doubt || goes_on,
+                    ..batch.failure.clone()
                 })
             });
         }
     }
 
     /// Starts a batch for the next client of a partition. Returns `None` if none can start now.
-    fn start(&mut self, now: Instant, target: &Target) -> Option<Flight> {
+    fn start(&mut self, now: Instant, target: &Target) -> Option<InFlightBatch> {
         let partition = self.partitions.get_mut(target)?;
         let (identity, queue) = loop {
             let identity = partition.ready.front()?;
             if partition
                 .queues
                 .get(identity)
-                .is_some_and(|it| !it.runs.is_empty())
+                .is_some_and(|it| !it.pending.is_empty())
             {
                 break (identity.clone(), partition.queues.get_mut(identity)?);
             }
             partition.queues.remove(identity);
             partition.ready.pop_front();
         };
-        let (slot, producer) = match queue.runs.front()?.producer {
+        let (slot, producer) = match queue.pending.front()?.producer {
             Some(own) => (None, own),
             None => {
                 let slots = &mut partition.slots;
@@ -298,13 +296,13 @@ impl Producer {
             }
         };
         partition.ready.pop_front();
-        let run = queue.runs.pop_front()?;
-        Some(Flight {
+        let pending = queue.pending.pop_front()?;
+        Some(InFlightBatch {
             target: target.clone(),
             identity,
-            records: run.records,
-            places: run.places,
-            splits: run.splits,
+            records: pending.records,
+            refs: pending.refs,
+            splits: pending.splits,
             slot,
             producer,
             due: None,
@@ -313,20 +311,15 @@ impl Producer {
         })
     }
 
-    fn send(&mut self, attempt: Attempt, flight: Flight) -> Action {
+    fn send(&mut self, attempt: Attempt, batch: InFlightBatch) -> Action {
         let action = Action::Send {
             attempt,
-            identity: flight.identity.clone(),
-            target: flight.target.clone(),
-            request: flight.request(),
+            identity: batch.identity.clone(),
+            target: batch.target.clone(),
+            request: batch.request(),
         };
-        self.flights.insert(
-            attempt,
-            Flight {
-                due: None,
-                ..flight
-            },
-        );
+        self.in_flight
+            .insert(attempt, InFlightBatch { due: None, ..batch });
         action
     }
 
@@ -338,16 +331,16 @@ impl Producer {
         }
         while let Some(&(due, attempt)) = self.resends.first().filter(|it| it.0 <= now) {
             self.resends.remove(&(due, attempt));
-            match self.flights.remove(&attempt) {
-                Some(flight) if flight.places.is_empty() => self.give_up(flight),
-                Some(flight) => actions.push(self.send(attempt, flight)),
+            match self.in_flight.remove(&attempt) {
+                Some(batch) if batch.refs.is_empty() => self.give_up(batch),
+                Some(batch) => actions.push(self.send(attempt, batch)),
                 None => {}
             }
         }
         for target in std::mem::take(&mut self.changed) {
-            while let Some(flight) = self.start(now, &target) {
+            while let Some(batch) = self.start(now, &target) {
                 self.next_attempt += 1;
-                actions.push(self.send(Attempt(self.next_attempt), flight));
+                actions.push(self.send(Attempt(self.next_attempt), batch));
             }
         }
         if self.ids.due.take_if(|due| *due <= now).is_some() {

@@ -62,7 +62,7 @@ pub type Outcome = Result<Written, Failure>;
 
 /// A record's request, and its index in it.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct RecordRef {
     pub ticket: Ticket,
     pub index: usize,
 }
@@ -98,24 +98,24 @@ impl Requests {
         ticket
     }
 
-    /// Records the outcomes of some records. `outcome` gets a record's position in `places`, and its position among
+    /// Records the outcomes of some records. `outcome` gets a record's position in `refs`, and its position among
     /// those of its request.
-    pub fn resolve(&mut self, places: &[Place], outcome: impl Fn(usize, usize) -> Outcome) {
+    pub fn resolve(&mut self, refs: &[RecordRef], outcome: impl Fn(usize, usize) -> Outcome) {
         let mut before = 0;
-        for run in places.chunk_by(|a, b| a.ticket == b.ticket) {
-            let ticket = run[0].ticket;
+        for chunk in refs.chunk_by(|a, b| a.ticket == b.ticket) {
+            let ticket = chunk[0].ticket;
             if let Some(waiting) = self.waiting.get_mut(&ticket) {
-                for (nth, place) in run.iter().enumerate() {
-                    waiting.outcomes[place.index] = outcome(before + nth, nth);
+                for (nth, record_ref) in chunk.iter().enumerate() {
+                    waiting.outcomes[record_ref.index] = outcome(before + nth, nth);
                 }
-                waiting.left -= run.len();
+                waiting.left -= chunk.len();
                 if waiting.left == 0 {
                     let outcomes = std::mem::take(&mut waiting.outcomes);
                     self.waiting.remove(&ticket);
                     self.finished.push((ticket, outcomes));
                 }
             }
-            before += run.len();
+            before += chunk.len();
         }
     }
 

@@ -8,7 +8,7 @@ use seedlog_core::ids::Uuid;
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Instant;
 
-use super::requests::{Failure, Place};
+use super::requests::{Failure, RecordRef};
 use crate::records::{self, Record};
 
 /// The time that a leader gets for one attempt.
@@ -24,13 +24,13 @@ pub type Target = (Arc<str>, i32);
 
 /// A batch, and the records that it was built from.
 #[derive(Clone, Debug)]
-pub struct Flight {
+pub struct InFlightBatch {
     pub target: Target,
     pub identity: Identity,
     pub records: Vec<Record>,
-    /// The places of the last records. Those before them belong to requests that have timed out.
-    pub places: Vec<Place>,
-    /// See [`super::partition::Run::splits`].
+    /// References to the last records. Those before them belong to requests that have timed out.
+    pub refs: Vec<RecordRef>,
+    /// See [`super::partition::PendingBatch::splits`].
     pub splits: u8,
     /// `None` if the client has chosen the producer id and the sequence.
     pub slot: Option<usize>,
@@ -42,7 +42,7 @@ pub struct Flight {
     pub backoff_ms: u64,
 }
 
-impl Flight {
+impl InFlightBatch {
     pub fn request(&self) -> Request {
         let batch = records::build(&self.records, Some(self.producer));
         let topic = TopicRef {
