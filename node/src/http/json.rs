@@ -123,6 +123,15 @@ impl Scanner {
         false
     }
 
+    /// The number of these next bytes that lie within a string, and need not be taken.
+    #[inline(always)]
+    fn skippable(&self, bytes: &[u8]) -> usize {
+        match self.is_in_string && !self.is_escaped {
+            true => memchr::memchr2(b'"', b'\\', bytes).unwrap_or(bytes.len()),
+            false => 0,
+        }
+    }
+
     /// Takes the next bytes of a stream of objects, up to the end of one. Returns their number if an object has ended.
     pub fn end_of_object(&mut self, bytes: &[u8]) -> Option<usize> {
         let last = bytes
@@ -138,9 +147,10 @@ pub fn compact(text: &str) -> Option<Cow<'_, [u8]>> {
     if !matches!(text.first(), Some(b'{' | b'[')) {
         return Some(text.into());
     }
-    let (mut scanner, mut has_space) = (Scanner::default(), false);
-    for byte in text {
+    let (mut scanner, mut has_space, mut rest) = (Scanner::default(), false, text);
+    while let [byte, next @ ..] = rest {
         has_space |= scanner.take(*byte);
+        rest = &next[scanner.skippable(next)..];
         if scanner.depth > DEPTH_MAX {
             return None;
         }
@@ -177,6 +187,14 @@ mod tests {
         assert_eq!(compact(text).as_deref(), Some(wanted.as_bytes()));
         let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
         assert!(compact(&nested(DEPTH_MAX)).is_some() && compact(&nested(DEPTH_MAX + 1)).is_none());
+    }
+
+    #[test]
+    fn space_is_found_after_escapes() {
+        for string in [r#""\\""#, r#""\"""#, r#""\n""#, r#""a\\\"b""#, r#""""#] {
+            let (text, wanted) = (format!("[{string}, 1]"), format!("[{string},1]"));
+            assert_eq!(compact(&text).as_deref(), Some(wanted.as_bytes()));
+        }
     }
 
     #[test]
