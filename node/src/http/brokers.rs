@@ -11,6 +11,7 @@ use seedlog_core::api::{MetadataRequest, Request, Response, TopicMetadata};
 use seedlog_core::contract::peer::Proxied;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::image::QuotaKind;
 use seedlog_core::principal::{Identity, Principal};
 use seedlog_net::client::Connection;
 use tokio::sync::Mutex;
@@ -49,13 +50,6 @@ impl Leaders {
     }
 }
 
-/// The two kinds of quotas on bytes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Quota {
-    Produce,
-    Fetch,
-}
-
 pub struct Brokers {
     health: Arc<Health>,
     next_token: Cell<u64>,
@@ -64,7 +58,7 @@ pub struct Brokers {
     /// One lookup at a time serves all who wait for it.
     lookup: Mutex<()>,
     /// Until when a leader has asked each client to pause.
-    pauses: RefCell<BTreeMap<(Quota, Principal), Instant>>,
+    pauses: RefCell<BTreeMap<(QuotaKind, Principal), Instant>>,
 }
 
 pub fn metadata_request(topic: Option<&str>, creates: bool) -> Request {
@@ -136,6 +130,7 @@ impl Brokers {
         drop(request);
         let waiting = self
             .health
+            .http
             .proxied
             .wait(token, || self.send(Event::Proxy(node, proxied)));
         let frame = timeout(TIMEOUT, waiting)
@@ -251,9 +246,11 @@ impl Brokers {
     fn note_pause(&self, identity: &Identity, response: &Response) {
         let (quota, millis) = match response {
             Response::Produce(it) if it.throttle_time_ms > 0 => {
-                (Quota::Produce, it.throttle_time_ms)
+                (QuotaKind::Produce, it.throttle_time_ms)
             }
-            Response::Fetch(it) if it.throttle_time_ms > 0 => (Quota::Fetch, it.throttle_time_ms),
+            Response::Fetch(it) if it.throttle_time_ms > 0 => {
+                (QuotaKind::Fetch, it.throttle_time_ms)
+            }
             _ => return,
         };
         let (mut all, now) = (self.pauses.borrow_mut(), Instant::now());
@@ -267,25 +264,21 @@ impl Brokers {
     }
 
     /// The time for which this client must still pause.
-    pub fn pause(&self, quota: Quota, principal: &Principal) -> Option<Duration> {
+    pub fn pause(&self, quota: QuotaKind, principal: &Principal) -> Option<Duration> {
         let until = *self.pauses.borrow().get(&(quota, principal.clone()))?;
         until.checked_duration_since(Instant::now())
     }
 
     /// Fails with 429 while this client must pause.
-    pub fn check_quota(&self, quota: Quota, principal: &Principal) -> Result<(), ApiError> {
+    pub fn check_quota(&self, quota: QuotaKind, principal: &Principal) -> Result<(), ApiError> {
         let Some(pause) = self.pause(quota, principal) else {
             return Ok(());
-        };
-        let name = match quota {
-            Quota::Produce => "producer_byte_rate",
-            Quota::Fetch => "consumer_byte_rate",
         };
         Err(ApiError {
             retry_after: Some(pause.as_secs() + 1),
             ..ApiError::new(
                 429,
-                format!("{} has exceeded its {name}", principal.as_str()),
+                format!("{} has exceeded its {}", principal.as_str(), quota.key()),
             )
         })
     }

@@ -17,6 +17,8 @@ pub struct ApiError {
     pub message: String,
     /// The seconds for `Retry-After`, if a retry may help.
     pub retry_after: Option<u64>,
+    /// The failed record may be in the log.
+    pub is_in_doubt: bool,
 }
 
 impl ApiError {
@@ -31,14 +33,13 @@ impl ApiError {
     pub const INVALID: u16 = 42206;
     pub const PERMANENT: u16 = 50002;
     pub const RETRIABLE: u16 = 50003;
-    /// How the message begins if a failed record may be in the log.
-    pub const IN_DOUBT: &str = "the record may have been written";
 
     pub fn new(code: u16, message: impl AsRef<str>) -> ApiError {
         ApiError {
             code,
             message: message.as_ref().chars().take(MESSAGE_CHARS_MAX).collect(),
             retry_after: (code == ApiError::RETRIABLE).then_some(1),
+            is_in_doubt: false,
         }
     }
 
@@ -112,7 +113,13 @@ impl ApiError {
                 let why = "the sequence leaves a gap, or repeats a request before the producer's last five";
                 ApiError::new(error.code, format!("{why}; {}", error.message))
             }
-            true => ApiError::unavailable(format!("{}; {}", ApiError::IN_DOUBT, error.message)),
+            true => ApiError {
+                is_in_doubt: true,
+                ..ApiError::unavailable(format!(
+                    "the record may have been written; {}",
+                    error.message
+                ))
+            },
             false => ApiError::new(
                 error.code,
                 format!("the record was not written; {}", error.message),

@@ -14,13 +14,13 @@ use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::codec::Malformed;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_core::image::QuotaKind;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Borrowed};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-use super::brokers::Quota;
 use super::call::Limits;
 use super::client::{response, Client, BACKOFF};
 use super::error::{check, ApiError};
@@ -213,7 +213,7 @@ impl Reader {
     ) -> Result<Obstacles, ApiError> {
         client
             .brokers
-            .check_quota(Quota::Fetch, &client.identity.principal)?;
+            .check_quota(QuotaKind::Fetch, &client.identity.principal)?;
         let (mut obstacles, turn) = (Obstacles::default(), self.turn.replace(self.turn.get() + 1));
         let mut shares = Vec::from_iter(
             Reader::by_leader(client, positions, &mut obstacles)

@@ -262,7 +262,7 @@ impl Router {
 
     fn check_health(&self) -> Result<(), ApiError> {
         self.brokers.check_running()?;
-        match self.brokers.health().cannot_proxy.load(Relaxed) {
+        match self.brokers.health().http.cannot_proxy.load(Relaxed) {
             true => Err(ApiError::unavailable(
                 "the HTTP API needs feature level 5; run `seedlog cluster upgrade`",
             )),

@@ -10,12 +10,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::HeaderValue;
 use seedlog_core::ids::Uuid;
+use seedlog_core::image::QuotaKind;
 use serde_json::json;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
-use super::brokers::Quota;
 use super::call::{Call, Format, Limits};
 use super::client::Client;
 use super::error::ApiError;
@@ -246,7 +246,7 @@ impl Tail {
             let is_paused = self
                 .client
                 .brokers
-                .pause(Quota::Fetch, &self.client.identity.principal)
+                .pause(QuotaKind::Fetch, &self.client.identity.principal)
                 .is_some();
             if !is_held_up || is_paused {
                 read_at = Instant::now();

@@ -142,7 +142,7 @@ fn start_health(options: &Options, data_dir: &DataDir) -> Result<Arc<Health>, Se
     if options.has_http() {
         let connections = http::server::start(options.listeners.clone(), health.clone());
         let connections = connections.map_err(ServerError::cannot("start the HTTP API"))?;
-        let _ = health.http.set(connections);
+        let _ = health.http.connections.set(connections);
     }
     Ok(health)
 }
@@ -316,7 +316,7 @@ impl Shards {
             self.peers.is_some(),
         );
         spawn_local(async move {
-            let _ = tokio::time::timeout(HTTP_DRAIN, health.http_work.closed()).await;
+            let _ = tokio::time::timeout(HTTP_DRAIN, health.http.work.closed()).await;
             match shards.last().filter(|_| has_peers) {
                 Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
                 None => shut_down(&shards),
@@ -411,7 +411,7 @@ impl Shards {
                 }
                 () = sleep_until_some(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
                 (stream, permit) = acceptor.accept() => {
-                    let http = self.health.http.get().filter(|_| options.listeners[permit.listener].http.is_some());
+                    let http = self.health.http.connections.get().filter(|_| options.listeners[permit.listener].http.is_some());
                     self.handshakes.assign(stream, permit, http.unwrap_or(&self.senders[next % wanted]));
                     next += 1;
                 }

@@ -18,6 +18,19 @@ use crate::server::awaited::AwaitedResponses;
 use crate::server::event::Event;
 use crate::server::peers::Peers;
 
+/// What the HTTP API's thread shares with the rest of the broker.
+#[derive(Debug, Default)]
+pub struct HttpState {
+    /// Takes the connections of the HTTP listeners, if there are any.
+    pub connections: OnceLock<UnboundedSender<Event>>,
+    /// Each produce and consumer instance holds a receiver. A clean stop waits until none is left.
+    pub work: watch::Sender<()>,
+    /// The requests that wait for a broker.
+    pub proxied: AwaitedResponses,
+    /// The cluster's feature level is too low for one broker to pass a client's request to another.
+    pub cannot_proxy: AtomicBool,
+}
+
 /// The state of one broker.
 #[derive(Debug, Default)]
 pub struct Health {
@@ -47,14 +60,7 @@ pub struct Health {
     pub peers: OnceLock<Arc<Peers>>,
     /// The shards' queues. The last shard hosts the metadata.
     pub shards: watch::Sender<Vec<UnboundedSender<Event>>>,
-    /// Takes the connections of the HTTP listeners, if there are any.
-    pub http: OnceLock<UnboundedSender<Event>>,
-    /// Each HTTP produce and consumer instance holds a receiver. A clean stop waits until none is left.
-    pub http_work: watch::Sender<()>,
-    /// The HTTP API's requests that wait for a broker.
-    pub proxied: AwaitedResponses,
-    /// The cluster's feature level is too low for one broker to pass an HTTP client's request to another.
-    pub cannot_proxy: AtomicBool,
+    pub http: HttpState,
     /// Whoever collects the groups holds this, which bounds the load on the shards.
     pub groups_turn: Arc<Mutex<()>>,
 }

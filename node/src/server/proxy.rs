@@ -110,7 +110,7 @@ impl Proxy {
     ) -> Option<Box<Datagram>> {
         match datagram.message {
             PeerMessage::Proxied(request) => self.run(turn, datagram.from, request),
-            PeerMessage::ProxiedResponse(response) => self.health.proxied.deliver(response),
+            PeerMessage::ProxiedResponse(response) => self.health.http.proxied.deliver(response),
             _ => return Some(datagram),
         }
         None
@@ -248,7 +248,7 @@ impl Proxy {
                 let (from, message) = (self.me, PeerMessage::ProxiedResponse(response));
                 peers.send(Datagram { from, to, message });
             }
-            None => self.health.proxied.deliver(response),
+            None => self.health.http.proxied.deliver(response),
         }
     }
 }

@@ -165,6 +165,7 @@ impl Reporter {
         self.health.cluster.update(me, counted, notes);
         let is_old = |it: &Image| it.level() < PROXY_SINCE && it.members().len() > 1;
         self.health
+            .http
             .cannot_proxy
             .store(shard.image().is_some_and(is_old), Relaxed);
         let image = shard.image().filter(|it| !self.metadata.has_seen(it));

@@ -55,7 +55,7 @@ pub struct Consumers(Table);
 
 /// Sends an instance's heartbeats between its requests, and ends it when it is idle or the broker stops.
 async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Client) {
-    let _unfinished = client.brokers.health().http_work.subscribe();
+    let _unfinished = client.brokers.health().http.work.subscribe();
     let is_listed = || {
         table
             .borrow()

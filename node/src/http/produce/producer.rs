@@ -45,7 +45,7 @@ impl Producer {
 
     /// Returns each record's outcome, and the charge.
     pub async fn produce(&self, submission: Submission, charge: Charge) -> (Vec<Outcome>, Charge) {
-        let _unfinished = self.0.brokers.health().http_work.subscribe();
+        let _unfinished = self.0.brokers.health().http.work.subscribe();
         let (sender, outcomes) = oneshot::channel();
         let ticket = self.0.machine.borrow_mut().submit(self.0.now(), submission);
         self.0.waiting.borrow_mut().insert(ticket, (sender, charge));

@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use seedlog_core::api::{InitProducerIdRequest, Request};
+use seedlog_core::image::QuotaKind;
 use seedlog_net::proxy::{Submission, Written};
 use seedlog_net::records::{self, Record};
 use serde::Deserialize;
@@ -14,7 +15,7 @@ use serde_json::json;
 use super::producer::Producer;
 use crate::client::partitioner::hash_of;
 use crate::http::body::COPIES;
-use crate::http::brokers::{Leaders, Quota};
+use crate::http::brokers::Leaders;
 use crate::http::call::Call;
 use crate::http::client::{response, with_retries};
 use crate::http::error::{check, ApiError};
@@ -101,7 +102,7 @@ pub fn own_producer(
 pub fn check_quota(call: &Call) -> Result<(), ApiError> {
     call.client
         .brokers
-        .check_quota(Quota::Produce, &call.client.identity.principal)
+        .check_quota(QuotaKind::Produce, &call.client.identity.principal)
 }
 
 /// The value of `Idempotency-Key`.
@@ -215,9 +216,6 @@ pub fn require_success<'a>(
     errors: impl Iterator<Item = Option<&'a ApiError>>,
 ) -> Result<(), ApiError> {
     let all = errors.collect::<Option<Vec<_>>>().unwrap_or_default();
-    let worst = all
-        .iter()
-        .find(|it| it.message.starts_with(ApiError::IN_DOUBT))
-        .or(all.first());
+    let worst = all.iter().find(|it| it.is_in_doubt).or(all.first());
     worst.map_or(Ok(()), |it| Err((*it).clone()))
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use hyper::body::Body;
 use hyper::StatusCode;
+use seedlog_core::image::QuotaKind;
 use seedlog_net::records::Record;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -17,7 +18,6 @@ use tokio::time::{sleep, timeout, timeout_at, Instant};
 use super::producer::Producer;
 use super::request::{self, Destination, Draft, Headers, RECORDS_MAX};
 use crate::http::body;
-use crate::http::brokers::Quota;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::json::{self, List, Object, Scanner};
@@ -280,7 +280,7 @@ impl Upload {
             let (client, is_broken) = (&self.call.client, entries.last().is_some_and(is_malformed));
             if let Some(pause) = client
                 .brokers
-                .pause(Quota::Produce, &client.identity.principal)
+                .pause(QuotaKind::Produce, &client.identity.principal)
             {
                 sleep(pause).await;
             }
