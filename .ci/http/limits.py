@@ -1,6 +1,6 @@
 """Exceeds each limit of the HTTP API at a broker of its own. Usage: limits.py SEEDLOG [CASE...]
 
-A case must get its refusal, the broker must then serve again, and its peak memory must stay within the stated bound.
+A case must get its expected answers. The broker must then serve again, with its peak memory within the stated bound.
 """
 import gzip
 import json
@@ -26,6 +26,7 @@ POOL, DECODING, CONNECTION = 128 * MIB, 64 * MIB, 64 * KIB
 BODY_MAX, RECORDS_MAX, STREAMS_MAX, CONNECTIONS_MAX = 8 * MIB, 10_000, 1_000, 4_096
 PRODUCE, TAIL = f"/topics/{TOPIC}", f"/topics/{TOPIC}/events"
 CHUNKED = "Transfer-Encoding: chunked"
+WRITTEN = (200, '"offset":')
 TOO_LARGE, POOL_IS_FULL = (413, f"more than {BODY_MAX} bytes"), (503, "memory for HTTP requests and responses")
 
 
@@ -65,6 +66,9 @@ def expect(answers: Iterable[Answer], *allowed: tuple[int, str]) -> Counter[int]
     statuses = Counter[int]()
     for it in answers:
         assert any(it.status == status and words in it.text for status, words in allowed), (it.status, it.text[:300])
+        # A response has the status 200 even if only one of its records is acknowledged.
+        failed = max(it.text.find('"offset":null'), it.text.find('"message"')) if it.status == 200 else -1
+        assert failed < 0, it.text[failed:failed + 300]
         statuses[it.status] += 1
     assert statuses[allowed[0][0]], f"no answer is {allowed[0]}: {statuses}"
     return statuses
@@ -170,7 +174,7 @@ def many_writes(clients: Clients) -> Counter[int]:
     """Valid bodies, which the broker holds until they are durable."""
     packed = gzip.compress(json.dumps({"records": [{"value": ["x" * 800]}] * RECORDS_MAX}, indent=0).encode())
     answers = clients.together(8, lambda: clients.post(PRODUCE, packed, "Content-Encoding: gzip"))
-    return expect(answers, (200, '"offset":'), POOL_IS_FULL)
+    return expect(answers, WRITTEN, POOL_IS_FULL)
 
 
 def many_small_items(clients: Clients) -> Counter[int]:
@@ -179,7 +183,7 @@ def many_small_items(clients: Clients) -> Counter[int]:
     body = json.dumps(records, separators=(",", ":")).encode()
     packed = gzip.compress(body)
     answers = clients.together(5, lambda: clients.post("/topics/new", packed, "Content-Encoding: gzip"))
-    return expect(answers, (200, '"offset":'), POOL_IS_FULL)
+    return expect(answers, WRITTEN, POOL_IS_FULL)
 
 
 def deep_nesting(clients: Clients) -> Counter[int]:
@@ -189,7 +193,7 @@ def deep_nesting(clients: Clients) -> Counter[int]:
                 clients.post(clients.v3, b'{"value":{"type":"JSON","data":%s}}' % value)]
 
     unclosed = clients.post("/consumers/g", b'{"fetch.min.bytes":' + b"[" * 8_000_000)
-    return (expect(nested(64), (200, '"offset":')) + expect([unclosed], (400, "not JSON"))
+    return (expect(nested(64), WRITTEN) + expect([unclosed], (400, "not JSON"))
             + expect(nested(65) + nested(4_000_000), (422, "more than 64 levels")))
 
 
@@ -204,7 +208,7 @@ def too_many_records(clients: Clients) -> Counter[int]:
         return [clients.post(PRODUCE, b'{"records":[%s]}' % items), clients.post(clients.v3, b"{}" * count)]
 
     batch = clients.post(f"{clients.v3}:batch", b'{"entries":[%s{}]}' % (b"{}," * 2_000_000))
-    return (expect(post(RECORDS_MAX), (200, '"offset":'))
+    return (expect(post(RECORDS_MAX), WRITTEN)
             + expect([*post(RECORDS_MAX + 1), *post(2_000_000), batch], (422, f"more than {RECORDS_MAX}")))
 
 
@@ -223,7 +227,7 @@ def too_many_tails(clients: Clients) -> Counter[int]:
 
 def too_many_connections(clients: Clients) -> Counter[int]:
     request = head("GET", "/v3/clusters", "Padding: " + "x" * 15_000)
-    # No client waits for the one before it, or the first could reach its idle timeout.
+    # All requests go out before a response is read, so that the first connection does not reach its idle timeout.
     opened = [clients.open(request) for _ in range(CONNECTIONS_MAX + 100)]
     statuses = expect(map(receive, opened), (503, f"{CONNECTIONS_MAX} HTTP connections"), (200, "cluster_id"))
     assert statuses[200] == CONNECTIONS_MAX, statuses

@@ -23,7 +23,9 @@ class Tail:
         self.seen: set[tuple[Place, int]] = set()
 
     def follow(self, connection: HTTPConnection) -> None:
-        connection.request("GET", f"/topics/{TOPIC}/events?from=start", headers={"Last-Event-ID": self.last_id})
+        # A broker that ignores the id would start at the end, and miss records.
+        query = "" if self.last_id else "?from=start"
+        connection.request("GET", f"/topics/{TOPIC}/events{query}", headers={"Last-Event-ID": self.last_id})
         response, until = connection.getresponse(), time.monotonic() + STAY_SECONDS
         assert response.status in (200, 503), response.read()
         self.resumptions += response.status == 200 and bool(self.last_id)

@@ -25,7 +25,8 @@ def failure(code: int, message: str) -> Outcome:
 
 
 def refusal(answer: Answer, values: list[int]) -> list[Outcome]:
-    assert answer.status == 503, answer
+    # A cut between a request's head and its body causes a 408.
+    assert answer.status in (408, 503), answer
     return [failure(answer.json["error_code"], answer.json["message"])] * len(values)
 
 
