@@ -11,18 +11,40 @@ const SHOWN_MAX = 65536;
 const HEADERS_MAX = 100;
 /** The API's tail follows at most this many partitions, and the console reads no more at once. */
 export const PARTITIONS_MAX = 64;
+/** A list keeps records of at most this weight in all. */
+const KEPT_BYTES_MAX = 32 << 20;
+const HEADER_BYTES = 64;
+
+/** About how many bytes of memory a record of the API's format binary takes. */
+export const weigh = ({ key, value, headers }) =>
+  (headers ?? []).reduce(
+    (sum, it) => sum + HEADER_BYTES + it.name.length + (it.value?.length ?? 0),
+    (key?.length ?? 0) + (value?.length ?? 0),
+  );
 
 /** Decodes a record of the API's format binary. */
 export const decodeRecord = (it) => ({
   ...it,
+  weight: weigh(it),
   key: decode(it.key),
   value: decode(it.value),
   headers: (it.headers ?? []).map(({ name, value }) => ({ name, value: decode(value) })),
 });
 
-export function passes({ key, value, headers }, filter) {
-  const texts = [key?.text, value?.text, ...headers.flatMap((it) => [it.name, it.value?.text])];
-  return !filter || texts.some((it) => it != null && contains(it, filter));
+/** The first records that fit into a list of `most`, and at least one. */
+export function fitting(records, most) {
+  let bytes = 0;
+  return records.slice(0, most).filter((it, nth) => (bytes += it.weight) <= KEPT_BYTES_MAX || !nth);
+}
+
+/** The record remembers the answer, because the tail asks again at each drawing. */
+export function passes(record, filter) {
+  if (filter && record.filter !== filter) {
+    const { key, value, headers } = record;
+    const texts = [key?.text, value?.text, ...headers.flatMap((it) => [it.name, it.value?.text])];
+    Object.assign(record, { filter, isMatch: texts.some((it) => it != null && contains(it, filter)) });
+  }
+  return !filter || record.isMatch;
 }
 
 /** The partitions that the viewer has chosen: one, or as many as possible. */

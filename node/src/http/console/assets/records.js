@@ -2,13 +2,26 @@
 
 import { json, topicPath } from './api.js';
 import { act, bind, h, redraw } from './dom.js';
-import { chosen, decodeRecord, partitionBox, partitionsNotice, passes, recordList } from './record-list.js';
+import {
+  chosen,
+  decodeRecord,
+  fitting,
+  partitionBox,
+  partitionsNotice,
+  passes,
+  recordList,
+  weigh,
+} from './record-list.js';
 import { dateTime, plural, ranges, whole } from './text.js';
 import { empty, failure, field, filterBox, muted, notice } from './widgets.js';
 
 /** One step shows this many more records, or gives up after it has searched that many. */
 const STEP = 50;
 const SEARCHED_MAX = 20000;
+/** A step of large records ends early, so that the list can keep all of it. */
+const STEP_BYTES = 8 << 20;
+/** The API ends a page at about this size. */
+const PAGE_BYTES = 1 << 20;
 /** The list drops its first records beyond this number. */
 const KEPT_MAX = 500;
 const STARTS = { newest: 'Newest', oldest: 'Oldest', offset: 'Offset', time: 'Time' };
@@ -18,17 +31,35 @@ async function* forwards(read, position) {
   for (let page = await read(position); page.length; page = await read({ offset: page.at(-1).offset + 1 })) yield* page;
 }
 
-/** Yields a partition's records before `end`, the newest first. */
+/** The records between two offsets, and how many pages they fill. After two pages it gives up at `stoppedAt`. */
+async function stretch(read, from, end, pageSize) {
+  const found = [];
+  let pages = 0;
+  for await (const it of forwards(read, { offset: from })) {
+    if (it.offset >= end) break;
+    found.push(it);
+    pages += Math.max(1 / pageSize, weigh(it) / PAGE_BYTES);
+    if (it.offset === end - 1) break;
+    if (pages > 2) return { stoppedAt: it.offset };
+  }
+  return { found, pages };
+}
+
+/**
+ * Yields a partition's records before `end`, the newest first. Compaction and aborted transactions leave stretches
+ * without records, so the span of offsets adapts until it holds about a page.
+ */
 async function* backwards(read, start, end, pageSize) {
-  for (let span = pageSize; end > start;) {
-    const [from, found] = [Math.max(start, end - span), []];
-    for await (const it of forwards(read, { offset: from })) {
-      if (it.offset < end) found.push(it);
-      if (it.offset >= end - 1) break;
+  for (let [span, isBisecting] = [pageSize, false]; end > start;) {
+    const from = Math.max(start, end - span);
+    const { found, pages, stoppedAt } = await stretch(read, from, end, pageSize);
+    if (!found) {
+      [span, isBisecting] = [Math.ceil((end - stoppedAt) / 2), true];
+      continue;
     }
     yield* found.toReversed();
-    // Compaction and aborted transactions leave stretches without records.
-    [end, span] = [from, found.length ? pageSize : Math.min(span * 4, 4096)];
+    isBisecting &&= !found.length;
+    [end, span] = [from, Math.max(1, Math.round(isBisecting ? span / 2 : span / Math.max(pages, 1 / 4)))];
   }
 }
 
@@ -78,20 +109,21 @@ export function recordsTab(topic, partitions) {
     it.isBusy = true;
     try {
       const limit = it.searched + SEARCHED_MAX;
-      for (let found = 0; found < STEP && it.searched < limit; it.searched++) {
+      for (let [found, bytes] = [0, 0]; found < STEP && bytes < STEP_BYTES && it.searched < limit; it.searched++) {
         const { value, done } = await it.source.next();
         if ((it.isDone = done)) break;
         const record = decodeRecord(value);
         if (passes(record, it.filter)) {
           it.records.push(record);
           found++;
+          bytes += record.weight;
         }
         redraw();
       }
     } catch (error) {
       Object.assign(it, { error, isDone: true });
     }
-    Object.assign(it, { isBusy: false, records: it.records.slice(-KEPT_MAX) });
+    Object.assign(it, { isBusy: false, records: fitting(it.records.toReversed(), KEPT_MAX).reverse() });
     redraw();
   }
 

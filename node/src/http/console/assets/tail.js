@@ -6,6 +6,7 @@ import {
   PARTITIONS_MAX,
   chosen,
   decodeRecord,
+  fitting,
   partitionBox,
   partitionsNotice,
   passes,
@@ -60,7 +61,7 @@ export function tailTab(topic, partitions) {
         it.offsets[record.partition] = record.offset;
         it.count++;
         const decoded = decodeRecord(record);
-        if (passes(decoded, form.filter)) it.records = [decoded, ...it.records.slice(0, KEPT_MAX - 1)];
+        if (passes(decoded, form.filter)) it.records = fitting([decoded, ...it.records], KEPT_MAX);
       }
     }
     it.lastId = id ?? it.lastId;
