@@ -92,7 +92,18 @@ function source(topic, partitions, form, signal) {
   return merged(each, form.from === 'newest' ? -1 : 1);
 }
 
-export function recordsTab(topic, partitions) {
+/** Yields the records of a search. The last poll's offsets would miss a record that was just sent. */
+async function* searchRecords(topic, search) {
+  const { signal } = search.abort;
+  const { partitions } = await json('/ui/api/topic', { name: topic }, { signal });
+  const all = chosen(partitions, search.partition);
+  const readable = all.filter((it) => it.start != null && it.stable != null);
+  search.skipped = all.filter((it) => !readable.includes(it)).map((it) => it.index);
+  search.isHeld = readable.some((it) => Number(it.stable) < Number(it.end));
+  yield* source(topic, readable, search, signal);
+}
+
+export function recordsTab(topic) {
   const form = {
     partition: '',
     from: 'newest',
@@ -129,13 +140,8 @@ export function recordsTab(topic, partitions) {
 
   function open() {
     close();
-    const abort = new AbortController();
-    const all = chosen(partitions(), form.partition);
-    const readable = all.filter((it) => it.start != null && it.stable != null);
-    const skipped = all.filter((it) => !readable.includes(it)).map((it) => it.index);
-    const isHeld = readable.some((it) => Number(it.stable) < Number(it.end));
-    search = { id: performance.now(), abort, skipped, isHeld, ...form, records: [], searched: 0 };
-    search.source = source(topic, readable, { ...form }, abort.signal);
+    search = { id: performance.now(), abort: new AbortController(), skipped: [], ...form, records: [], searched: 0 };
+    search.source = searchRecords(topic, search);
     step(search);
   }
 

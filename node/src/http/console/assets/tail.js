@@ -39,6 +39,14 @@ async function* events(response) {
   }
 }
 
+/** After a truncation, new records take the offsets of the lost ones. */
+function noteGap(tail, gap) {
+  tail.gap = gap;
+  if (gap.to >= gap.from) return;
+  tail.offsets[gap.partition] = gap.to - 1;
+  tail.records = tail.records.filter((it) => it.partition !== gap.partition || it.offset < gap.to);
+}
+
 export function tailTab(topic, partitions) {
   const form = { partition: '', filter: '' };
   let tail = null;
@@ -53,7 +61,7 @@ export function tailTab(topic, partitions) {
 
   function take(it, { event, data, id }) {
     if (event === 'failure') throw { ...JSON.parse(data), isFinal: JSON.parse(data).error_code !== 50003 };
-    if (event === 'gap') it.gap = JSON.parse(data);
+    if (event === 'gap') noteGap(it, JSON.parse(data));
     else if (data) {
       const record = JSON.parse(data);
       // A stream that resumes may repeat its last records.

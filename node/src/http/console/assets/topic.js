@@ -124,7 +124,7 @@ export function topicPage(query) {
   const partitions = () => poll.data?.partitions ?? [];
   const tabs = {
     partitions: partitionsTab(name),
-    records: recordsTab(name, partitions),
+    records: recordsTab(name),
     tail: tailTab(name, partitions),
     configs: configsTab(),
   };
