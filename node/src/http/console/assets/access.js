@@ -67,6 +67,7 @@ const PARTS = {
 export function accessPage() {
   const state = { filter: '', acls: { sort: 'Principal' }, users: {}, quotas: {} };
   const poll = new Poll('access', { everyMs: 5000 });
+  const refilter = () => Object.keys(PARTS).forEach((name) => (state[name].page = 0));
   const part = (data, name) => {
     const [title, command, columns] = PARTS[name];
     if (name === 'acls' && data.authorizer?.mode === 'off') {
@@ -110,6 +111,6 @@ export function accessPage() {
   return {
     title: 'Access',
     poll,
-    view: () => [heading('Access', { tools: filterBox(state, 'Filter') }), loaded(poll, content)],
+    view: () => [heading('Access', { tools: filterBox(state, 'Filter', refilter) }), loaded(poll, content)],
   };
 }

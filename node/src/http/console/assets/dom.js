@@ -99,13 +99,22 @@ export function redraw() {
   });
 }
 
+/** The sections around an element, the nearest first. */
+function sectionsAround(node) {
+  const section = node?.parentElement?.closest('section, main');
+  return section ? [section, ...sectionsAround(section)] : [];
+}
+
 /** Makes `view` the content of `root`. `after` runs after each drawing. */
 export function mount(root, view, after) {
   draw = () => {
     const focused = document.activeElement;
+    const places = [focused, ...sectionsAround(focused)];
     patch(root, flatten([view()]));
-    // A row loses the focus when it moves.
-    if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
+    // A row loses the focus when it moves, and a removed element would leave it to the body.
+    const place = places.find((it) => it?.isConnected);
+    if (place && place !== focused) place.tabIndex = -1;
+    if (place !== document.activeElement) place?.focus({ preventScroll: true });
     after();
   };
   redraw();

@@ -2,7 +2,7 @@
 
 import { sparkline } from './chart.js';
 import { h } from './dom.js';
-import { record, samples } from './history.js';
+import { recordTrend, samples } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { plural, whole } from './text.js';
@@ -37,8 +37,12 @@ const COLUMNS = [
 
 export function groupsPage() {
   const state = { filter: '', sort: 'Group' };
-  const received = ({ groups }, time) => groups.forEach((it) => record(lagSeries(it.id), time, it.lag));
+  const received = ({ groups }, time) => groups.forEach((it) => recordTrend(lagSeries(it.id), time, it.lag));
   const poll = new Poll('groups', { query: () => ({ filter: state.filter }), received });
+  const refilter = () => {
+    state.page = 0;
+    poll.soon();
+  };
   const content = ({ groups, left_out, missing }) => {
     const none = state.filter
       ? empty('No group matches the filter')
@@ -51,7 +55,7 @@ export function groupsPage() {
       gaps(missing),
       card(
         plural(groups.length + left_out, 'group'),
-        filterBox(state, 'Filter groups', () => poll.soon()),
+        filterBox(state, 'Filter groups', refilter),
         leftOutNotice(groups.length, left_out),
         table(state, COLUMNS, groups, (it) => it.id, none),
       ),

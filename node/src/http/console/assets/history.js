@@ -1,7 +1,7 @@
 // Remembers the last minutes of each measured value. The broker keeps no history, so it starts when a page opens.
 
 export const WINDOW_MS = 5 * 60000;
-/** With more values than this, each keeps only a few samples. */
+/** With more series than this, those of sparklines keep only a few samples. */
 const SERIES_MAX = 1000;
 const FEW_SAMPLES = 12;
 /** A rate spans at least this time, which evens out the bursts of producers. */
@@ -13,8 +13,13 @@ const series = new Map();
 
 /** Adds a sample. An unknown value is null, and leaves a gap. */
 export function record(name, time, value) {
-  const old = samples(name).filter((it) => time - it.time <= WINDOW_MS);
-  series.set(name, [...(series.size > SERIES_MAX ? old.slice(-FEW_SAMPLES) : old), { time, value }]);
+  series.set(name, [...samples(name).filter((it) => time - it.time <= WINDOW_MS), { time, value }]);
+}
+
+/** Adds a sample for a sparkline, of which a list may have thousands. */
+export function recordTrend(name, time, value) {
+  if (series.size > SERIES_MAX) series.set(name, samples(name).slice(-FEW_SAMPLES));
+  record(name, time, value);
 }
 
 export const samples = (name) => series.get(name) ?? [];

@@ -18,7 +18,8 @@ export function loginForm(done) {
       if (usesToken && /[^!-~]/.test(token.trim()))
         throw { message: 'a token has only ASCII characters, and no space' };
       await logIn(usesToken ? `Bearer ${token.trim()}` : `Basic ${toBase64(`${user}:${password}`)}`);
-      state.error = null;
+      // The refusal of an expired token names no scheme.
+      Object.assign(state, { usesToken, error: null });
       done();
     } catch (error) {
       state.error = error.message;

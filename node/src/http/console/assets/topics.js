@@ -2,7 +2,7 @@
 
 import { chart, sparkline } from './chart.js';
 import { act, h } from './dom.js';
-import { latest, rates, record } from './history.js';
+import { latest, rates, record, recordTrend } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
 import { compact, contains, distance, plural, size, total, whole } from './text.js';
@@ -35,7 +35,7 @@ export function topicsPage() {
   const state = { filter: '', showsInternal: false, sort: 'Topic' };
   const cursor = {};
   const received = ({ topics }, time) => {
-    topics.forEach((it) => record(endSeries(it.name), time, total([it.end])));
+    topics.forEach((it) => recordTrend(endSeries(it.name), time, total([it.end])));
     const own = topics.filter((it) => !it.is_internal);
     // A topic that appears with its records would look like a burst.
     const before = names;

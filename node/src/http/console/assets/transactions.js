@@ -37,6 +37,10 @@ const COLUMNS = [
 export function transactionsPage(query) {
   const state = { filter: query.get('filter') ?? '', sort: 'Open for', isDescending: true };
   const poll = new Poll('transactions', { query: () => ({ filter: state.filter }) });
+  const refilter = () => {
+    state.page = 0;
+    poll.soon();
+  };
   const content = ({ transactions, left_out, missing }) => {
     const none = state.filter
       ? empty('No open transaction matches the filter')
@@ -48,7 +52,7 @@ export function transactionsPage(query) {
       gaps(missing),
       card(
         plural(transactions.length + left_out, 'open transaction'),
-        filterBox(state, 'Filter ids', () => poll.soon()),
+        filterBox(state, 'Filter ids', refilter),
         leftOutNotice(transactions.length, left_out),
         table(state, COLUMNS, transactions, (it) => it.id, none),
       ),
