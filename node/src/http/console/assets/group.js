@@ -2,7 +2,7 @@
 
 import { chart } from './chart.js';
 import { h } from './dom.js';
-import { lagSeries, stateBadge } from './groups.js';
+import { groupName, groupTitle, lagSeries, stateBadge } from './groups.js';
 import { record, samples } from './history.js';
 import { Poll } from './poll.js';
 import { MINOR, numbers, table, words } from './table.js';
@@ -119,8 +119,11 @@ export function groupPage(query) {
     gaps(group.missing),
   ];
   const view = () => [
-    heading(id, { parent: [['Groups', href('groups')]], beside: poll.data && stateBadge(poll.data.state) }),
+    heading(h('span.name', groupName(id)), {
+      parent: [['Groups', href('groups')]],
+      beside: poll.data && stateBadge(poll.data.state),
+    }),
     loaded(poll, content),
   ];
-  return { title: id, poll, view };
+  return { title: groupTitle(id), poll, view };
 }

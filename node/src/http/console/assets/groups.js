@@ -21,11 +21,14 @@ import {
 } from './widgets.js';
 
 export const lagSeries = (group) => `lag of ${group}`;
+/** An id may be empty, or only spaces. */
+export const groupTitle = (id) => (id.trim() ? id : id ? `"${id}"` : 'empty id');
+export const groupName = (id) => (id ? groupTitle(id) : h('i', groupTitle(id)));
 export const stateBadge = (state) => badge({ Stable: 'good', Empty: 'plain' }[state] ?? 'warn', state);
 
 const COLUMNS = [
   words('Group', (it) => it.id, {
-    cell: ({ id }) => h('a.name', { href: href('group', { id }) }, id || h('i', 'empty id')),
+    cell: ({ id }) => h('a.name', { href: href('group', { id }) }, groupName(id)),
   }),
   words('State', (it) => it.state, { cell: (it) => stateBadge(it.state) }),
   words('Protocol', (it) => it.protocol, MINOR),

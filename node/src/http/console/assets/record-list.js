@@ -90,7 +90,8 @@ function block(title, data) {
 }
 
 function body({ key, value, headers }) {
-  const header = (it) => h('div', h('strong', it.name), ': ', preview(it.value, SHOWN_MAX / 16));
+  const name = (text) => h('strong', preview({ size: text.length, text }));
+  const header = (it) => h('div', name(it.name), ': ', preview(it.value, SHOWN_MAX / 16));
   return h(
     'div.record-body',
     h('div', block('Value', value)),

@@ -103,6 +103,11 @@ async function* searchRecords(topic, search) {
   yield* source(topic, readable, search, signal);
 }
 
+function tally({ records, matched, searched, filter }) {
+  const kept = records.length < matched ? `The last ${whole(records.length)} of ` : '';
+  return kept + (filter ? `${whole(matched)} found in ${plural(searched, 'record')}` : plural(matched, 'record'));
+}
+
 export function recordsTab(topic) {
   const form = {
     partition: '',
@@ -126,6 +131,7 @@ export function recordsTab(topic) {
         const record = decodeRecord(value);
         if (passes(record, it.filter)) {
           it.records.push(record);
+          it.matched++;
           found++;
           bytes += record.weight;
         }
@@ -140,7 +146,8 @@ export function recordsTab(topic) {
 
   function open() {
     close();
-    search = { id: performance.now(), abort: new AbortController(), skipped: [], ...form, records: [], searched: 0 };
+    const abort = new AbortController();
+    search = { id: performance.now(), abort, skipped: [], ...form, records: [], searched: 0, matched: 0 };
     search.source = searchRecords(topic, search);
     step(search);
   }
@@ -151,16 +158,15 @@ export function recordsTab(topic) {
     const { records, searched, filter, error, isBusy, isDone } = search;
     if (!records.length && error) return failure(error);
     if (!records.length && isDone)
-      return empty(filter ? `None of ${plural(searched, 'record')} matches the filter` : 'There are no records here');
-    const count = filter
-      ? `${whole(records.length)} shown of ${plural(searched, 'record')} searched`
-      : plural(records.length, 'record');
+      return filter
+        ? empty('No record matches the filter', `${plural(searched, 'record')} searched`)
+        : empty('There are no records here');
     return [
       h('div', { key: search.id }, recordList(records)),
       error && notice('bad', error.message),
       h(
         'footer.pager',
-        muted(isBusy ? 'Reading…' : count),
+        muted(isBusy ? 'Reading…' : tally(search)),
         !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more'),
       ),
     ];

@@ -3,6 +3,7 @@
 /** Characters that are invisible, or that reorder or break the text around them. */
 export const HIDDEN = /([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+)/gu;
 export const UNKNOWN = '–';
+const RANGES_MAX = 20;
 
 const SHORT_ESCAPES = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 const escapeOne = (it) => SHORT_ESCAPES[it] ?? `\\u{${it.codePointAt(0).toString(16)}}`;
@@ -48,14 +49,16 @@ export function dateTime(ms) {
 
 export const clock = (ms) => dateTime(ms).slice(11, 19);
 
-/** Sorted numbers as ranges, such as "0–3, 7". */
+/** Sorted numbers as ranges, such as "0–3, 7". Those beyond the first ranges are only counted. */
 export function ranges(numbers) {
   const runs = [];
   for (const it of numbers) {
     if (runs.at(-1)?.[1] === it - 1) runs.at(-1)[1] = it;
     else runs.push([it, it]);
   }
-  return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(', ');
+  const shown = runs.slice(0, RANGES_MAX).map(([first, last]) => (first === last ? first : `${first}–${last}`));
+  const rest = runs.slice(RANGES_MAX).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  return shown.join(', ') + (rest ? ` and ${whole(rest)} more` : '');
 }
 
 /** The sum of numbers or of strings of digits. It is null if any is unknown. */

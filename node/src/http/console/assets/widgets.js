@@ -91,9 +91,7 @@ export function gaps(missing, except = []) {
         h('strong', 'Denied: '),
         `your ACLs hide ${names(denied)}.`,
       ),
-    [...failed].map(([message, parts]) =>
-      notice('warn', h('strong', `${capital(names(parts))} are incomplete: `), message),
-    ),
+    [...failed].map(([message, parts]) => notice('warn', h('strong', `Incomplete ${names(parts)}: `), message)),
   );
 }
 
