@@ -103,9 +103,51 @@ async function* searchRecords(topic, search) {
   yield* source(topic, readable, search, signal);
 }
 
+async function step(it) {
+  if (it.isBusy) return;
+  it.isBusy = true;
+  try {
+    const limit = it.searched + SEARCHED_MAX;
+    for (let [found, bytes] = [0, 0]; found < STEP && bytes < STEP_BYTES && it.searched < limit; it.searched++) {
+      const { value, done } = await it.source.next();
+      if ((it.isDone = done)) break;
+      const record = decodeRecord(value);
+      if (passes(record, it.filter)) {
+        it.records.push(record);
+        it.matched++;
+        found++;
+        bytes += record.weight;
+      }
+      redraw();
+    }
+  } catch (error) {
+    Object.assign(it, { error, isDone: true });
+  }
+  Object.assign(it, { isBusy: false, records: fitting(it.records.toReversed(), KEPT_MAX).reverse() });
+  redraw();
+}
+
 function tally({ records, matched, searched, filter }) {
   const kept = records.length < matched ? `The last ${whole(records.length)} of ` : '';
   return kept + (filter ? `${whole(matched)} found in ${plural(searched, 'record')}` : plural(matched, 'record'));
+}
+
+function results(search) {
+  const { records, searched, filter, error, isBusy, isDone } = search;
+  if (!records.length && error) return failure(error);
+  if (!records.length && isDone)
+    return filter
+      ? empty('No record matches the filter', `${plural(searched, 'record')} searched`)
+      : empty('There are no records here');
+  return [
+    h('div', { key: search.id }, recordList(records)),
+    error && notice('bad', error.message),
+    h(
+      'footer.pager',
+      muted(isBusy ? 'Reading…' : tally(search)),
+      !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more'),
+    ),
+  ];
 }
 
 export function recordsTab(topic) {
@@ -120,30 +162,6 @@ export function recordsTab(topic) {
   };
   let search = null;
 
-  async function step(it) {
-    if (it.isBusy) return;
-    it.isBusy = true;
-    try {
-      const limit = it.searched + SEARCHED_MAX;
-      for (let [found, bytes] = [0, 0]; found < STEP && bytes < STEP_BYTES && it.searched < limit; it.searched++) {
-        const { value, done } = await it.source.next();
-        if ((it.isDone = done)) break;
-        const record = decodeRecord(value);
-        if (passes(record, it.filter)) {
-          it.records.push(record);
-          it.matched++;
-          found++;
-          bytes += record.weight;
-        }
-        redraw();
-      }
-    } catch (error) {
-      Object.assign(it, { error, isDone: true });
-    }
-    Object.assign(it, { isBusy: false, records: fitting(it.records.toReversed(), KEPT_MAX).reverse() });
-    redraw();
-  }
-
   function open() {
     close();
     const abort = new AbortController();
@@ -153,24 +171,6 @@ export function recordsTab(topic) {
   }
 
   const close = () => search?.abort.abort();
-
-  function results() {
-    const { records, searched, filter, error, isBusy, isDone } = search;
-    if (!records.length && error) return failure(error);
-    if (!records.length && isDone)
-      return filter
-        ? empty('No record matches the filter', `${plural(searched, 'record')} searched`)
-        : empty('There are no records here');
-    return [
-      h('div', { key: search.id }, recordList(records)),
-      error && notice('bad', error.message),
-      h(
-        'footer.pager',
-        muted(isBusy ? 'Reading…' : tally(search)),
-        !isDone && h('button', { onclick: act(() => step(search)) }, filter ? 'Search further' : 'Show more'),
-      ),
-    ];
-  }
 
   const view = (data) =>
     h(
@@ -199,7 +199,7 @@ export function recordsTab(topic) {
         notice('warn', `These partitions are left out, because no leader responds: ${ranges(search.skipped)}`),
       search.isHeld &&
         notice('plain', 'An open transaction hides the newest records. The console reads only committed ones.'),
-      results(),
+      results(search),
     );
   return { open, close, view };
 }

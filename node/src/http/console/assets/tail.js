@@ -47,60 +47,61 @@ function noteGap(tail, gap) {
   tail.records = tail.records.filter((it) => it.partition !== gap.partition || it.offset < gap.to);
 }
 
+let timer = null;
+
+function drawSoon() {
+  timer ??= setTimeout(() => {
+    timer = null;
+    redraw();
+  }, DRAW_MS);
+}
+
+function take(it, { event, data, id }) {
+  if (event === 'failure') throw { ...JSON.parse(data), isFinal: JSON.parse(data).error_code !== 50003 };
+  if (event === 'gap') noteGap(it, JSON.parse(data));
+  else if (data) {
+    const record = JSON.parse(data);
+    // A stream that resumes may repeat its last records.
+    if (record.offset > (it.offsets[record.partition] ?? -1)) {
+      it.offsets[record.partition] = record.offset;
+      it.count++;
+      const decoded = decodeRecord(record);
+      if (passes(decoded, it.form.filter)) it.records = fitting([decoded, ...it.records], KEPT_MAX);
+    }
+  }
+  it.lastId = id ?? it.lastId;
+}
+
+async function follow(it) {
+  const { signal } = (it.abort = new AbortController());
+  while (!signal.aborted) {
+    it.state = 'connecting';
+    try {
+      const headers = it.lastId ? { 'Last-Event-ID': it.lastId } : {};
+      const response = await request(
+        `${topicPath(it.topic)}/events`,
+        { format: 'binary', partitions: it.indexes },
+        { headers, signal },
+      );
+      Object.assign(it, { state: 'live', error: null });
+      for await (const some of events(response)) {
+        some.forEach((event) => take(it, event));
+        drawSoon();
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      it.error = error;
+      if (error.isFinal || (error.status < 500 && error.status !== 429)) it.abort.abort();
+    }
+    it.state = signal.aborted ? 'failed' : 'connecting';
+    redraw();
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+}
+
 export function tailTab(topic, partitions) {
   const form = { partition: '', filter: '' };
   let tail = null;
-  let timer = null;
-
-  function drawSoon() {
-    timer ??= setTimeout(() => {
-      timer = null;
-      redraw();
-    }, DRAW_MS);
-  }
-
-  function take(it, { event, data, id }) {
-    if (event === 'failure') throw { ...JSON.parse(data), isFinal: JSON.parse(data).error_code !== 50003 };
-    if (event === 'gap') noteGap(it, JSON.parse(data));
-    else if (data) {
-      const record = JSON.parse(data);
-      // A stream that resumes may repeat its last records.
-      if (record.offset > (it.offsets[record.partition] ?? -1)) {
-        it.offsets[record.partition] = record.offset;
-        it.count++;
-        const decoded = decodeRecord(record);
-        if (passes(decoded, form.filter)) it.records = fitting([decoded, ...it.records], KEPT_MAX);
-      }
-    }
-    it.lastId = id ?? it.lastId;
-  }
-
-  async function follow(it) {
-    const { signal } = (it.abort = new AbortController());
-    while (!signal.aborted) {
-      it.state = 'connecting';
-      try {
-        const headers = it.lastId ? { 'Last-Event-ID': it.lastId } : {};
-        const response = await request(
-          `${topicPath(topic)}/events`,
-          { format: 'binary', partitions: it.indexes },
-          { headers, signal },
-        );
-        Object.assign(it, { state: 'live', error: null });
-        for await (const some of events(response)) {
-          some.forEach((event) => take(it, event));
-          drawSoon();
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        it.error = error;
-        if (error.isFinal || (error.status < 500 && error.status !== 429)) it.abort.abort();
-      }
-      it.state = signal.aborted ? 'failed' : 'connecting';
-      redraw();
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-    }
-  }
 
   function open() {
     close();
@@ -109,7 +110,7 @@ export function tailTab(topic, partitions) {
       .map((it) => it.index)
       .join();
     const indexes = form.partition || (all.length > PARTITIONS_MAX ? first : null);
-    tail = { indexes, records: [], offsets: {}, count: 0 };
+    tail = { topic, form, indexes, records: [], offsets: {}, count: 0 };
     follow(tail);
   }
 
