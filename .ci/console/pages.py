@@ -107,6 +107,15 @@ def tail(viewer: Viewer, _shop: Shop) -> None:
     viewer.sees('"id": 12345678901234567890')
     viewer.check("tail")
     held("a record is sent and appears in the tail; markup in its key, value and headers stays text")
+    viewer.open("topic", name="inbox", tab="records")
+    expect(viewer.page.locator(".pager")).to_have_text("2 records")
+    # A page that seems hidden does not poll, so only the button can learn the new end.
+    viewer.page.evaluate("Object.defineProperty(document, 'hidden', {value: true, configurable: true}).hidden")
+    send("just sent", 2)
+    viewer.press("Read")
+    expect(viewer.page.locator("summary .value").first).to_have_text("just sent")
+    viewer.page.evaluate("delete document.hidden")
+    held("a record that was just sent is read, without a poll in between")
 
 
 def groups(viewer: Viewer, shop: Shop) -> None:

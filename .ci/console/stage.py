@@ -4,6 +4,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import logs
 import origins
 import pages
 import users
@@ -16,6 +17,7 @@ def main(binary: str, folder: Path) -> None:
         with chromium() as browser:
             origins.run(browser, running.urls[1].console, listed, other)
             users.run(browser, running)
+            logs.run(browser, running.urls[1].console)
             viewer = Viewer(browser, running.urls[1].console)
             walk = (pages.cluster, pages.topics, pages.records, pages.tail, pages.groups, pages.transactions)
             try:
