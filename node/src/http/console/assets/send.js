@@ -12,6 +12,16 @@ function parseHeader(line) {
   return { name: line.slice(0, colon).trim(), value: toBase64(line.slice(colon + 1).trimStart()) };
 }
 
+const recordOf = (form) => ({
+  key: form.key ? toBase64(form.key) : null,
+  value: form.isNull ? null : toBase64(form.value),
+  partition: form.partition ? Number(form.partition) : null,
+  headers: form.headers
+    .split('\n')
+    .filter((it) => it.trim())
+    .map(parseHeader),
+});
+
 /** Returns the form's view, which takes the number of partitions. */
 export function sendForm(topic) {
   const form = { key: '', value: '', headers: '', partition: '', isNull: false };
@@ -21,20 +31,11 @@ export function sendForm(topic) {
     if (isBusy) return;
     [outcome, isBusy] = [['muted', 'Sending…'], true];
     try {
-      const record = {
-        key: form.key ? toBase64(form.key) : null,
-        value: form.isNull ? null : toBase64(form.value),
-        partition: form.partition ? Number(form.partition) : null,
-        headers: form.headers
-          .split('\n')
-          .filter((it) => it.trim())
-          .map(parseHeader),
-      };
       const headers = { 'Content-Type': 'application/vnd.kafka.binary.v2+json' };
       const { offsets } = await json(
         topicPath(topic),
         {},
-        { method: 'POST', headers, body: JSON.stringify({ records: [record] }) },
+        { method: 'POST', headers, body: JSON.stringify({ records: [recordOf(form)] }) },
       );
       outcome = ['good', `Written to partition ${offsets[0].partition} at offset ${whole(offsets[0].offset)}`];
     } catch (error) {
