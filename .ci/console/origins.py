@@ -50,8 +50,9 @@ def run(browser: Browser, api: str, listed: str, other: str) -> None:
     held("fetch() from a listed origin produces and reads")
     page.goto(other)
     assert produce("other") == "TypeError"
-    # The browser sends this one without a preflight, so only the broker can refuse it.
+    # The browser sends this one without a preflight. The broker refuses both its origin and its content type.
     assert produce("other", "text/plain", "no-cors") in (0, "TypeError")
+    assert page.request.post(partition, data={"records": [{"value": "other"}]}, headers={"Origin": other}).status == 403
     for url in (f"{partition}/records", f"{api}/ui/api/cluster"):
         assert page.evaluate(FETCH, [url, {}]) == "TypeError"
     assert written() == ["listed"], written()

@@ -28,6 +28,8 @@ def cluster(viewer: Viewer, shop: Shop) -> None:
     assert viewer.page.request.get(f"{shop.urls[1].bare}/ui/").status == 404
     assert viewer.page.request.get(f"{shop.urls[1].bare}/ui/api/cluster").status == 404
     held("the cluster's brokers, quorum and map; no console on a listener without the option")
+    viewer.check_policy()
+    held("the CSP blocks a script in the page, and the stage notices that")
 
 
 def topics(viewer: Viewer, _shop: Shop) -> None:
@@ -129,7 +131,6 @@ def groups(viewer: Viewer, shop: Shop) -> None:
     viewer.check("group")
     with closing(shop.member(HOSTILE, MARKUP, "archive")) as stalled:
         wait_until("a record for the first member", lambda: stalled.poll(0.1))
-        stalled.commit(asynchronous=False)
         viewer.open("groups")
         expect(viewer.row(SHOWN).locator("td").nth(1)).to_have_text("Stable")
         viewer.check("groups")

@@ -11,6 +11,7 @@ from playwright.sync_api import Browser, Locator, expect, sync_playwright
 LIMIT_MS = 45_000
 WIDE, NARROW = 1280, 390
 WATCH_POLICY = "addEventListener('securitypolicyviolation', (it) => console.error('CSP', it.violatedDirective))"
+ADD_SCRIPT = "{ const it = document.createElement('script'); it.append('ran = 1'); document.head.append(it); }"
 
 
 def held(what: str) -> None:
@@ -79,6 +80,17 @@ class Viewer:
         self.picture(f"{name}-narrow")
         assert self.page.evaluate("document.documentElement.scrollWidth") <= NARROW, f"{name} is too wide"
         self.page.set_viewport_size({"width": WIDE, "height": 800})
+
+    def check_policy(self) -> None:
+        """Violates the CSP on purpose. Without a policy, no other check could see a violation."""
+        policy = self.page.request.get(self.page.url).headers["content-security-policy"]
+        assert "default-src 'none'; script-src 'self';" in policy and "unsafe-" not in policy, policy
+        with self.page.expect_console_message(lambda it: it.text.startswith("CSP ")):
+            self.page.evaluate(ADD_SCRIPT)
+        assert self.page.evaluate("window.ran") is None, "an inline script has run"
+        assert self.faults, "the violation is not noted"
+        self.page.reload()
+        self.faults.clear()
 
     def picture(self, name: str) -> None:
         if folder := os.environ.get("SCREENSHOTS"):
