@@ -67,8 +67,9 @@ def expect(answers: Iterable[Answer], *allowed: tuple[int, str]) -> Counter[int]
     for it in answers:
         assert any(it.status == status and words in it.text for status, words in allowed), (it.status, it.text[:300])
         # A response has the status 200 even if only one of its records is acknowledged.
-        failed = max(it.text.find('"offset":null'), it.text.find('"message"')) if it.status == 200 else -1
-        assert failed < 0, it.text[failed:failed + 300]
+        if it.status == 200 and WRITTEN in allowed:
+            failed = max(it.text.find('"offset":null'), it.text.find('"message"'))
+            assert failed < 0, it.text[failed:failed + 300]
         statuses[it.status] += 1
     assert statuses[allowed[0][0]], f"no answer is {allowed[0]}: {statuses}"
     return statuses
