@@ -7,6 +7,7 @@ use seedlog_core::api::{
     DescribeClusterRequest, ListGroupsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 
+use super::clients::probes::probed_keys;
 use super::plan::{Cue, Kind};
 use super::security::COUNTERS;
 
@@ -135,9 +136,12 @@ const OPEN_APIS: [i16; 4] = [
     SaslHandshakeRequest::API.key,
 ];
 
-/// Besides those, each API is both allowed and denied to a tenant.
+/// Besides those, each API that tenants probe is both allowed and denied.
 fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
-    let apis = COUNTERS.iter().flat_map(|(key, [allowed, denied])| {
+    let probed = COUNTERS
+        .iter()
+        .filter(|it| probed_keys().any(|key| key == it.0));
+    let apis = probed.flat_map(|(key, [allowed, denied])| {
         [Some(allowed), (!OPEN_APIS.contains(key)).then_some(denied)]
     });
     let apis = apis.flatten().map(|name| (*name, 5));

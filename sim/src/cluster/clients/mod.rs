@@ -14,7 +14,7 @@ mod mixed;
 mod mover;
 mod operator;
 mod pipeliner;
-mod probes;
+pub mod probes;
 mod producer;
 mod sasl;
 mod scene;
