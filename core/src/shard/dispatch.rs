@@ -16,7 +16,7 @@ use crate::time::Now;
 const REQUESTS_AT_ONCE: usize = 1_024;
 /// The most request parts that start in one turn. Every turn ends with a journal sync, so a smaller number would make a
 /// request for 5,000 partitions cost several syncs (`.ci/power/flushes.py`).
-pub(super) const PARTS_IN_TURN: usize = 8_192;
+pub(super) const PARTS_IN_TURN: usize = 5_120;
 /// The most batch headers that timestamp lookups scan in one turn, about 10 ms of work. One request of 100 bytes can
 /// scan the 600,000 headers that a partition may have in memory.
 const BATCHES_IN_TURN: usize = 1 << 20;
