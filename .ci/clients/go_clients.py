@@ -1,12 +1,13 @@
 """kafka-go and sarama: each produces and consumes in a group, and kafka-go reads a compacted topic."""
 import os
 import signal
-import socket
 import struct
-import subprocess
+from pathlib import Path
 
-from broker import Broker, bound, wait_until
 from confluent_kafka import Consumer, TopicPartition
+from harness.broker import Broker, dev
+from harness.process import output, wait_until
+from harness.wire import Connection, array, text
 from writers import CODECS, RECORDS
 
 PROGRAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "go/seedlog-go-clients")
@@ -16,20 +17,13 @@ Row = tuple[int, int, str, str]
 
 
 def go(broker: Broker, client: str, verb: str, *rest: object, lines: str = "") -> list[Row]:
-    argv = bound([PROGRAM, client, verb, broker.addr, *map(str, rest)])
-    out = subprocess.run(argv, input=lines, stdout=subprocess.PIPE, text=True, check=True, timeout=LIMIT)
-    rows = map(str.split, out.stdout.splitlines())
+    rows = map(str.split, output([PROGRAM, client, verb, broker.addr, *map(str, rest)], lines, LIMIT).splitlines())
     return [(int(partition), int(offset), key, value) for partition, offset, key, value in rows]
-
-
-def seedlog(broker: Broker, *arguments: str) -> str:
-    argv = bound([broker.binary, *arguments, "-b", broker.addr])
-    return subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=True, timeout=LIMIT).stdout
 
 
 def produce_and_consume(broker: Broker, client: str) -> None:
     """A second member goes on after a kill -9 exactly where the first has committed."""
-    seedlog(broker, "topic", "create", client, "--partitions", "2")
+    broker.seedlog("topic", "create", client, "--partitions", "2")
     acknowledged: list[Row] = []
     for codec in CODECS:
         lines = "".join(f"{i % 2} k{i % 17} {codec}-{i}-{'x' * i}\n" for i in range(RECORDS))
@@ -38,7 +32,9 @@ def produce_and_consume(broker: Broker, client: str) -> None:
     assert len(set(acknowledged)) == total, f"{client}: {len(acknowledged)} of {total} records were acknowledged"
     print(f"   {client}: {total} records acknowledged", flush=True)
     read = go(broker, client, "consume", client, client, total // 3)
-    broker.restart(signal.SIGKILL)
+    broker.stop(signal.SIGKILL)
+    broker.start()
+    broker.wait_until_ready()
     read += go(broker, client, "consume", client, client, total - total // 3)
     by_partition = sorted(read, key=lambda row: row[0])
     assert by_partition == sorted(acknowledged), f"{client}: its group did not get each record once and in order"
@@ -48,7 +44,7 @@ def produce_and_consume(broker: Broker, client: str) -> None:
 def read_compacted(broker: Broker) -> None:
     """The first segment keeps three records, and ends with a batch that compaction has emptied."""
     configs = ["cleanup.policy=compact", "segment.bytes=1048576", "min.cleanable.dirty.ratio=0.01"]
-    seedlog(broker, "topic", "create", "compacted", *(f"--config={it}" for it in configs))
+    broker.seedlog("topic", "create", "compacted", *(f"--config={it}" for it in configs))
     keys = ["a", "b", "c", *(f"k{i % 5}" for i in range(35))]
     # More than a segment of other keys closes the segments before them, whenever the broker writes behind.
     keys += [f"last{i}" for i in range(14)]
@@ -56,7 +52,7 @@ def read_compacted(broker: Broker) -> None:
     kept = [0, 1, 2, *range(33, len(keys))]
 
     def is_compacted() -> bool:
-        return len(seedlog(broker, "consume", "compacted", "--until-end").splitlines()) == len(kept)
+        return len(broker.seedlog("consume", "compacted", "--until-end", limit=LIMIT).splitlines()) == len(kept)
 
     wait_until("compaction", is_compacted)
     read = [(offset, key) for _, offset, key, _ in go(broker, "kafka-go", "read", "compacted", len(kept))]
@@ -66,19 +62,17 @@ def read_compacted(broker: Broker) -> None:
 
 def end_of_epoch(broker: Broker, topic: str, epoch: int) -> int:
     """OffsetForLeaderEpoch version 3 for partition 0, as a Java consumer asks before it resumes."""
-    header = struct.pack(">hhih", 23, 3, 1, -1)
-    request = header + struct.pack(">iih", -1, 1, len(topic)) + topic.encode() + struct.pack(">iiii", 1, 0, -1, epoch)
-    with socket.create_connection(("127.0.0.1", broker.port), LIMIT) as peer, peer.makefile("rb") as answers:
-        peer.sendall(struct.pack(">i", len(request)) + request)
-        answer = answers.read(struct.unpack(">i", answers.read(4))[0])
-    error, _, _, end = struct.unpack(">hiiq", answer[-18:])
+    topics = array([text(topic) + array([struct.pack(">iii", 0, -1, epoch)])])
+    with Connection(broker.port) as connection:
+        response = connection.call((23, 3, struct.pack(">i", -1) + topics))
+    error, _, _, end = struct.unpack(">hiiq", response.data[-18:])
     assert error == 0, f"OffsetForLeaderEpoch: error {error}"
     return int(end)
 
 
 def commit_with_epoch_0(broker: Broker) -> None:
     """A consumer goes back if the epoch of a committed offset ends below it, and kafka-go always commits epoch 0."""
-    seedlog(broker, "topic", "create", "moved")
+    broker.seedlog("topic", "create", "moved")
     go(broker, "kafka-go", "produce", "moved", "none", lines="0 k v\n" * 10)
     go(broker, "kafka-go", "commit", "moved", "moved", 7)
     consumer = Consumer({"bootstrap.servers": broker.addr, "group.id": "moved", "log_level": 3})
@@ -91,9 +85,9 @@ def commit_with_epoch_0(broker: Broker) -> None:
 
 
 def run(binary: str, folder: str) -> None:
-    broker = Broker(binary, folder, options=["--config=group.initial.rebalance.delay.ms=0"])
-    for client in ("kafka-go", "sarama"):
-        produce_and_consume(broker, client)
-    read_compacted(broker)
-    commit_with_epoch_0(broker)
-    broker.stop(signal.SIGTERM)
+    with dev(binary, Path(folder), "--config=group.initial.rebalance.delay.ms=0") as broker:
+        for client in ("kafka-go", "sarama"):
+            produce_and_consume(broker, client)
+        read_compacted(broker)
+        commit_with_epoch_0(broker)
+        broker.stop(signal.SIGTERM)

@@ -2,18 +2,18 @@
 
 import itertools
 import logging
-import os
 import signal
 import time
-import traceback
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 import faults
-import network
 from faults import NODES, settled_leaders
+from harness import network
+from harness.cluster import Cluster
+from harness.network import CLIENTS, Drop
 from history import judge
-from network import CLIENTS, Drop, NamespacedVoter
 from probe import Probe
 from traffic import PARTITIONS, TOPIC, Traffic
 
@@ -32,20 +32,17 @@ class Cut(NamedTuple):
         return sum(self.spares(node, other) for other in NODES if other != node)
 
 
-class Cluster:
-    def __init__(self, binary: str, root: str) -> None:
-        self.brokers: dict[int, NamespacedVoter] = {
-            it.node: it for it in faults.found(binary, root, kind=NamespacedVoter)
-        }
-        faults.create(self.brokers[1], TOPIC, len(PARTITIONS))
-        self.traffic = Traffic(",".join(it.addr for it in self.brokers.values()))
+class Story:
+    def __init__(self, cluster: Cluster) -> None:
+        self.brokers, self.peers = cluster.brokers, cluster.peers
+        self.traffic = Traffic(cluster.addresses)
 
     def converge(self, when: str) -> tuple[int, list[int]]:
         """Waits for full ISRs, preferred leaders and one controller. Returns the controller and the leaders."""
 
         def agreed() -> tuple[int, list[int]] | None:
             leaders = settled_leaders(self.brokers.values())
-            controller, *others = {it.controller() for it in self.brokers.values()}
+            controller, *others = set(map(network.controller, NODES))
             return (controller, leaders) if leaders and controller in NODES and not others else None
 
         self.traffic.goes_on(when)
@@ -61,7 +58,7 @@ class Cluster:
 
         def one_way(source: int, target: int) -> Drop:
             # A broker sends only on connections that it dialled. Dropping all packets would stop TCP both ways.
-            return Drop(source, target, int(self.brokers[target].peer.split(":")[1]))
+            return Drop(source, target, int(self.peers[target].split(":")[1]))
 
         return [
             Cut("the controller loses peers and clients", [*links(controller, one, other), Drop(CLIENTS, controller)]),
@@ -76,18 +73,18 @@ class Cluster:
     def fail_over(self, cut: Cut) -> tuple[int, list[int]]:
         """Waits until the majority works around the cut. Returns its controller and its leaders."""
         when = f"while {cut.name}"
-        witness = self.brokers[max(NODES, key=cut.links)]
+        witness = max(NODES, key=cut.links)
 
         def every_rule_drops() -> bool:
             return sum(it > 0 for it in network.dropped_packets()) == len(cut.drops)
 
         def avoids_cut() -> tuple[int, list[int]] | None:
             # Every broker led partitions with full ISRs, so this needs a change of leaders or ISRs after any cut.
-            controller, rows = witness.controller(), witness.partitions(TOPIC)
+            controller, rows = network.controller(witness), self.brokers[witness].partitions(TOPIC)
             if controller in NODES and cut.links(controller) and len(rows) == len(PARTITIONS):
                 if all(len(isr) > 1 and all(cut.spares(leader, int(it)) for it in isr) for leader, _, _, isr in rows):
                     return controller, [leader for leader, *_ in rows]
-            logging.info("broker %d has controller %d and partitions %s", witness.node, controller, rows)
+            logging.info("broker %d has controller %d and partitions %s", witness, controller, rows)
             time.sleep(0.2)
             return None
 
@@ -132,34 +129,28 @@ class Cluster:
         return ", ".join(seen)
 
 
-def story(binary: str, root: str, seconds: float) -> None:
+def play(binary: str, root: str, seconds: float) -> None:
     end = time.monotonic() + seconds
-    cluster = Cluster(binary, root)
+    cluster = network.cluster(binary, Path(root))
+    cluster.start()
+    cluster.create(TOPIC, len(PARTITIONS))
+    story = Story(cluster)
     try:
-        controller, leaders = cluster.converge("at first")
+        controller, leaders = story.converge("at first")
         for count in itertools.count():
-            cuts = cluster.cuts(controller)
+            cuts = story.cuts(controller)
             if count >= len(cuts) and time.monotonic() > end:
                 break
             cut = cuts[count % len(cuts)]
-            seen = cluster.suffer(cut, controller, leaders)
-            controller, leaders = cluster.converge(f"after {cut.name}")
+            seen = story.suffer(cut, controller, leaders)
+            controller, leaders = story.converge(f"after {cut.name}")
             print(f"   {cut.name:41} | {seen} | held", flush=True)
-        history = cluster.traffic.finish()
+        history = story.traffic.finish()
     finally:
-        cluster.traffic.runs = False
-    for it in cluster.brokers.values():
-        it.stop(signal.SIGTERM)
+        story.traffic.runs = False
+    cluster.stop(signal.SIGTERM)
     print(f"   {count} network cuts | {judge(history, root)} | held")
 
 
 if __name__ == "__main__":
-    # The first process of a PID namespace ignores a signal for which it has no handler.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    network.create()
-    try:
-        faults.main(story)
-    except BaseException:
-        traceback.print_exc()
-        # A normal exit waits for the consumers, which may never close without brokers. The kernel ends the brokers.
-        os._exit(1)
+    network.run(lambda: faults.main(play))

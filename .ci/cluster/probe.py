@@ -2,10 +2,9 @@
 
 import itertools
 import time
-from contextlib import closing
 
-import wire
-from faults import Voter
+from harness import wire
+from harness.broker import Broker
 from traffic import TOPIC, Traffic
 
 # NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS and NOT_ENOUGH_REPLICAS_AFTER_APPEND
@@ -17,20 +16,19 @@ VALUES = itertools.count(10**9)
 class Probe:
     """Sends one record in its constructor, and adds what happens to the traffic's history."""
 
-    def __init__(self, traffic: Traffic, broker: Voter, partition: int, timeout_ms: int) -> None:
+    def __init__(self, traffic: Traffic, broker: Broker, partition: int, timeout_ms: int) -> None:
         value = next(VALUES)
-        self.events, self.node = traffic.events, broker.node
+        self.events, self.addr = traffic.events, broker.addr
         self.record = {"partition": partition, "value": value}
         self.events.append({"op": "send", "producer": value, **self.record})
-        host, port = broker.addr.split(":")
-        self.client = wire.Client(int(port), host=host)
+        self.client = wire.Connection(broker.port, host=broker.addr.split(":")[0])
         self.client.send(wire.produce(TOPIC, [b"%d" % value], [partition], timeout_ms, time_ms=int(time.time() * 1000)))
 
     def response(self) -> int:
         """Waits for the response, and returns its error code."""
-        with closing(self.client):
+        with self.client:
             [(_, error, offset)] = wire.produced(self.client.receive()[1])
-        assert error in (0, *RETRIABLE), f"broker {self.node} answered {self.record} with error {error}"
+        assert error in (0, *RETRIABLE), f"{self.addr} answered {self.record} with error {error}"
         if not error:
             self.events.append({"op": "ack", "offset": offset, **self.record})
         return int(error)
@@ -38,6 +36,6 @@ class Probe:
     def expect_failure(self) -> int:
         """For a record that only a deposed leader can have. The judge then rejects a log that keeps it."""
         error = self.response()
-        assert error, f"broker {self.node} acknowledged {self.record}, which it got while it was isolated"
+        assert error, f"{self.addr} acknowledged {self.record}, which it got while it was isolated"
         self.events.append({"op": "fail", **self.record})
         return error

@@ -10,10 +10,13 @@ import signal
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
-from broker import free_port, wait_until
 from confluent_kafka.admin import AdminClient
-from faults import Voter, create, found, settled_leaders
+from faults import settled_leaders
+from harness.broker import Broker
+from harness.cluster import Cluster
+from harness.process import attempt, free_port, wait_until
 from history import judge
 from traffic import PARTITIONS, TOPIC, Traffic, settings
 
@@ -23,18 +26,16 @@ NAMED_LISTENERS_SINCE = 4
 class Rollout:
     """Three brokers under traffic, which are replaced one at a time."""
 
-    def __init__(self, old: str, new: str, root: str) -> None:
-        self.new = new
-        self.brokers: list[Voter] = found(old, root)
-        self.options = {it.node: list(it.options) for it in self.brokers}
-        create(self.brokers[0], TOPIC, len(PARTITIONS))
-        create(self.brokers[0], "imports", 1)
+    def __init__(self, cluster: Cluster, new: str) -> None:
+        self.new, self.brokers = new, list(cluster.brokers.values())
+        self.options = {it: list(it.options) for it in self.brokers}
+        cluster.create(TOPIC, len(PARTITIONS))
+        cluster.create("imports", 1)
         self.old_level: int = json.loads(self.seedlog("cluster status -o json").stdout)["feature_level"]
-        self.traffic = Traffic(",".join(it.addr for it in self.brokers))
+        self.traffic = Traffic(cluster.addresses)
 
     def seedlog(self, command: str, text: str = "") -> subprocess.CompletedProcess[str]:
-        argv = [self.new, *command.split(), "-b", self.brokers[0].addr]
-        return subprocess.run(argv, input=text, capture_output=True, text=True, check=False, timeout=120)
+        return attempt([self.new, *command.split(), "-b", self.brokers[0].addr], text, limit=120)
 
     def changes_level(self, command: str) -> bool:
         return self.seedlog(f"cluster {command}").returncode == 0
@@ -42,9 +43,9 @@ class Rollout:
     def transact(self, value: str) -> subprocess.CompletedProcess[str]:
         return self.seedlog("produce imports --transactional-id import", value)
 
-    def replace(self, broker: Voter, binary: str, options: list[str]) -> None:
+    def replace(self, broker: Broker, binary: str, options: list[str]) -> None:
         broker.stop(signal.SIGTERM)
-        broker.binary, broker.options = binary, self.options[broker.node] + options
+        broker.binary, broker.options = binary, self.options[broker] + options
         broker.start()
         self.traffic.wait_until("its return", lambda: settled_leaders(self.brokers))
         self.traffic.goes_on(f"with {binary}")
@@ -98,7 +99,9 @@ def upgrade_for_good(rollout: Rollout) -> None:
 
 def main(old: str, new: str, root: str) -> None:
     logging.basicConfig(filename=os.path.join(root, "clients"), level=logging.INFO)
-    rollout = Rollout(old, new, root)
+    cluster = Cluster(old, Path(root))
+    cluster.start()
+    rollout = Rollout(cluster, new)
     try:
         rollout.traffic.goes_on("at first")
         upgrade(rollout)
@@ -107,12 +110,11 @@ def main(old: str, new: str, root: str) -> None:
         verdict = judge(rollout.traffic.finish(), root)
         print(f"   level {rollout.old_level} to the newest, back, and up to a transaction | {verdict} | held")
     except BaseException:
-        subprocess.run(["tail", "-n", "20", *(it.path("err") for it in rollout.brokers)], check=False)
+        print(*(it.log_end() for it in rollout.brokers), sep="\n")
         raise
     finally:
         rollout.traffic.runs = False
-    for broker in rollout.brokers:
-        broker.stop(signal.SIGTERM)
+    cluster.stop(signal.SIGTERM)
 
 
 if __name__ == "__main__":

@@ -7,10 +7,11 @@ import os
 import subprocess
 import sys
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
+
+from harness import process
 
 BINARY, ROOT = map(os.path.abspath, sys.argv[1:])
 LAST_STAGE = Path("Dockerfile").read_text().split("\nFROM ")[-1].splitlines()[1:]
@@ -79,9 +80,9 @@ def inside(
 
 def output_of(name: str, command: str, text: str = "") -> str:
     """Runs a command that must succeed in a container, with `text` as its input."""
-    process = inside(name, command.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    printed: str = process.communicate(text, timeout=120)[0]
-    assert process.returncode == 0, (command, printed)
+    running = inside(name, command.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    printed: str = running.communicate(text, timeout=120)[0]
+    assert running.returncode == 0, (command, printed)
     return printed
 
 
@@ -91,13 +92,7 @@ def log_of(name: str) -> str:
 
 def get(url: str) -> str | None:
     """The body of a successful response."""
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with direct.open(url, timeout=10) as response:
-            return str(response.read().decode())
+        return process.get(url, 10)
     except (urllib.error.URLError, ConnectionError):
         return None
-
-
-def held(what: str) -> None:
-    print(f"   {what} | held", flush=True)

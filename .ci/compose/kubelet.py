@@ -9,8 +9,8 @@ from typing import Any
 
 import containers
 import yaml
-from broker import wait_until
 from containers import IMAGE, sh
+from harness.process import wait_until
 
 MANIFEST = Path("docs/deploy/kubernetes/seedlog.yaml")
 OBJECTS = {it["kind"]: it for it in yaml.safe_load_all(MANIFEST.read_text())}

@@ -1,16 +1,13 @@
 """Validates the Kubernetes manifests, and takes their pods through what docs/deploy/kubernetes.md describes."""
 import json
 import re
-import subprocess
 import sys
-import threading
 from pathlib import Path
-from typing import Any
 
 import containers
-from broker import wait_until
-from confluent_kafka import Producer
-from containers import ROOT, held, log_of, output_of, sh
+from containers import ROOT, log_of, output_of, sh
+from harness.clients import Writer
+from harness.process import attempt, held, repeating, wait_until
 from kubelet import DOMAIN, MANIFEST, OBJECTS, PORTS, SERVICE, SET, Pod, add_pod, update_dns, wait_ready
 
 PARTITIONS = 6
@@ -20,7 +17,7 @@ def is_valid(manifest: str) -> bool:
     path = Path(ROOT, "manifest.yaml")
     path.write_text(manifest)
     validator = Path(sys.executable).with_name("kubernetes-validate")
-    done = subprocess.run([validator, "--strict", path], capture_output=True, text=True)
+    done = attempt([str(validator), "--strict", str(path)])
     Path(ROOT, "validate.log").write_text(done.stdout + done.stderr)
     # An object of an unknown kind only causes a warning.
     return done.returncode == 0 and done.stdout.count("passed for resource") == len(OBJECTS)
@@ -38,47 +35,33 @@ def validate() -> None:
     held(f"kubernetes-validate --strict, selectors and ports of {len(OBJECTS)} objects")
 
 
-class Load:
-    """An idempotent producer that bootstraps from the Service, and writes numbers to all partitions without a pause."""
+class Load(Writer):
+    """Bootstraps from the Service, and writes numbers to all partitions."""
 
     def __init__(self) -> None:
-        bootstrap = f"{DOMAIN}:{PORTS['kafka']}"
-        self.producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "log_level": 0})
-        self.acknowledged: list[tuple[int, int | None, str]] = []
-        self.errors: list[Any] = []
-        self.sent, self.stops = 0, threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
+        super().__init__(f"{DOMAIN}:{PORTS['kafka']}", "t")
 
-    def run(self) -> None:
-        while not self.stops.wait(0.01):
-            self.producer.produce("t", str(self.sent), partition=self.sent % PARTITIONS, on_delivery=self.delivered)
-            self.sent += 1
-            self.producer.poll(0)
+    def step(self) -> None:
+        self.send(value=str(self.sent), partition=self.sent % PARTITIONS)
 
-    def delivered(self, error: Any, record: Any) -> None:
-        if error:
-            self.errors.append(error)
-        else:
-            self.acknowledged.append((record.partition(), record.offset(), record.value().decode()))
+    def records(self, first: int = 0) -> list[tuple[int | None, int | None, str]]:
+        return [(it.partition(), it.offset(), (it.value() or b"").decode()) for it in self.acknowledged[first:]]
 
     def wait_for_writes(self) -> None:
         """Waits until every partition has acknowledged a record that is sent from now on."""
         first, seen = self.sent, len(self.acknowledged)
         wait_until(
             "writes to every partition",
-            lambda: len({it[0] for it in self.acknowledged[seen:] if int(it[2]) > first}) == PARTITIONS,
+            lambda: len({it[0] for it in self.records(seen) if int(it[2]) > first}) == PARTITIONS,
         )
 
     def verify(self, pod: Pod) -> None:
-        self.stops.set()
-        self.thread.join()
-        assert self.producer.flush(60) == 0 and not self.errors, self.errors
+        self.flush(60)
         lines = output_of(pod.name, "seedlog consume t --until-end -o json").splitlines()
         stored = sorted((it["partition"], it["offset"], it["value"]) for it in map(json.loads, lines))
         assert len(stored) == len(self.acknowledged) == self.sent
         # librdkafka knows no offset for a batch that failed with a retriable error and that a later success confirms.
-        assert {it for it in self.acknowledged if it[1] is not None} <= set(stored)
+        assert {it for it in self.records() if it[1] is not None} <= set(stored)
         assert [int(it[2]) for it in stored] == sorted(range(self.sent), key=lambda it: it % PARTITIONS)
         held(f"all {self.sent} records were acknowledged, and are stored once and in order")
 
@@ -164,14 +147,15 @@ def main() -> None:
     pods: list[Pod] = []
     bootstrap(pods)
     load = Load()
-    load.wait_for_writes()
-    for pod in reversed(pods):
-        replace(pod, pods, load)
-    held("a rolling restart under load: each pod is in every ISR once it is ready")
-    replace(pods[1], pods, load, loses_claim=True)
-    held("a pod on a new volume is ready once it has copied its partitions")
-    lose_quorum(pods)
-    scale(pods, load)
+    with repeating(load.step, 100):
+        load.wait_for_writes()
+        for pod in reversed(pods):
+            replace(pod, pods, load)
+        held("a rolling restart under load: each pod is in every ISR once it is ready")
+        replace(pods[1], pods, load, loses_claim=True)
+        held("a pod on a new volume is ready once it has copied its partitions")
+        lose_quorum(pods)
+        scale(pods, load)
     load.verify(pods[0])
 
 

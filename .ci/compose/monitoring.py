@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from broker import wait_until
-from containers import ROOT, get, held, inside
+from containers import ROOT, get, inside
+from harness.process import held, wait_until
 
 
 def check(services: dict[str, Any], brokers: list[str]) -> None:

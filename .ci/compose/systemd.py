@@ -9,8 +9,8 @@ import tomllib
 from pathlib import Path
 
 import containers
-from broker import wait_until
-from containers import BINARY, IMAGE, INSTALLED, ROOT, held, inside, output_of, sh
+from containers import BINARY, IMAGE, INSTALLED, ROOT, inside, output_of, sh
+from harness.process import held, wait_until
 
 UNIT = Path("docs/deploy/systemd/seedlog.service").read_text()
 CONFIG = Path("docs/deploy/systemd/seedlog.toml").read_text()

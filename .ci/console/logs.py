@@ -5,8 +5,9 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from harness.process import held
 from playwright.sync_api import Browser, Route, expect
-from viewer import Viewer, held
+from viewer import Viewer
 
 # What compaction has left: a dense start, a long gap, and a few records.
 SPARSE = [*range(10_000), *range(10**8, 10**8 + 3)]

@@ -4,9 +4,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from broker import free_port
+from harness.process import free_port, held
 from playwright.sync_api import Browser
-from viewer import held
 
 # Returns the status, which is 0 if the browser hides the response, or the name of the error.
 FETCH = "([url, options]) => fetch(url, options).then((it) => it.status, (it) => it.name)"

@@ -4,10 +4,11 @@ import signal
 import time
 from contextlib import closing
 
-from broker import wait_until
+from harness.clients import open_transaction
+from harness.process import held, wait_until
 from playwright.sync_api import expect
 from shop import ARCHIVED, HOSTILE, MARKUP, SHOWN, TOPICS, Shop
-from viewer import Viewer, held
+from viewer import Viewer
 
 POSITIVE = re.compile(r"^[1-9]")
 # A line through three samples or more.
@@ -148,7 +149,7 @@ def groups(viewer: Viewer, shop: Shop) -> None:
 def transactions(viewer: Viewer, shop: Shop) -> None:
     viewer.open("transactions")
     viewer.sees("No transaction that you may see is open")
-    producer = shop.open_transaction(HOSTILE, "payments")
+    producer = open_transaction(shop.cluster.addresses, HOSTILE, "payments", [0], 600_000)
     expect(viewer.row(SHOWN)).to_contain_text("Ongoing")
     viewer.check("transactions")
     viewer.page.get_by_role("link", name="payments/0").click()

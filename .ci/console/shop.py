@@ -6,18 +6,19 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bed import cluster, output
-from broker import wait_until
 from confluent_kafka import Consumer, Producer
-from faults import Voter
-from issuer import AUDIENCE, ISSUER, Issuer
-from servers import PASSWORD, TAKEN, free_ports, jaas, write_properties
-from testbed import client, repeating
+from harness.broker import configs
+from harness.clients import client
+from harness.cluster import Cluster
+from harness.issuer import Issuer
+from harness.jvm import jaas, write_properties
+from harness.process import free_port, output, repeating, wait_until
 
 MARKUP = '<img src=x onerror="window.ran=1"><script>window.ran=1</script>'
 # A name with markup, and with a character that reverses the text after it. The console must show it as SHOWN.
 HOSTILE, SHOWN = f"{MARKUP}/..?#\u202egnp", f"{MARKUP}/..?#\\u{{202e}}gnp"
 ARCHIVED = 130
+PASSWORD = "a-password-of-this-stage"
 TOPICS = {"clicks": 12, "orders": 6, "payments": 3, "archive": 2, "inbox": 1}
 SETTINGS = {"offsets.topic.num.partitions": 6, "transaction.state.log.num.partitions": 3}
 
@@ -31,9 +32,9 @@ class Urls(NamedTuple):
 
 
 class Shop(NamedTuple):
-    cluster: Any
+    cluster: Cluster
     urls: dict[int, Urls]
-    issuer: Any
+    issuer: Issuer
     clients: ExitStack
 
     def member(self, group: str, name: str, topic: str, protocol: str = "classic") -> Any:
@@ -42,17 +43,8 @@ class Shop(NamedTuple):
         consumer.subscribe([topic])
         return consumer
 
-    def open_transaction(self, transactional_id: str, topic: str) -> Any:
-        producer = Producer(client(self.cluster.addresses, transactional_id=transactional_id,
-                                   transaction_timeout_ms=600_000))
-        producer.init_transactions(60)
-        producer.begin_transaction()
-        producer.produce(topic, b"not committed", partition=0)
-        assert producer.flush(60) == 0
-        return producer
 
-
-def create_topics(brokers: Any) -> None:
+def create_topics(brokers: Cluster) -> None:
     for topic, partitions in TOPICS.items():
         brokers.create(topic, partitions)
     brokers.seedlog("topic", "create", "ledger", "--partitions=1", "--replication-factor=3",
@@ -64,7 +56,7 @@ def create_topics(brokers: Any) -> None:
     assert producer.flush(60) == 0
 
 
-def create_users(brokers: Any, folder: Path, sasl_address: str) -> None:
+def create_users(brokers: Cluster, folder: Path, sasl_address: str) -> None:
     """The listeners without a login keep every right. The user `analyst` may only read `orders`."""
     (folder / "password").write_text(PASSWORD)
     for user in ("admin", "analyst"):
@@ -75,7 +67,8 @@ def create_users(brokers: Any, folder: Path, sasl_address: str) -> None:
     brokers.seedlog("quota", "set", "--user", "analyst", "--consumer-byte-rate", "10MiB")
     brokers.seedlog("acl", "super-users", "User:ANONYMOUS", "User:admin")
     config = write_properties(folder / "admin.properties", {
-        "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.jaas.config": jaas("PLAIN", "admin")})
+        "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+        "sasl.jaas.config": jaas("PLAIN", "admin", PASSWORD)})
     output([brokers.binary, "acl", "enforce", "--execute", "-b", sasl_address, "--command-config", config])
 
 
@@ -102,18 +95,15 @@ def start_traffic(running: Shop) -> None:
 @contextmanager
 def shop(binary: str, folder: Path, listed_origin: str) -> Iterator[Shop]:
     issuer, urls, sasl_addresses = Issuer(folder), {}, []
-
-    def voter(binary: str, root: str, node: int, ports: dict[int, tuple[int, int]], options: list[str]) -> Any:
-        TAKEN.update(port for pair in ports.values() for port in pair)
-        console, login, bare, sasl = (f"127.0.0.1:{it}" for it in free_ports(4))
+    brokers = Cluster(binary, folder, [*configs(SETTINGS), *issuer.options])
+    for node, broker in brokers.brokers.items():
+        console, login, bare, sasl = (f"127.0.0.1:{free_port()}" for _ in range(4))
         urls[node] = Urls(*(f"http://{it}" for it in (console, login, bare)))
         sasl_addresses.append(sasl)
-        return Voter(binary, root, node, ports, [
-            *options, f"--listener=http://{console}?console&origins={listed_origin}", f"--listener=bare://{bare}?http",
-            f"--listener=login://{login}?http&console&sasl=PLAIN+OAUTHBEARER", f"--listener=sasl://{sasl}?sasl=PLAIN",
-            f"--oauth-jwks-file={issuer.jwks}", f"--oauth-issuer={ISSUER}", f"--oauth-audience={AUDIENCE}"])
-
-    with cluster(binary, folder, SETTINGS, voter) as brokers, ExitStack() as clients:
+        broker.options += [
+            f"--listener=http://{console}?console&origins={listed_origin}", f"--listener=bare://{bare}?http",
+            f"--listener=login://{login}?http&console&sasl=PLAIN+OAUTHBEARER", f"--listener=sasl://{sasl}?sasl=PLAIN"]
+    with brokers, ExitStack() as clients:
         wait_until("three brokers that are not fenced", lambda: "up=1,2,3" in brokers.seedlog("cluster", "status"))
         create_topics(brokers)
         create_users(brokers, folder, sasl_addresses[0])

@@ -1,5 +1,4 @@
 """Runs the stage. Usage: stage.py SEEDLOG"""
-import logging
 import sys
 import tempfile
 from pathlib import Path
@@ -29,7 +28,5 @@ def main(binary: str, folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    # librdkafka reports each attempt to reach a broker that is down.
-    logging.getLogger("clients").addHandler(logging.NullHandler())
     with tempfile.TemporaryDirectory() as scratch:
         main(sys.argv[1], Path(scratch))

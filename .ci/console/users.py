@@ -1,8 +1,8 @@
 """Logs in to the console, as a superuser and as a user with one right."""
+from harness.process import held
 from playwright.sync_api import Browser, expect
-from servers import PASSWORD
-from shop import Shop
-from viewer import Viewer, held
+from shop import PASSWORD, Shop
+from viewer import Viewer
 
 
 def log_in(viewer: Viewer, user: str, password: str) -> None:

@@ -14,10 +14,6 @@ WATCH_POLICY = "addEventListener('securitypolicyviolation', (it) => console.erro
 ADD_SCRIPT = "{ const it = document.createElement('script'); it.append('ran = 1'); document.head.append(it); }"
 
 
-def held(what: str) -> None:
-    print(f"   {what} | held", flush=True)
-
-
 @contextmanager
 def chromium() -> Iterator[Browser]:
     expect.set_options(timeout=LIMIT_MS)

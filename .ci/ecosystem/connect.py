@@ -7,13 +7,10 @@ import subprocess
 from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
-from urllib.error import HTTPError
-from urllib.request import Request, urlopen
 
-from broker import free_port
-from recipes import recipe
-from testbed import ENVIRONMENT, JARS, SESSION_MS, Reader, Testbed, repeating
+from harness.process import free_port, repeating
+from harness.recipes import ask, recipe, task_owner
+from story import ENVIRONMENT, JARS, SESSION_MS, Reader, Story
 
 TOPIC = "shop.public.orders"
 SNAPSHOT_ROWS = 200
@@ -31,19 +28,19 @@ Histories = dict[int, list[Change]]
 class Shop:
     """A PostgreSQL server with the table `orders`, and the changes that each row went through."""
 
-    def __init__(self, bed: Testbed) -> None:
+    def __init__(self, story: Story) -> None:
         self.port = str(free_port())
         programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
-        data = bed.folder / "postgres"
+        data = story.folder / "postgres"
         data.mkdir()
         shutil.chown(data, "postgres")
         # PostgreSQL refuses to run as root.
         user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
-        bed.start("initdb", [*user, f"{programs}/initdb", "--no-sync", "--auth-host=scram-sha-256", str(data)])
-        bed.finish("initdb")
+        story.start("initdb", [*user, f"{programs}/initdb", "--no-sync", "--auth-host=scram-sha-256", str(data)])
+        story.finish("initdb")
         server = [f"{programs}/postgres", "-D", str(data), "-k", str(data), "-h", "127.0.0.1", "-p", self.port]
-        bed.start("postgres", [*user, *server, "--wal_level=logical", "--fsync=off"])
-        bed.wait("PostgreSQL", lambda: "ready to accept connections" in bed.log("postgres"))
+        story.start("postgres", [*user, *server, "--wal_level=logical", "--fsync=off"])
+        story.wait("PostgreSQL", lambda: story.tools["postgres"].has_printed("ready to accept connections"))
 
         self.psql = [f"{programs}/psql", "-qX", "-v", "ON_ERROR_STOP=1", "-U", "postgres"]
         self.psql += ["-h", str(data), "-p", self.port]
@@ -98,43 +95,22 @@ def is_complete(made: Histories, seen: Histories) -> bool:
     return all(seen.get(row, [])[-1:] == changes[-1:] for row, changes in made.items())
 
 
-def ask(worker: str, path: str, body: str | None = None) -> Any:
-    """The worker's answer, or None while it starts or rebalances."""
-    request = Request(f"http://{worker}{path}", body.encode() if body else None, {"Content-Type": "application/json"})
-    try:
-        with urlopen(request, timeout=60) as response:
-            return json.load(response)
-    except HTTPError as error:
-        assert error.code in (404, 409, 500, 503), f"{path}: {error.code} {error.read()!r}"
-    except OSError:
-        pass
-    return None
-
-
-def start_workers(bed: Testbed) -> list[str]:
-    """Returns the workers' addresses, which are also their names in Connect and in the testbed."""
-    shutil.copytree(JARS / "debezium", bed.folder / "plugins/debezium")
+def start_workers(story: Story) -> list[str]:
+    """Returns the workers' addresses, which are also their names in Connect and in the story."""
+    shutil.copytree(JARS / "debezium", story.folder / "plugins/debezium")
     workers = [f"127.0.0.{host}:{free_port()}" for host in (1, 2)]
     for worker in workers:
-        places = {"connect-1:8083": worker, "/opt/connect/plugins": str(bed.folder / "plugins")}
-        config = Path(bed.write_config("connect.properties", places, TIMERS)).rename(bed.folder / worker)
-        bed.start_java(worker, "kafka", "org.apache.kafka.connect.cli.ConnectDistributed", str(config))
-    bed.wait("two workers", lambda: all(ask(it, "/health") for it in workers))
+        places = {"connect-1:8083": worker, "/opt/connect/plugins": str(story.folder / "plugins")}
+        config = Path(story.write_config("connect.properties", places, TIMERS)).rename(story.folder / worker)
+        story.start_java(worker, "kafka", "org.apache.kafka.connect.cli.ConnectDistributed", str(config))
+    story.wait("two workers", lambda: all(ask(it, "/health") for it in workers))
     return workers
 
 
-def task_owner(worker: str, connector: str) -> str | None:
-    for task in (ask(worker, f"/connectors/{connector}/status") or {}).get("tasks", []):
-        assert task["state"] != "FAILED", f"{connector} failed: {task['trace']}"
-        if task["state"] == "RUNNING":
-            return str(task["worker_id"])
-    return None
-
-
-def add_connector(bed: Testbed, worker: str, name: str, places: dict[str, str]) -> None:
+def add_connector(story: Story, worker: str, name: str, places: dict[str, str]) -> None:
     config = recipe(f"{name}.json", places)
-    bed.wait(name, lambda: ask(worker, "/connectors", config) or ask(worker, f"/connectors/{name}"))
-    bed.wait(f"the task of {name}", lambda: task_owner(worker, name))
+    story.wait(name, lambda: ask(worker, "/connectors", config) or ask(worker, f"/connectors/{name}"))
+    story.wait(f"the task of {name}", lambda: task_owner(worker, name))
 
 
 def has_flushed_a_change(worker: str) -> bool:
@@ -143,24 +119,24 @@ def has_flushed_a_change(worker: str) -> bool:
     return any("snapshot" not in it["offset"] for it in offsets)
 
 
-def run(bed: Testbed) -> str:
-    shop, workers, sink = Shop(bed), start_workers(bed), bed.folder / "orders.jsonl"
-    add_connector(bed, workers[0], "orders-source", {"postgres-1": "127.0.0.1", "5432": shop.port})
-    bed.wait("Debezium's topic", lambda: bed.brokers[0].partitions(TOPIC))
-    reader = Reader(bed.address, TOPIC)
-    bed.wait("the snapshot", lambda: len(reader.records()) >= SNAPSHOT_ROWS)
+def run(story: Story) -> str:
+    shop, workers, sink = Shop(story), start_workers(story), story.folder / "orders.jsonl"
+    add_connector(story, workers[0], "orders-source", {"postgres-1": "127.0.0.1", "5432": shop.port})
+    story.wait("Debezium's topic", lambda: story.living().partitions(TOPIC))
+    reader = Reader(story.address, TOPIC)
+    story.wait("the snapshot", lambda: len(reader.records()) >= SNAPSHOT_ROWS)
 
     with repeating(shop.change_rows, 4):
-        bed.wait("a stored offset", lambda: has_flushed_a_change(workers[0]))
-        add_connector(bed, workers[0], "orders-sink", {"/var/lib/connect/orders.jsonl": str(sink)})
-        bed.wait("the sink's first lines", lambda: sink.exists() and sink.stat().st_size)
-        bed.kill_coordinator("connect", TOPIC)
-        reader.await_more(bed, 500, "after the broker's death")
-        owner = bed.wait("Debezium's worker", lambda: task_owner(workers[0], "orders-source"))
-        bed.kill(owner)
+        story.wait("a stored offset", lambda: has_flushed_a_change(workers[0]))
+        add_connector(story, workers[0], "orders-sink", {"/var/lib/connect/orders.jsonl": str(sink)})
+        story.wait("the sink's first lines", lambda: sink.exists() and sink.stat().st_size)
+        story.kill_coordinator("connect", TOPIC)
+        reader.await_more(story, 500, "after the broker's death")
+        owner = story.wait("Debezium's worker", lambda: task_owner(workers[0], "orders-source"))
+        story.kill(owner)
         [survivor] = set(workers) - {owner}
-        bed.wait("the other worker takes over", lambda: task_owner(survivor, "orders-source") == survivor)
-        reader.await_more(bed, 300, "after the worker's death")
+        story.wait("the other worker takes over", lambda: task_owner(survivor, "orders-source") == survivor)
+        reader.await_more(story, 300, "after the worker's death")
 
     def in_topic() -> Histories:
         return histories(it.value() for it in reader.records())
@@ -169,7 +145,7 @@ def run(bed: Testbed) -> str:
         # The sink may be in the middle of the last line.
         return histories(sink.read_text().split("\n")[:-1])
 
-    bed.wait("every change in the topic", lambda: is_complete(shop.histories, in_topic()))
-    bed.wait("every change in the sink's file", lambda: is_complete(shop.histories, in_file()))
+    story.wait("every change in the topic", lambda: is_complete(shop.histories, in_topic()))
+    story.wait("every change in the sink's file", lambda: is_complete(shop.histories, in_file()))
     made, seen = (sum(map(len, it.values())) for it in (shop.histories, in_topic()))
     return f"{made} changes of {len(shop.histories)} rows in the topic and the file, {seen - made} repeats"

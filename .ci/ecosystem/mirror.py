@@ -1,10 +1,11 @@
 """The migration guide: MirrorMaker 2 copies a topic and its groups from Kafka while a Seedlog broker dies."""
 
-from broker import free_port
-from confluent_kafka import Consumer, Message, Producer, TopicPartition
+from confluent_kafka import Consumer, Message, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type: ignore[attr-defined]
-from recipes import properties
-from testbed import PARTITIONS, Offsets, Reader, Testbed, Writer, by_partition, client, repeating
+from harness import jvm
+from harness.clients import Writer, client, open_transaction
+from harness.process import free_port, repeating
+from story import PARTITIONS, Offsets, Reader, Story, by_partition
 
 TOPIC = "orders"
 CONFIGS = {"cleanup.policy": "compact,delete", "retention.ms": "2592000000", "max.message.bytes": "2000000"}
@@ -20,27 +21,17 @@ TIMERS: dict[str, object] = {
 }
 
 
-def start_kafka(bed: Testbed) -> str:
+def start_kafka(story: Story) -> str:
     address, controller = f"127.0.0.1:{free_port()}", f"127.0.0.2:{free_port()}"
-    settings: dict[str, object] = {
-        "process.roles": "broker,controller",
-        "node.id": 1,
-        "controller.quorum.voters": f"1@{controller}",
-        "controller.listener.names": "CONTROLLER",
-        "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}",
-        "log.dirs": bed.folder / "kafka",
+    settings = {
+        **jvm.listeners(1, address, {1: controller}),
         "log.cleaner.dedupe.buffer.size": 2 << 20,
         "offsets.topic.num.partitions": 1,
-        "offsets.topic.replication.factor": 1,
         "transaction.state.log.num.partitions": 1,
-        "transaction.state.log.replication.factor": 1,
-        "transaction.state.log.min.isr": 1,
     }
-    (bed.folder / "kafka.properties").write_text(properties(settings))
-    bed.start_java("format", "kafka", "kafka.tools.StorageTool", "format", "-t", "source", "-c", "kafka.properties")
-    bed.finish("format")
-    bed.start_java("kafka", "kafka", "kafka.Kafka", "kafka.properties")
-    bed.wait("Kafka", lambda: "Kafka Server started" in bed.log("kafka"))
+    kafka = jvm.kafka(story.java("kafka"), story.folder, settings)
+    story.adopt("kafka", kafka)
+    story.wait("Kafka", lambda: kafka.has_printed(jvm.KAFKA_IS_READY))
     return address
 
 
@@ -60,14 +51,7 @@ def prepare_source(kafka: str) -> Writer:
     writer.flush()
     for deletion in admin.delete_records([TopicPartition(TOPIC, it, DELETED) for it in PARTITIONS]).values():
         deletion.result(60)
-
-    producer = Producer(client(kafka, transactional_id="aborts"))
-    producer.init_transactions(60)
-    producer.begin_transaction()
-    for partition in PARTITIONS:
-        producer.produce(TOPIC, key="aborted", value="aborted", partition=partition)
-    producer.flush(60)
-    producer.abort_transaction(60)
+    open_transaction(kafka, "aborted", TOPIC, PARTITIONS, 60_000).abort_transaction(60)
     return writer
 
 
@@ -81,7 +65,7 @@ def contents(records: list[Message]) -> list[object]:
     return [(it.key(), it.value(), it.headers(), it.timestamp()) for it in records]
 
 
-def check_copy(bed: Testbed, original: list[list[Message]], copy: Reader) -> None:
+def check_copy(story: Story, original: list[list[Message]], copy: Reader) -> None:
     def is_complete() -> bool:
         pairs = list(zip(original, by_partition(copy.records()), strict=True))
         for wanted, found in pairs:
@@ -90,16 +74,16 @@ def check_copy(bed: Testbed, original: list[list[Message]], copy: Reader) -> Non
                 assert [record] == expected, f"offset {position} of the copy has {record}, and not {expected}"
         return all(len(wanted) == len(found) for wanted, found in pairs)
 
-    bed.wait("the whole copy", is_complete)
-    admin, resource = AdminClient(client(bed.brokers[0].addr)), ConfigResource("topic", TOPIC)
+    story.wait("the whole copy", is_complete)
+    admin, resource = AdminClient(client(story.living().addr)), ConfigResource("topic", TOPIC)
     configs = admin.describe_configs([resource])[resource].result(60)
     copied = {name: configs[name].value for name in CONFIGS}
     assert copied == CONFIGS, f"the copy has the configs {copied}"
 
 
-def resume(bed: Testbed, group: str, last_keys: set[bytes | None]) -> list[bytes | None]:
+def resume(story: Story, group: str, last_keys: set[bytes | None]) -> list[bytes | None]:
     """The keys that a member of the group reads on Seedlog, up to the given ones."""
-    consumer = Consumer(client(bed.address, group_id=group, auto_offset_reset="error"))
+    consumer = Consumer(client(story.address, group_id=group, auto_offset_reset="error"))
     consumer.subscribe([TOPIC])
     keys: list[bytes | None] = []
 
@@ -109,55 +93,55 @@ def resume(bed: Testbed, group: str, last_keys: set[bytes | None]) -> list[bytes
             keys.append(record.key())
         return last_keys <= set(keys)
 
-    bed.wait(f"{group} reads to the end", has_read_all)
+    story.wait(f"{group} reads to the end", has_read_all)
     consumer.close()
     return keys
 
 
-def switch(bed: Testbed, kafka: str, original: list[list[Message]]) -> int:
+def switch(story: Story, kafka: str, original: list[list[Message]]) -> int:
     """Moves both groups and the producer to Seedlog. Returns how many records the lagging group reads again."""
     commit(kafka, "audit", [it[-LAG].offset() or 0 for it in original])
     commit(kafka, "billing", [(it[-1].offset() or 0) + 1 for it in original])
-    audit, billing = Offsets(bed.address, "audit"), Offsets(bed.address, "billing")
-    bed.wait("no lag of billing on Seedlog", lambda: billing.has_no_lag(TOPIC))
+    audit, billing = Offsets(story.address, "audit"), Offsets(story.address, "billing")
+    story.wait("no lag of billing on Seedlog", lambda: billing.has_no_lag(TOPIC))
     # An offset of 1 or less may still be the translation of the group's first commit.
-    bed.wait("the offsets of audit on Seedlog", lambda: min(audit.committed(TOPIC) or [0]) > 1)
-    bed.kill("mirror")
+    story.wait("the offsets of audit on Seedlog", lambda: min(audit.committed(TOPIC) or [0]) > 1)
+    story.kill("mirror")
 
-    writer = Writer(bed.address, TOPIC)
+    writer = Writer(story.address, TOPIC)
     for partition in PARTITIONS:
         writer.send(key=f"new order {partition}", value="1 item", partition=partition)
     writer.flush()
     new = {it.key() for it in writer.acknowledged}
-    read = resume(bed, "billing", new)
+    read = resume(story, "billing", new)
     assert len(read) == len(new), f"billing reads {len(read) - len(new)} records again"
-    read, unread = resume(bed, "audit", new), new | {it.key() for records in original for it in records[-LAG:]}
+    read, unread = resume(story, "audit", new), new | {it.key() for records in original for it in records[-LAG:]}
     assert unread <= set(read), f"audit skips {len(unread - set(read))} records"
     return len(read) - len(unread)
 
 
-def run(bed: Testbed) -> str:
-    kafka = start_kafka(bed)
+def run(story: Story) -> str:
+    kafka = start_kafka(story)
     writer = prepare_source(kafka)
     # The groups exist before MirrorMaker does, as they would in a real migration.
     for group in ("audit", "billing"):
         commit(kafka, group, [DELETED for _ in PARTITIONS])
-    config = bed.write_config("mirror.properties", {"kafka-1:9092": kafka}, TIMERS)
-    bed.start_java("mirror", "kafka", "org.apache.kafka.connect.mirror.MirrorMaker", config)
-    bed.wait("the topic on Seedlog", lambda: bed.brokers[0].partitions(TOPIC))
-    copy = Reader(bed.address, TOPIC)
+    config = story.write_config("mirror.properties", {"kafka-1:9092": kafka}, TIMERS)
+    story.start_java("mirror", "kafka", "org.apache.kafka.connect.mirror.MirrorMaker", config)
+    story.wait("the topic on Seedlog", lambda: story.living().partitions(TOPIC))
+    copy = Reader(story.address, TOPIC)
     with repeating(lambda: write_order(writer), 200):
-        copy.await_more(bed, 1000, "at first")
-        bed.kill_coordinator("kafka-mm2", TOPIC)
-        copy.await_more(bed, 1000, "after the broker's death")
+        copy.await_more(story, 1000, "at first")
+        story.kill_coordinator("kafka-mm2", TOPIC)
+        copy.await_more(story, 1000, "after the broker's death")
     writer.flush()
 
     # Like any consumer of librdkafka, this one leaves out aborted records.
     source, count = Reader(kafka, TOPIC), writer.sent - DELETED * len(PARTITIONS)
-    bed.wait("the records on Kafka", lambda: len(source.records()) == count)
+    story.wait("the records on Kafka", lambda: len(source.records()) == count)
     original = by_partition(source.records())
-    check_copy(bed, original, copy)
-    repeats = switch(bed, kafka, original)
+    check_copy(story, original, copy)
+    repeats = switch(story, kafka, original)
     topics = [it for it in AdminClient(client(kafka)).list_topics(timeout=60).topics if not it.startswith("__")]
     assert topics == [TOPIC], f"MirrorMaker has written to Kafka, which has the topics {topics}"
     return f"{count} records copied once, 2 groups skip none, the one {LAG * len(PARTITIONS)} behind repeats {repeats}"

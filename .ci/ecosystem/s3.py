@@ -2,11 +2,11 @@
 
 import json
 from urllib.parse import urlencode
-from urllib.request import urlopen
 from xml.etree import ElementTree
 
-from broker import free_port
-from testbed import PARTITIONS, SESSION_MS, TOOLS, Offsets, Testbed, Writer, repeating
+from harness.clients import Writer
+from harness.process import free_port, get, repeating
+from story import PARTITIONS, SESSION_MS, TOOLS, Offsets, Story
 
 TOPIC, GROUP = "invoices", "s3-sink"
 KEYS = {"S3_ACCESS_KEY": "camel", "S3_SECRET_KEY": "only-for-this-test"}
@@ -18,19 +18,16 @@ IDENTITIES = [
 ]
 
 
-def start_server(bed: Testbed) -> str:
+def start_server(story: Story) -> str:
     """Returns the S3 endpoint."""
-    ports: set[int] = set()
-    while len(ports) < 8:
-        ports.add(free_port())
     servers = ("master", "volume", "filer", "s3")
-    options = {f"{server}.{kind}": ports.pop() for server in servers for kind in ("port", "port.grpc")}
-    (bed.folder / "weed").mkdir()
-    (bed.folder / "s3.json").write_text(json.dumps({"identities": IDENTITIES}))
+    options = {f"{server}.{kind}": free_port() for server in servers for kind in ("port", "port.grpc")}
+    (story.folder / "weed").mkdir()
+    (story.folder / "s3.json").write_text(json.dumps({"identities": IDENTITIES}))
     argv = [str(TOOLS / "seaweedfs/bin/weed"), "server", "-dir=weed", "-ip=127.0.0.1", "-master.telemetry=false"]
     argv += ["-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer"]
     argv += ["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3"]
-    bed.start("seaweedfs", argv + [f"-{name}={port}" for name, port in options.items()])
+    story.start("seaweedfs", argv + [f"-{name}={port}" for name, port in options.items()])
     endpoint = f"http://127.0.0.1:{options['s3.port']}"
 
     def answers() -> bool:
@@ -40,13 +37,8 @@ def start_server(bed: Testbed) -> str:
             return False
         return True
 
-    bed.wait("the S3 server", answers)
+    story.wait("the S3 server", answers)
     return endpoint
-
-
-def get(url: str) -> bytes:
-    with urlopen(url, timeout=30) as response:
-        return bytes(response.read())
 
 
 def objects(bucket: str) -> dict[str, bytes]:
@@ -55,19 +47,19 @@ def objects(bucket: str) -> dict[str, bytes]:
         page = ElementTree.fromstring(get(f"{bucket}?{urlencode({'marker': names[-1] if names else ''})}"))
         names += [it.text or "" for it in page.iterfind("{*}Contents/{*}Key")]
         if page.findtext("{*}IsTruncated") != "true":
-            return {name: get(f"{bucket}/{name}") for name in names}
+            return {name: get(f"{bucket}/{name}").encode() for name in names}
 
 
-def run(bed: Testbed) -> str:
-    endpoint = start_server(bed)
-    bed.create(TOPIC)
-    route = bed.write_config("s3-sink.yaml", {"http://s3-1:8333": endpoint}, {})
-    writer, offsets = Writer(bed.address, TOPIC), Offsets(bed.address, GROUP)
+def run(story: Story) -> str:
+    endpoint = start_server(story)
+    story.create(TOPIC)
+    route = story.write_config("s3-sink.yaml", {"http://s3-1:8333": endpoint}, {})
+    writer, offsets = Writer(story.address, TOPIC), Offsets(story.address, GROUP)
 
     def start_camel() -> None:
         options = [f"-Dcamel.main.routesIncludePattern=file:{route}"]
         options += [f"-Dcamel.component.kafka.sessionTimeoutMs={SESSION_MS}"]
-        bed.start_java("camel", "camel", *options, "org.apache.camel.main.Main", **KEYS)
+        story.start_java("camel", "camel", *options, "org.apache.camel.main.Main", **KEYS)
 
     def write_invoice() -> None:
         is_tombstone = writer.sent % 50 == 49
@@ -77,18 +69,18 @@ def run(bed: Testbed) -> str:
     def await_commits(when: str) -> None:
         """Waits until Camel has committed, in each partition, a record that is not yet written."""
         end = writer.sent // len(PARTITIONS) + 1
-        bed.wait(f"commits {when}", lambda: min(offsets.committed(TOPIC) or [0]) > end)
+        story.wait(f"commits {when}", lambda: min(offsets.committed(TOPIC) or [0]) > end)
 
     start_camel()
     with repeating(write_invoice, 10):
         await_commits("at first")
-        bed.kill_coordinator(GROUP, TOPIC)
+        story.kill_coordinator(GROUP, TOPIC)
         await_commits("after the broker's death")
-        bed.kill("camel")
+        story.kill("camel")
         start_camel()
         await_commits("after Camel's restart")
     writer.flush()
-    bed.wait("commits at the topic's end", lambda: offsets.has_no_lag(TOPIC))
+    story.wait("commits at the topic's end", lambda: offsets.has_no_lag(TOPIC))
 
     # After a failover librdkafka may acknowledge a record without its offset, so the offsets are counted here.
     written: dict[str, bytes | None] = {}

@@ -13,7 +13,7 @@ import connect
 import mirror
 import s3
 import streams
-from testbed import Testbed
+from story import Story
 
 STORIES = {"connect": connect.run, "s3": s3.run, "mirror": mirror.run, "streams": streams.run}
 
@@ -33,16 +33,17 @@ def play(binary: str, name: str) -> bool:
     # PostgreSQL runs as another user.
     folder.chmod(0o755)
     logging.basicConfig(filename=folder / "story.log", level=logging.INFO, format="%(asctime)s %(message)s", force=True)
-    bed = Testbed(binary, folder)
+    story = Story(binary, folder)
     try:
-        result = STORIES[name](bed)
+        story.cluster.start()
+        result = STORIES[name](story)
     except Exception:
         show_logs(folder)
         traceback.print_exc()
         print(f"   {name} | failed", flush=True)
         return False
     finally:
-        bed.close()
+        story.close()
     shutil.rmtree(folder)
     print(f"   {name} | {result} | {time.monotonic() - began:.0f} s | held", flush=True)
     return True

@@ -3,8 +3,10 @@
 import shutil
 from collections import Counter
 
-from recipes import recipe
-from testbed import JARS, SESSION_MS, Offsets, Reader, Testbed, Writer, by_partition, repeating
+from harness.clients import Writer
+from harness.process import repeating
+from harness.recipes import recipe
+from story import JARS, SESSION_MS, Offsets, Reader, Story, by_partition
 
 GROUP, REPARTITION = "views", "views-by-page-repartition"
 PAGES = 101
@@ -18,12 +20,12 @@ TIMERS: dict[str, object] = {
 class Clicks:
     """The application's input and output."""
 
-    def __init__(self, bed: Testbed) -> None:
-        self.bed = bed
-        bed.create("clicks")
-        bed.create("views")
-        self.writer, self.reader = Writer(bed.address, "clicks"), Reader(bed.address, "views")
-        self.offsets = Offsets(bed.address, GROUP)
+    def __init__(self, story: Story) -> None:
+        self.story = story
+        story.create("clicks")
+        story.create("views")
+        self.writer, self.reader = Writer(story.address, "clicks"), Reader(story.address, "views")
+        self.offsets = Offsets(story.address, GROUP)
         self.written: Counter[bytes | None] = Counter()
 
     def write(self) -> None:
@@ -35,10 +37,10 @@ class Clicks:
         """The last count of each page, once the application has committed all of its input."""
         self.writer.flush()
         # In this order: a commit follows the writes that its records caused.
-        self.bed.wait("no lag on the input", lambda: self.offsets.has_no_lag("clicks"))
-        self.bed.wait("no lag on the repartition topic", lambda: self.offsets.has_no_lag(REPARTITION))
-        ends = [end for _, end in self.bed.wait("the output's end", lambda: self.offsets.watermarks("views"))]
-        self.bed.wait("the whole output", lambda: list(map(len, by_partition(self.reader.records()))) == ends)
+        self.story.wait("no lag on the input", lambda: self.offsets.has_no_lag("clicks"))
+        self.story.wait("no lag on the repartition topic", lambda: self.offsets.has_no_lag(REPARTITION))
+        ends = [end for _, end in self.story.wait("the output's end", lambda: self.offsets.watermarks("views"))]
+        self.story.wait("the whole output", lambda: list(map(len, by_partition(self.reader.records()))) == ends)
         return Counter({it.key(): int(it.value() or 0) for it in self.reader.records()})
 
     def is_purged(self) -> bool:
@@ -46,27 +48,27 @@ class Clicks:
         return watermarks is not None and all(start > 0 for start, _ in watermarks)
 
 
-def run(bed: Testbed) -> str:
-    (bed.folder / "Views.java").write_text(recipe("Views.java", {}))
-    bed.start("javac", ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{JARS}/kafka/*", "Views.java"])
-    bed.finish("javac")
-    clicks, state = Clicks(bed), bed.folder / "state"
-    config = bed.write_config("streams.properties", {"/var/lib/views": str(state)}, TIMERS)
+def run(story: Story) -> str:
+    (story.folder / "Views.java").write_text(recipe("Views.java", {}))
+    story.start("javac", ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{JARS}/kafka/*", "Views.java"])
+    story.finish("javac")
+    clicks, state = Clicks(story), story.folder / "state"
+    config = story.write_config("streams.properties", {"/var/lib/views": str(state)}, TIMERS)
 
-    bed.start_java("streams", "kafka", "Views", config)
+    story.start_java("streams", "kafka", "Views", config)
     with repeating(clicks.write, 200):
-        clicks.reader.await_more(bed, 3 * PAGES, "at first")
-        bed.kill_coordinator(GROUP, REPARTITION)
-        clicks.reader.await_more(bed, 5 * PAGES, "after the broker's death")
+        clicks.reader.await_more(story, 3 * PAGES, "at first")
+        story.kill_coordinator(GROUP, REPARTITION)
+        clicks.reader.await_more(story, 5 * PAGES, "after the broker's death")
     before = clicks.final_counts()
     assert not clicks.written - before, f"views that are not counted: {clicks.written - before}"
     repeats = before - clicks.written
-    bed.wait("a purged repartition topic", clicks.is_purged)
+    story.wait("a purged repartition topic", clicks.is_purged)
 
     # Everything is committed, so the next instance has no reason to count a record again.
-    bed.kill("streams")
+    story.kill("streams")
     shutil.rmtree(state)
-    bed.start_java("streams", "kafka", "Views", config)
+    story.start_java("streams", "kafka", "Views", config)
     for _ in range(3 * PAGES):
         clicks.write()
     after, wanted = clicks.final_counts(), clicks.written + repeats

@@ -1,15 +1,9 @@
-"""A small client of the HTTP API, and a single broker that serves it."""
+"""A small client of the HTTP API. It imports no module of ours: hypothesis would draw inputs from their constants."""
 import json
-import signal
-import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPResponse
-from pathlib import Path
 from typing import Any, NamedTuple
-
-import wire
-from broker import Broker, free_port
 
 TOPIC = "clicks"
 PARTITIONS = range(3)
@@ -54,28 +48,3 @@ def events(response: HTTPResponse) -> Iterator[dict[str, str]]:
         else:
             name, _, value = line.decode().rstrip("\n").partition(": ")
             fields[name] = value
-
-
-class Served(NamedTuple):
-    address: str
-    pid: int
-    folder: Path
-
-
-@contextmanager
-def single_broker(binary: str) -> Iterator[Served]:
-    """A fresh broker that has the topic. It must still run at the end."""
-    with tempfile.TemporaryDirectory() as folder:
-        port = free_port()
-        broker = Broker(binary, f"{folder}/broker", options=["--http-port", str(port)])
-        try:
-            with closing(wire.Client(broker.port)) as client:
-                assert wire.topic_error(client.call(wire.create(TOPIC, len(PARTITIONS)))) == 0
-            yield Served(f"127.0.0.1:{port}", broker.process.pid, Path(folder))
-            broker.stop(signal.SIGKILL)
-        except BaseException:
-            print(f"The end of the broker's log:\n{Path(broker.path('err')).read_text()[-1500:]}")
-            raise
-        finally:
-            broker.process.kill()
-            broker.process.wait()

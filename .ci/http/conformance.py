@@ -6,40 +6,32 @@ import json
 import os
 import subprocess
 import sys
-import threading
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from api import PARTITIONS, TOPIC, Served, single_broker, succeed
-from broker import bound
+from api import PARTITIONS, TOPIC, succeed
+from harness.process import bound, repeating
+from served import Served, single_broker
 
 HERE = Path(__file__).resolve().parent
 
 
-def keep_writing(address: str, done: threading.Event) -> None:
-    """schemathesis reads a tail until it has an event."""
-    while not done.wait(0.05):
-        succeed(address, "POST", f"/topics/{TOPIC}", {"records": [{"value": 1, "partition": it} for it in PARTITIONS]})
+def write(address: str) -> None:
+    succeed(address, "POST", f"/topics/{TOPIC}", {"records": [{"value": 1, "partition": it} for it in PARTITIONS]})
 
 
 def fuzz(served: Served, document: Path) -> list[list[str]]:
     """Returns the operation and the status of each response."""
-    log, done = served.folder / "statuses", threading.Event()
+    log = served.folder / "statuses"
     command = [sys.executable, "-m", "schemathesis.cli", "--config-file", str(HERE / "schemathesis.toml"), "run",
                str(document), "--url", f"http://{served.address}", "--seed", os.environ.get("SEED", "1"),
                "--max-examples", os.environ.get("EXAMPLES", "30")]
-    paths = ":".join([str(HERE), *map(os.path.abspath, os.environ["PYTHONPATH"].split(":"))])
-    environment = {**os.environ, "PYTHONPATH": paths, "SCHEMATHESIS_HOOKS": "hooks", "NO_PROXY": "127.0.0.1",
+    environment = {**os.environ, "PYTHONPATH": str(HERE), "SCHEMATHESIS_HOOKS": "hooks", "NO_PROXY": "127.0.0.1",
                    "PYTHONHASHSEED": "0", "HTTP_ADDRESS": served.address, "STATUS_LOG": str(log)}
-    with ThreadPoolExecutor() as pool:
-        writer = pool.submit(keep_writing, served.address, done)
-        try:
-            run = subprocess.run(bound(command), cwd=served.folder, env=environment, capture_output=True, text=True)
-        finally:
-            done.set()
+    # schemathesis reads a tail until it has an event.
+    with repeating(lambda: write(served.address), 20):
+        run = subprocess.run(bound(command), cwd=served.folder, env=environment, capture_output=True, text=True)
         assert run.returncode == 0, run.stdout + run.stderr
-        writer.result()
     return [line.split() for line in log.read_text().splitlines()]
 
 

@@ -2,30 +2,25 @@
 
 A fault lasts until the writers at the other brokers, the tail and the group have all gone on.
 """
-import logging
-import os
-import signal
 import sys
 import tempfile
 import time
-import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-import network
 import writing
 from api import PARTITIONS, TOPIC, succeed
-from bed import LIMIT_SECONDS, Cluster, cluster
-from broker import wait_until
-from faults import NODES, is_settled
-from network import CLIENTS, HOSTS, Drop, NamespacedVoter
+from harness import network
+from harness.broker import configs
+from harness.clients import read
+from harness.cluster import NODES, Cluster
+from harness.network import HOSTS
+from harness.process import LIMIT_SECONDS, wait_until
 from outcomes import Outcome, Place, Unacknowledged, check_the_checks, readers_faults, writers_faults
 from reading import Group, Tail
-from topics import read
 from writing import V3, Retrying, Writer, write_once
 
 ADDRESSES = {node: f"{HOSTS[node]}:8082" for node in NODES}
@@ -46,11 +41,6 @@ FAULTS = (
     ("paused", "a member's broker"),
     ("killed", "the coordinator"),
 )
-
-
-class HttpVoter(NamespacedVoter):  # type: ignore[misc]
-    def command(self) -> list[str]:
-        return [*super().command(), "--listener", f"http://{ADDRESSES[self.node]}"]
 
 
 class Story:
@@ -104,51 +94,32 @@ class Story:
         self.wait(f"the group {when}", lambda: wanted <= self.group.seen)
 
     def recovers(self, when: str) -> None:
-        def has_full_isrs() -> bool:
-            views = [self.brokers.brokers[1].partitions(it) for it in (TOPIC, "__consumer_offsets")]
-            return all(views) and all(is_settled([row]) for view in views for row in view)
-
-        self.wait(f"three brokers {when}", lambda: all([it.is_ready() for it in self.brokers.brokers.values()]))
+        self.wait(f"three brokers {when}", self.brokers.is_ready)
         marks = [(it, it.records) for it in self.group.members]
         self.goes_on(when)
-        self.wait(f"full ISRs {when}", has_full_isrs)
+        self.wait(f"full ISRs {when}", lambda: self.brokers.has_settled(TOPIC, "__consumer_offsets"))
         self.wait(f"records at both members {when}", lambda: all(it.records > mark for it, mark in marks))
 
     def node_of(self, role: str, turn: int) -> int:
         if role == "the controller":
-            return int(wait_until("a controller", lambda: max(self.brokers.brokers[1].controller(), 0)))
+            return wait_until("a controller", lambda: max(network.controller(1), 0))
         if role == "the coordinator":
-            return int(self.brokers.leader("__consumer_offsets"))
+            return self.brokers.leader("__consumer_offsets")
         return int(next(node for node, it in ADDRESSES.items() if it == self.group.members[turn % 2].address))
 
-    @contextmanager
-    def failing(self, node: int, fault: str) -> Iterator[None]:
-        victim, peers = self.brokers.brokers[node], [it for it in NODES if it != node]
-        if fault == "killed":
-            victim.stop(signal.SIGKILL)
-            yield
-            victim.start()
-        elif fault == "paused":
-            victim.process.send_signal(signal.SIGSTOP)
-            yield
-            victim.process.send_signal(signal.SIGCONT)
-        else:
-            sources, failures = peers + [CLIENTS] * (fault == "cut off"), self.answered_failures()
-            network.cut([*(Drop(it, node) for it in sources), *(Drop(node, it) for it in peers)])
-            yield
-            if CLIENTS not in sources:
-                self.wait("the isolated broker to give up on records", lambda: self.answered_failures() > failures)
+    def suffer(self, turn: int, fault: str, role: str) -> None:
+        node, began = self.node_of(role, turn), time.monotonic()
+        what = f"broker {node}, {role}, is {fault}"
+        failures = self.answered_failures()
+        with network.failing(self.brokers.brokers[node], node, fault):
+            self.goes_on(f"while {what}", ADDRESSES[node])
+            print(f"   {what}: all go on after {time.monotonic() - began:.0f} s", flush=True)
+        if fault == "cut off from its peers":
+            self.wait("the isolated broker to give up on records", lambda: self.answered_failures() > failures)
+        if fault.startswith("cut off"):
             assert any(network.dropped_packets()), "no packet is dropped"
             network.heal()
-
-    def suffer(self) -> None:
-        for turn, (fault, role) in enumerate(FAULTS):
-            node, began = self.node_of(role, turn), time.monotonic()
-            what = f"broker {node}, {role}, is {fault}"
-            with self.failing(node, fault):
-                self.goes_on(f"while {what}", ADDRESSES[node])
-                print(f"   {what}: all go on after {time.monotonic() - began:.0f} s", flush=True)
-            self.recovers(f"after {what}")
+        self.recovers(f"after {what}")
 
     def judge(self) -> None:
         oversized = write_once(writing.one_too_large, ADDRESSES[2])
@@ -181,27 +152,19 @@ def repeat(step: Callable[[], None]) -> None:
 
 
 def main(binary: str) -> None:
-    # librdkafka reports each attempt to reach a broker that is down.
-    logging.getLogger("clients").addHandler(logging.NullHandler())
-    network.create()
-    with tempfile.TemporaryDirectory() as folder, cluster(binary, Path(folder), SETTINGS, HttpVoter) as brokers:
-        brokers.create(TOPIC, len(PARTITIONS))
-        brokers.leader(TOPIC)
-        story = Story(brokers)
-        story.recovers("at first")
-        story.suffer()
-        story.judge()
+    with tempfile.TemporaryDirectory() as folder:
+        brokers = network.cluster(binary, Path(folder), configs(SETTINGS))
+        for node, broker in brokers.brokers.items():
+            broker.options += [f"--listener=http://{ADDRESSES[node]}"]
+        with brokers:
+            brokers.create(TOPIC, len(PARTITIONS))
+            brokers.leader(TOPIC)
+            story = Story(brokers)
+            story.recovers("at first")
+            for turn, (fault, role) in enumerate(FAULTS):
+                story.suffer(turn, fault, role)
+            story.judge()
 
 
 if __name__ == "__main__":
-    # The first process of a PID namespace ignores a signal for which it has no handler.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    status = 1
-    try:
-        main(sys.argv[1])
-        status = 0
-    except BaseException:
-        traceback.print_exc(file=sys.stdout)
-    sys.stdout.flush()
-    # A normal exit would wait for the readers, which never end.
-    os._exit(status)
+    network.run(lambda: main(sys.argv[1]))

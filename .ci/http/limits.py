@@ -5,7 +5,6 @@ A case must get its expected answers. The broker must then serve again, with its
 import gzip
 import json
 import os
-import re
 import resource
 import select
 import socket
@@ -18,8 +17,9 @@ from http.client import HTTPResponse
 from itertools import islice
 from pathlib import Path
 
-from api import PATIENCE_SECONDS, TOPIC, Answer, Served, call, single_broker, succeed
-from broker import wait_until
+from api import PATIENCE_SECONDS, TOPIC, Answer, call, succeed
+from harness.process import resident_bytes, wait_until
+from served import Served, single_broker
 
 KIB, MIB = 1 << 10, 1 << 20
 POOL, DECODING, CONNECTION = 128 * MIB, 64 * MIB, 64 * KIB
@@ -242,10 +242,6 @@ WORKING: list[Case] = [huge_head, announced_bodies, chunked_bodies, many_bodies,
                        deep_nesting, gzip_bombs, too_many_records, too_many_tails, too_many_connections]
 
 
-def memory(pid: int, field: str) -> int:
-    return int(re.findall(rf"{field}:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text())[0]) * KIB
-
-
 def serves(address: str) -> bool:
     """Whether it takes a write, and has room for a long poll."""
     written = call(address, "POST", f"{PRODUCE}/partitions/0", {"records": [{"value": "x" * 500_000}]})
@@ -257,11 +253,11 @@ def run(binary: str, case: Case) -> None:
         assert serves(served.address)
         # This resets the peak.
         Path(f"/proc/{served.pid}/clear_refs").write_text("5")
-        before = memory(served.pid, "VmRSS")
+        before = resident_bytes(served.pid)
         with Clients(served) as clients:
             statuses = case(clients)
         wait_until(f"service after {case.__name__}", lambda: serves(served.address))
-        growth = memory(served.pid, "VmHWM") - before
+        growth = resident_bytes(served.pid, "VmHWM") - before
         bound = POOL + DECODING + CONNECTION * min(len(clients.sockets), CONNECTIONS_MAX)
         seen = ", ".join(f"{count} of {status}" for status, count in sorted(statuses.items()))
         line = f"   {case.__name__:20} | {seen} | peak +{growth / MIB:.0f} MiB of {bound / MIB:.0f}"

@@ -1,42 +1,27 @@
 """A binary serves a real client under `dev` and `start`, before and after kill -9: first_run.py NAME BINARY"""
 
-import logging
-import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
+from pathlib import Path
 
-from broker import bound, free_port, wait_until
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer
+from harness.broker import Broker
+from harness.clients import Writer, client
+from harness.process import free_port, wait_until
 
-LOGGER = logging.getLogger("clients")
 RECORDS = [b"record %d" % number for number in range(100)]
 
 
-@contextmanager
-def until_killed(argv: list[str], folder: str) -> Iterator[None]:
-    with subprocess.Popen(bound(argv), cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
-        try:
-            assert process.stdout and b"is ready" in process.stdout.readline(), f"{argv} does not start"
-            yield
-        finally:
-            process.kill()
-
-
 def produce(address: str, values: list[bytes]) -> None:
-    errors: list[object] = []
-    producer = Producer({"bootstrap.servers": address, "logger": LOGGER, "enable.idempotence": True})
+    writer = Writer(address, "first")
     for value in values:
-        producer.produce("first", value, on_delivery=lambda error, _: errors.append(error))
-    producer.flush(60)
-    assert errors == [None] * len(values), errors
+        writer.send(value=value)
+    writer.flush(60)
 
 
 def consume(address: str, group: str, count: int) -> list[bytes | None]:
     """Reads so many records as a member of the group, and commits them."""
-    settings = {"bootstrap.servers": address, "group.id": group, "auto.offset.reset": "earliest"}
-    consumer = Consumer({**settings, "logger": LOGGER})
+    consumer = Consumer(client(address, group_id=group, auto_offset_reset="earliest"))
     consumer.subscribe(["first"])
     values: list[bytes | None] = []
 
@@ -53,16 +38,18 @@ def consume(address: str, group: str, count: int) -> list[bytes | None]:
 def main(name: str, binary: str) -> None:
     port = free_port()
     address = f"127.0.0.1:{port}"
-    for argv in [binary, "dev", "--port", str(port)], [binary, "start", "--listen", address]:
+    for options in ["dev", "--port", str(port)], ["start", "--listen", address]:
         with tempfile.TemporaryDirectory(prefix="seedlog-first-run-") as folder:
-            with until_killed(argv, folder):
+            broker = Broker(binary, Path(folder), address, options)
+            with broker:
+                assert "is ready" in broker.printed().splitlines()[0], broker.printed()
                 produce(address, RECORDS[:60])
                 assert consume(address, "resumes", 60) == RECORDS[:60]
-            with until_killed(argv, folder):
+            with broker:
                 produce(address, RECORDS[60:])
                 assert consume(address, "resumes", 40) == RECORDS[60:]
                 assert consume(address, "replays", 100) == RECORDS
-        print(f"   {name} | {argv[1]} | {len(RECORDS)} records and a group outlive kill -9 | held", flush=True)
+        print(f"   {name} | {options[0]} | {len(RECORDS)} records and a group outlive kill -9 | held", flush=True)
 
 
 if __name__ == "__main__":

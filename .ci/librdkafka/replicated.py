@@ -1,23 +1,23 @@
 """The brokers for the cases whose topics have three replicas."""
-import signal
 from pathlib import Path
 
-from faults import found
+from harness import cluster
 
 REPLICATED = {"0103"}
 
 
-class Cluster:
-    """Three brokers that a case uses like one."""
+class ThreeAsOne(cluster.Cluster):
+    """Three running brokers, which suite.py uses like one."""
 
     def __init__(self, binary: str, folder: str, options: list[str]) -> None:
-        Path(folder).mkdir()
-        self.brokers = found(binary, folder, options)
-        self.addr = ",".join(it.addr for it in self.brokers)
-        # The log of the broker that was stopped last, which is the one that failed if any did.
-        self.path = self.brokers[0].path
+        super().__init__(binary, Path(folder), options)
+        self.addr = self.addresses
+        self.start()
 
-    def stop(self, sig: signal.Signals) -> None:
-        for broker in self.brokers:
-            self.path = broker.path
-            broker.stop(sig)
+    def path(self, name: str) -> Path:
+        """A file of the first broker that has not stopped well."""
+        return next(it for it in self.brokers.values() if it.is_started).folder / name
+
+
+# suite.py imports this name.
+Cluster = ThreeAsOne

@@ -1,9 +1,8 @@
 """The broker for the cases about logins and ACLs."""
-import atexit
-import subprocess
 from pathlib import Path
 
-from broker import Broker, bound, free_port, wait_until
+from harness.broker import Broker
+from harness.process import free_port, output
 
 PASSWORD = "a-password-of-this-stage"
 # The suite is built without OpenSSL, which librdkafka needs for SCRAM.
@@ -21,25 +20,21 @@ class SecuredBroker(Broker):
     """Enforces ACLs. A client of the case needs `addr` and `client_settings`."""
 
     def __init__(self, binary: str, folder: str, options: list[str], case: str) -> None:
-        self.is_anonymous = case[:4] in ANONYMOUS
-        self.client_settings = "" if self.is_anonymous else LOGIN
-        reauthentication = ["--config=connections.max.reauth.ms=10000"] if case[:4] == "0142" else []
-        super().__init__(binary, folder, options=options + reauthentication)
-        if self.is_anonymous:
-            Path(self.path("admin.properties")).write_text(LOGIN)
+        is_anonymous = case[:4] in ANONYMOUS
+        self.client_settings = "" if is_anonymous else LOGIN
+        login = f"127.0.0.1:{free_port()}"
+        super().__init__(binary, Path(folder), f"127.0.0.1:{free_port()}" if is_anonymous else login, [
+            "start", f"--data={folder}/data", "--format-if-empty", *options, f"--listener=login://{login}?sasl=PLAIN",
+            "--bootstrap-user=admin", f"--bootstrap-password-file={folder}/password"])
+        self.options += [f"--listen={self.addr}"] if is_anonymous else []
+        self.options += ["--config=connections.max.reauth.ms=10000"] if case[:4] == "0142" else []
+        self.path("password").write_text(PASSWORD)
+        self.start()
+        self.wait_until_ready()
+        if is_anonymous:
+            self.path("admin.properties").write_text(LOGIN)
             everything = ["--allow=*", "--operation=all", "--topic=*", "--group=*", "--cluster"]
-            login = ["-b", f"127.0.0.1:{self.login_port}", "--command-config", self.path("admin.properties")]
-            subprocess.run([binary, "acl", "add", *everything, *login], check=True, stdout=subprocess.DEVNULL)
+            output([binary, "acl", "add", *everything, "-b", login, f"--command-config={folder}/admin.properties"])
 
-    def start(self) -> None:
-        Path(self.path("password")).write_text(PASSWORD)
-        self.login_port = free_port() if self.is_anonymous else self.port
-        argv = [self.binary, "start", "--data", self.path("data"), "--format-if-empty", *self.options,
-                f"--listener=login://127.0.0.1:{self.login_port}?sasl=PLAIN",
-                "--bootstrap-user=admin", "--bootstrap-password-file", self.path("password")]
-        if self.is_anonymous:
-            argv += ["--listen", self.addr]
-        with open(self.path("out"), "wb") as out, open(self.path("err"), "wb") as err:
-            self.process = subprocess.Popen(bound(argv), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
-        atexit.register(self.process.kill)
-        wait_until("the broker's ready line", self.is_ready)
+    def path(self, name: str) -> Path:
+        return self.folder / name

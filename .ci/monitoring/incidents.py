@@ -13,12 +13,13 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
 
-from broker import bound, free_port, wait_until
-from prometheus import RULES, Prometheus, dashboard_queries, get
+from harness.cluster import Cluster
+from harness.process import free_port, get, held, wait_until
+from prometheus import RULES, Prometheus, dashboard_queries
 
 SEEDLOG, PROMETHEUS, ROOT = sys.argv[1], sys.argv[2], Path(sys.argv[3])
 FLAGS = (
-    "--cluster-id monitoring --format-if-empty --shards 2 --journal-initial-bytes 1MiB --journal-max-bytes 1MiB "
+    "--shards 2 --journal-initial-bytes 1MiB --journal-max-bytes 1MiB "
     "--log-format json --lag-warning-seconds 2 --config offsets.topic.num.partitions=2 "
     "--config log.scrubber.backoff.ms=500 --config group.initial.rebalance.delay.ms=0"
 ).split()
@@ -27,52 +28,32 @@ SLOW = ("SeedlogRequestErrors", "SeedlogSlowSyncs")
 
 
 class Node:
-    """A broker whose data directory is on a file system of 64 MiB."""
+    """A broker whose folder is a file system of 64 MiB. Its log lies outside."""
 
-    def __init__(self, node: int, ports: set[int]) -> None:
-        self.id, self.disk, self.log = node, ROOT / f"disk-{node}", ROOT / f"log-{node}"
-        self.address, self.peer, self.metrics = (f"127.0.0.1:{ports.pop()}" for _ in range(3))
-        self.disk.mkdir()
+    def __init__(self, cluster: Cluster, node: int) -> None:
+        self.id, self.broker, self.peer, port = node, cluster.brokers[node], cluster.peers[node], free_port()
+        self.disk, self.metrics = self.broker.folder, f"127.0.0.1:{port}"
+        self.broker.log, self.broker.out = ROOT / f"log-{node}", ROOT / f"out-{node}"
+        tls = f"tls&cert={ROOT}/broker.pem&key={ROOT}/broker.pem"
+        self.broker.options += [f"--metrics-port={port}", f"--listener=secure://127.0.0.1:0?{tls}"]
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", self.disk], check=True)
-
-    def start(self) -> None:
-        voters = ",".join(f"{it.id}@{it.peer}" for it in NODES)
-        own = f"--node-id {self.id} --listen {self.address} --peer-listen {self.peer} --voters {voters}".split()
-        own += ["--metrics-port", self.metrics.split(":")[1], "--data", str(self.disk / "data")]
-        own += ["--listener", f"secure://127.0.0.1:0?tls&cert={ROOT}/broker.pem&key={ROOT}/broker.pem"]
-        with open(self.log, "ab") as log:
-            command = bound([SEEDLOG, "start", *own, *FLAGS])
-            self.process = subprocess.Popen(command, stdout=DEVNULL, stderr=log)
-
-    def stop(self, how: signal.Signals) -> None:
-        self.process.send_signal(how)
-        assert self.process.wait(60) == (0 if how == signal.SIGTERM else -how)
 
     def events(self, event: str, **fields: object) -> list[Any]:
         """Every complete line must be a JSON object."""
-        lines = map(json.loads, self.log.read_text().split("\n")[:-1])
+        lines = map(json.loads, self.broker.log.read_text().split("\n")[:-1])
         return [it for it in lines if {"event": event, **fields}.items() <= it.items()]
 
 
-def three_nodes() -> list[Node]:
-    ports: set[int] = set()
-    while len(ports) < 9:
-        ports.add(free_port())
-    return [Node(it, ports) for it in (1, 2, 3)]
+CLUSTER = Cluster(SEEDLOG, ROOT, FLAGS, is_bare=True)
+ONE, TWO, THREE = NODES = [Node(CLUSTER, it) for it in CLUSTER.brokers]
 
 
-ONE, TWO, THREE = NODES = three_nodes()
-
-
-def attempt(line: str, records: str = "") -> subprocess.CompletedProcess[str]:
-    command = [SEEDLOG, *line.split(), "-b", ONE.address]
-    return subprocess.run(command, input=records, capture_output=True, text=True, timeout=120)
+def attempt(line: str) -> subprocess.CompletedProcess[str]:
+    return ONE.broker.attempt(*line.split(), limit=120)
 
 
 def seedlog(line: str, records: str = "") -> str:
-    done = attempt(line, records)
-    assert done.returncode == 0, done
-    return done.stdout
+    return ONE.broker.seedlog(*line.split(), text=records, limit=120)
 
 
 def logged(nodes: list[Node], event: str, **fields: object) -> Any:
@@ -97,18 +78,14 @@ def becomes_healthy(prometheus: Prometheus) -> None:
     wait_until("the end of all alerts", lambda: all(it["labels"]["alertname"] in SLOW for it in prometheus.alerts()))
 
 
-def held(what: str) -> None:
-    print(f"   {what} | held", flush=True)
-
-
 def a_node_that_waits() -> None:
-    ONE.start()
+    ONE.broker.start()
     for other in (TWO, THREE):
         health("not-ready", f"broker {other.id} at {other.peer}", f"--metrics {ONE.metrics}")
     refused = attempt("cluster status")
     assert refused.returncode == 3 and "cluster health --metrics" in refused.stderr, refused
-    TWO.start()
-    THREE.start()
+    TWO.broker.start()
+    THREE.broker.start()
     held("a node that waits for its peers")
 
 
@@ -191,7 +168,7 @@ def a_broker_down(prometheus: Prometheus) -> None:
     seedlog("cluster reassign lonely --replicas 3 --wait")
     seedlog("produce lonely", "click\n")
     seedlog("consume lonely -g loners --until-end")
-    THREE.stop(signal.SIGKILL)
+    THREE.broker.stop(signal.SIGKILL)
     health("broker-down", "broker 3")
     health("offline", "lonely/0")
     prometheus.wait_for_alert("SeedlogBrokerDown", instance=THREE.metrics)
@@ -206,14 +183,14 @@ def a_broker_down(prometheus: Prometheus) -> None:
 
 
 def no_quorum(prometheus: Prometheus) -> None:
-    TWO.stop(signal.SIGKILL)
+    TWO.broker.stop(signal.SIGKILL)
     missing = f"does not hear node 2 ({TWO.peer}), node 3 ({THREE.peer})"
     health("no-controller", missing)
     health("no-controller", missing, f"--metrics {ONE.metrics}")
     prometheus.wait_for_alert("SeedlogNoController", instance=ONE.metrics)
     assert prometheus.values("seedlog_cluster_under_min_isr_partitions") == []
     lines = ("topic describe clicks", "consume clicks --until-end", "produce lonely", "group ls", "cluster members")
-    commands = [[SEEDLOG, *line.split(), "-b", ONE.address] for line in lines]
+    commands = [[SEEDLOG, *line.split(), "-b", ONE.broker.addr] for line in lines]
     (ROOT / "record").write_text("click\n")
     with open(ROOT / "record") as record:
         running = [subprocess.Popen(it, stdin=record, stdout=DEVNULL, stderr=PIPE, text=True) for it in commands]
@@ -226,7 +203,7 @@ def no_quorum(prometheus: Prometheus) -> None:
 
 def the_return(prometheus: Prometheus) -> None:
     for node in (TWO, THREE):
-        node.start()
+        node.broker.start()
         logged([node], "starting", last_run="killed")
         logged([ONE], "broker_unfenced", node=node.id, restarted=True)
     becomes_healthy(prometheus)
@@ -245,7 +222,7 @@ def dashboard_rules_and_manual(prometheus: Prometheus) -> None:
     assert not (unknown := set(re.findall(r"seedlog_\w+", RULES)) - scraped), unknown
     manual = Path("docs/monitoring.md").read_text()
     assert not (silent := [it["name"] for it in rules if f"\n### {it['name']}\n" not in manual]), silent
-    pages = "".join(get(it.metrics, "/metrics") for it in NODES)
+    pages = "".join(get(f"http://{it.metrics}/metrics") for it in NODES)
     families = set(re.findall(r"(?m)^# TYPE (?:seedlog_)?(\w+)", pages))
     assert not (absent := [it for it in families if not re.search(f"`{it}(_total)?`", manual)]), absent
     held(f"{len(rules) // 2} rules use scraped metrics, and the manual has them and {len(families)} metrics")
@@ -279,7 +256,7 @@ def main() -> None:
         dashboard_rules_and_manual(prometheus)
     except BaseException:
         print(attempt("cluster health"), *prometheus.alerts(), sep="\n", flush=True)
-        subprocess.run(["tail", "-n", "25", *(it.log for it in NODES)], check=False)
+        print(*(it.broker.log_end() for it in NODES), sep="\n")
         raise
 
 

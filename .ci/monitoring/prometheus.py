@@ -2,25 +2,17 @@
 
 import json
 import re
-import subprocess
 import time
 import urllib.parse
-import urllib.request
 from pathlib import Path
 from typing import Any
 
-from broker import bound, free_port, wait_until
+from harness.process import Process, free_port, get, wait_until
 
 SHIPPED = Path("docs/deploy/monitoring")
 RULES = (SHIPPED / "alerts.yml").read_text()
 # What Grafana would put in for the dashboard's variables.
 VARIABLES = {"$job": "seedlog", "$instance": ".*", "$__rate_interval": "10s"}
-DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def get(address: str, path: str) -> str:
-    with DIRECT.open(f"http://{address}{path}", timeout=60) as page:
-        return str(page.read().decode())
 
 
 def dashboard_queries() -> list[str]:
@@ -46,12 +38,12 @@ class Prometheus:
             "storage.tsdb.path": root / "tsdb",
             "web.listen-address": self.address,
         }
-        with open(root / "prometheus.log", "wb") as log:
-            self.process = subprocess.Popen(bound([binary, *(f"--{k}={v}" for k, v in flags.items())]), stderr=log)
-        wait_until("Prometheus", lambda: "Server is ready" in (root / "prometheus.log").read_text())
+        server = Process([binary, *(f"--{name}={value}" for name, value in flags.items())], root / "prometheus.log")
+        server.start()
+        wait_until("Prometheus", lambda: server.has_printed("Server is ready"))
 
     def api(self, path: str, **parameters: object) -> Any:
-        return json.loads(get(self.address, f"/api/v1/{path}?{urllib.parse.urlencode(parameters)}"))["data"]
+        return json.loads(get(f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"))["data"]
 
     def values(self, query: str) -> list[float]:
         return [float(it["value"][1]) for it in self.api("query", query=query)["result"]]

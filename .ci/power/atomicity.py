@@ -18,8 +18,9 @@ from itertools import repeat
 import disk
 import power
 import promises
-from broker import wait_until
-from transactional import PARTITIONS, TOPIC, Writer, create_topic, is_stable, read_committed
+from harness.process import wait_until
+from harness.wire import Connection
+from transactional import PARTITIONS, TOPIC, Writer, is_stable, read_committed
 
 WRITERS, ROUNDS = range(4), 40
 OPTIONS = [*power.with_shards(power.SHARDS), "--config", "transaction.state.log.num.partitions=3",
@@ -112,7 +113,8 @@ class Run:
 
     def __init__(self, binary: str, folder: str, seed: int) -> None:
         def load(port: int) -> list[Transaction]:
-            create_topic(port, power.SMALL_SEGMENTS)
+            with Connection(port) as connection:
+                connection.create_topic(TOPIC, len(PARTITIONS), power.SMALL_SEGMENTS)
             with ThreadPoolExecutor(len(WRITERS)) as pool:
                 return [it for done in pool.map(write, repeat(port), WRITERS, repeat(seed)) for it in done]
 

@@ -1,14 +1,13 @@
-"""A transactional producer and a read_committed reader, on the requests of wire.py."""
+"""A transactional producer and a read_committed reader, on requests by hand."""
 import struct
 import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import closing
 from typing import Any
 
 import crc32c
-import wire
-from wire import array, text
+from harness import wire
+from harness.wire import Connection, array, compact, text
 
 TOPIC, PARTITIONS = "atomic", range(4)
 TRANSACTIONAL, CONTROL = 0x10, 0x20
@@ -20,19 +19,6 @@ RETRIABLE = {3, 5, 6, 14, 15, 16, 51, 88}
 Request = tuple[int, int, bytes]
 
 
-def compact(data: bytes) -> bytes:
-    """A string or bytes of a flexible version."""
-    size, head = len(data) + 1, b""
-    while size > 0x7F:
-        size, head = size >> 7, head + bytes([size & 0x7F | 0x80])
-    return head + bytes([size]) + data
-
-
-def create_topic(port: int, configs: list[tuple[str, str]]) -> None:
-    with closing(wire.Client(port)) as client:
-        assert wire.topic_error(client.call(wire.create(TOPIC, len(PARTITIONS), configs))) == 0
-
-
 def last_error(reader: wire.Reader) -> tuple[int]:
     """Reads a response that ends with its only error code."""
     return struct.unpack(">h", reader.data[-2:])
@@ -42,7 +28,7 @@ class Writer:
     """Sends one request at a time. Its group has the name of its transactional id."""
 
     def __init__(self, port: int, number: int, is_newer: bool) -> None:
-        self.client = wire.Client(port, (number + 1) << 20)
+        self.client = Connection(port, first=(number + 1) << 20)
         self.name, self.is_newer = f"writer-{number}", is_newer
         self.producer = -1, -1
         self.sequences: Counter[int] = Counter()
@@ -130,7 +116,7 @@ def committed_batches(data: bytes, aborted: set[tuple[int, int]]) -> tuple[list[
     return values, offset
 
 
-def fetch(client: wire.Client, partition: int, offset: int) -> tuple[int, int, wire.Reader]:
+def fetch(client: Connection, partition: int, offset: int) -> tuple[int, int, wire.Reader]:
     """The high watermark, the last stable offset, and the rest of the response."""
     # Small responses also begin inside transactions.
     topics = array([text(TOPIC) + array([struct.pack(">iqi", partition, offset, 100_000)])])
@@ -143,14 +129,14 @@ def fetch(client: wire.Client, partition: int, offset: int) -> tuple[int, int, w
 
 def is_stable(port: int) -> bool:
     """Whether each last stable offset has reached its high watermark."""
-    with closing(wire.Client(port)) as client:
+    with Connection(port) as client:
         return all(end == stable for end, stable, _ in (fetch(client, it, 0) for it in PARTITIONS))
 
 
 def read_committed(port: int) -> list[tuple[int, bytes]]:
     """Each committed record's partition and value. No transaction may be open."""
     records = []
-    with closing(wire.Client(port)) as client:
+    with Connection(port) as client:
         for partition in PARTITIONS:
             offset, end = 0, 1
             while offset < end:

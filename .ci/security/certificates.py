@@ -1,7 +1,7 @@
 """Certificate authorities, made with the openssl command."""
 from pathlib import Path
 
-from programs import run
+from harness.process import output
 
 NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 VALID = ("-days", "2")
@@ -34,16 +34,16 @@ class Authority:
         self.certificate = f"{self.path}.pem"
         Path(f"{self.path}.config").write_text(CONFIG.format(path=self.path))
         Path(f"{self.path}.index").touch()
-        run(["openssl", "req", "-x509", *NEW_KEY, *VALID, "-subj", f"/CN={common_name}",
-             "-addext", "keyUsage=keyCertSign", "-keyout", f"{self.path}.key", "-out", self.certificate])
+        output(["openssl", "req", "-x509", *NEW_KEY, *VALID, "-subj", f"/CN={common_name}",
+                "-addext", "keyUsage=keyCertSign", "-keyout", f"{self.path}.key", "-out", self.certificate])
 
     def issue(self, name: str, common_name: str, validity: tuple[str, ...] = VALID) -> str:
         """Writes NAME.pem and NAME.key. Returns the path of a third file, which holds both."""
         path = self.path.parent / name
-        run(["openssl", "req", "-new", *NEW_KEY, "-subj", f"/CN={common_name}",
-             "-keyout", f"{path}.key", "-out", f"{path}.request"])
-        run(["openssl", "ca", "-batch", "-notext", "-rand_serial", "-config", f"{self.path}.config", *validity,
-             "-cert", self.certificate, "-keyfile", f"{self.path}.key",
-             "-in", f"{path}.request", "-out", f"{path}.pem"])
+        output(["openssl", "req", "-new", *NEW_KEY, "-subj", f"/CN={common_name}",
+                "-keyout", f"{path}.key", "-out", f"{path}.request"])
+        output(["openssl", "ca", "-batch", "-notext", "-rand_serial", "-config", f"{self.path}.config", *validity,
+                "-cert", self.certificate, "-keyfile", f"{self.path}.key",
+                "-in", f"{path}.request", "-out", f"{path}.pem"])
         Path(f"{path}.both").write_text(Path(f"{path}.key").read_text() + Path(f"{path}.pem").read_text())
         return f"{path}.both"

@@ -1,5 +1,4 @@
 """5,000 connections never log in, while a real client logs in, produces and consumes."""
-import re
 import resource
 import select
 import ssl
@@ -9,11 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from broker import wait_until
-from logins import CLIENTS, RIGHTS, USER, create_topics, round_trip
-from relay import Relay
+from harness.process import resident_bytes, wait_until
+from harness.wire import SASL_AUTHENTICATE, Connection, header, trusting
+from logins import CLIENTS, prepare, round_trip
 from servers import Seedlog, seedlog
-from wire import SASL_AUTHENTICATE, Connection, header, trusting
 
 # From docs/limits.md and docs/security.md.
 UNAUTHENTICATED_MAX, REQUEST_BYTES_MAX = 2048, 64 << 10
@@ -22,10 +20,6 @@ TLS_RECORD_BYTES = 16 << 10
 GROWTH_MAX = UNAUTHENTICATED_MAX * (REQUEST_BYTES_MAX + 2 * TLS_RECORD_BYTES)
 # The broker evicts from the address that has most connections, so the flood has a loopback address of its own.
 SOURCE = "127.0.0.2"
-
-
-def resident_bytes(broker: Seedlog, field: str) -> int:
-    return int(re.findall(rf"{field}:\s+(\d+) kB", Path(f"/proc/{broker.pid}/status").read_text())[0]) << 10
 
 
 def client_hello(context: ssl.SSLContext) -> bytes:
@@ -47,7 +41,7 @@ def waves(broker: Seedlog) -> list[tuple[int, Callable[[], Connection]]]:
 
     def sending(data: bytes, tls: ssl.SSLContext | None = None) -> Callable[[], Connection]:
         def connect() -> Connection:
-            connection = Connection(broker.ports.sasl_tls, tls, SOURCE)
+            connection = Connection(broker.ports.sasl_tls, tls, SOURCE, limit=120)
             connection.socket.sendall(data)
             return connection
         return connect
@@ -71,15 +65,13 @@ def flood(binary: str, folder: Path) -> None:
     # Otherwise the timeout would thin out the flood on a slow machine.
     patience = "--config=connection.authentication.timeout.ms=600000"
     connections: list[Connection] = []
-    with (seedlog(binary, folder, patience) as broker, Relay(broker.ports.sasl) as relay,
-          ThreadPoolExecutor(1) as pool, ExitStack() as stack):
+    with seedlog(binary, folder, patience) as broker, ThreadPoolExecutor(1) as pool, ExitStack() as stack:
         def serve(name: str) -> None:
             round_trip(broker, CLIENTS["franz-go"], "SCRAM-SHA-512", "tls", name)
 
-        relay.add_users({USER: RIGHTS})
-        create_topics(relay, ["before", *(f"{when}-{wave}" for when in ("during", "after") for wave in range(4))])
+        prepare(broker, ["before", *(f"{when}-{wave}" for when in ("during", "after") for wave in range(4))])
         serve("before")
-        before = resident_bytes(broker, "VmRSS")
+        before = resident_bytes(broker.server.process.pid)
         most_open = 0
         for wave, (count, connect) in enumerate(waves(broker)):
             during = pool.submit(serve, f"during-{wave}")
@@ -88,7 +80,7 @@ def flood(binary: str, folder: Path) -> None:
             wait_until("evictions", lambda: count_open(connections) <= UNAUTHENTICATED_MAX)
             most_open = max(most_open, count_open(connections))
             serve(f"after-{wave}")
-        growth = resident_bytes(broker, "VmHWM") - before
+        growth = resident_bytes(broker.server.process.pid, "VmHWM") - before
         # The good client's own connections evict a few.
         assert len(connections) == 5000 and most_open > UNAUTHENTICATED_MAX - 48, f"only {most_open} stayed open"
         assert growth <= GROWTH_MAX, f"the broker grew by {growth >> 20} MiB, and may by {GROWTH_MAX >> 20}"

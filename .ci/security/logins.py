@@ -4,27 +4,26 @@ A client program takes PORT MECHANISM USER SECRET CA TOPIC GROUP VALUE, where an
 password. For OAUTHBEARER it is a file with the token, and for the mechanism `certificate` a file with a key and its
 certificate. The program produces the value, reads one record in the group, commits and prints the record's value.
 """
+import re
 import sys
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 from pathlib import Path
 
-from broker import bound, wait_until
-from cases import WAIT, new_topic
-from programs import ROOT, java, run
-from relay import Relay
-from servers import MECHANISMS, PASSWORD, Seedlog, seedlog
-from wire import Connection
+from admin import Admin
+from harness import ROOT
+from harness.process import attempt, output, wait_until
+from harness.wire import Connection
+from servers import MECHANISMS, PASSWORD, TOOLS, Seedlog, java, seedlog
 
 HERE = ROOT / ".ci/security"
-PYTHON = bound([sys.executable, f"{HERE}/round_trip.py"])
+PYTHON_CLIENTS = ("confluent-kafka", "kafka-python", "aiokafka")
 CLIENTS = {
     "java": java("RoundTrip"),
-    "confluent-kafka": [*PYTHON, "confluent-kafka"],
-    "kafka-python": [*PYTHON, "kafka-python"],
-    "aiokafka": [*PYTHON, "aiokafka"],
-    "kafkajs": bound(["env", f"NODE_PATH={ROOT}/.ci/groups/node_modules", "node", f"{HERE}/round_trip.js"]),
-    **{name: bound([f"{ROOT}/target/security/go-clients", name]) for name in ("franz-go", "sarama", "kafka-go")},
+    **{name: [sys.executable, f"{HERE}/round_trip.py", name] for name in PYTHON_CLIENTS},
+    "kafkajs": ["env", f"NODE_PATH={ROOT}/.ci/groups/node_modules", "node", f"{HERE}/round_trip.js"],
+    **{name: [f"{TOOLS}/go-clients", name] for name in ("franz-go", "sarama", "kafka-go")},
 }
 LOGINS = [*product(MECHANISMS, ("tcp", "tls")), ("OAUTHBEARER", "tls"), ("certificate", "tls")]
 UNSUPPORTED = {("kafka-go", "OAUTHBEARER")}
@@ -33,15 +32,15 @@ USER, TOKEN_USER, CERTIFICATE_USER = "application", "service", "machine"
 RIGHTS = ["topic.Write", "topic.Read", "group.Read"]
 
 
-def create_topics(relay: Relay, names: list[str]) -> None:
+def prepare(broker: Seedlog, names: Sequence[str], other_topics: Sequence[str] = ()) -> None:
     """Prepares round trips with these names."""
-    relay.send("CreateTopics", 7, {**WAIT, "topics": [new_topic(f"t-{name}") for name in names]})
-    wait_until("a coordinator", lambda: relay.send("FindCoordinator", 3, {"key": "g"})["errorCode"] == 0)
-
-
-def add_identities(broker: Seedlog, relay: Relay) -> None:
-    relay.add_users({USER: RIGHTS})
-    relay.grant({TOKEN_USER: RIGHTS, f"CN={CERTIFICATE_USER}": RIGHTS})
+    with Admin(broker.ports.sasl) as admin:
+        admin.add_user(USER, RIGHTS)
+        for user in TOKEN_USER, f"CN={CERTIFICATE_USER}":
+            admin.grant(user, RIGHTS)
+        for topic in [*(f"t-{name}" for name in names), *other_topics]:
+            admin.create_topic(topic, 1)
+        wait_until("a coordinator", lambda: admin.coordinator("g") is not None)
     (broker.folder / "token").write_text(broker.issuer.token(TOKEN_USER))
     broker.authority.issue("client", CERTIFICATE_USER)
 
@@ -53,33 +52,43 @@ def round_trip(broker: Seedlog, program: list[str], mechanism: str, transport: s
         user, secret = TOKEN_USER, f"{broker.folder}/token"
     elif mechanism == "certificate":
         port, secret = broker.ports.mtls, f"{broker.folder}/client.both"
-    output = run([*program, str(port), mechanism, user, secret, ca, f"t-{name}", f"g-{name}", name])
-    assert output.strip() == name, f"{name} read {output!r}"
+    read = output([*program, str(port), mechanism, user, secret, ca, f"t-{name}", f"g-{name}", name])
+    assert read.strip() == name, f"{name} read {read!r}"
 
 
-def round_trips(binary: str, folder: Path) -> None:
-    with seedlog(binary, folder) as broker, Relay(broker.ports.sasl) as relay, ThreadPoolExecutor(3) as pool:
-        add_identities(broker, relay)
+def round_trips(binary: str, folder: Path, clients: Sequence[str] = tuple(CLIENTS)) -> None:
+    with seedlog(binary, folder) as broker, Admin(broker.ports.sasl) as admin, ThreadPoolExecutor(3) as pool:
         logins = {client: {"-".join((client, *it)): it for it in LOGINS if (client, it[0]) not in UNSUPPORTED}
-                  for client in CLIENTS}
-        create_topics(relay, [name for each in logins.values() for name in each])
+                  for client in clients}
+        prepare(broker, [name for each in logins.values() for name in each])
         trips = {name: pool.submit(round_trip, broker, CLIENTS[client], *login, name)
                  for client, each in logins.items() for name, login in each.items()}
         for client, each in logins.items():
             for name in each:
                 trips[name].result()
-                offsets = relay.send("OffsetFetch", 7, {"groupId": f"g-{name}", "topics": None})
-                committed = [it["committedOffset"] for topic in offsets["topics"] for it in topic["partitions"]]
-                assert committed == [1], f"{name} committed {offsets}"
+                assert (offset := admin.committed(f"g-{name}", f"t-{name}")) == 1, f"{name} committed {offset}"
             print(f"   {client}: {', '.join(dict(each.values()))} | held")
+
+
+def denials(binary: str, folder: Path) -> None:
+    """The same round trip succeeds within the user's rights, and fails with a topic or a group outside them."""
+    def check(client: str) -> None:
+        round_trip(broker, CLIENTS[client], "PLAIN", "tcp", client)
+        for resource, topic, group in ("topic", "hidden", f"g-{client}"), ("group", f"t-{client}", "hidden"):
+            done = attempt([*CLIENTS[client], str(broker.ports.sasl), "PLAIN", USER, PASSWORD, "", topic, group, "v"])
+            assert done.returncode and re.search(f"(?i){resource}_?authorization_?failed", done.stderr), done
+
+    with seedlog(binary, folder) as broker, ThreadPoolExecutor() as pool:
+        prepare(broker, PYTHON_CLIENTS, ["hidden"])
+        for client, _ in zip(PYTHON_CLIENTS, pool.map(check, PYTHON_CLIENTS), strict=True):
+            print(f"   {client} is denied a topic and a group without an ACL | held")
 
 
 def reauthenticate(binary: str, folder: Path) -> None:
     mechanisms = ["SCRAM-SHA-512", "OAUTHBEARER"]
-    # The relay does not log in again, so it prepares the data directory under a broker without the limit.
-    with seedlog(binary, folder) as broker, Relay(broker.ports.sasl) as relay:
-        add_identities(broker, relay)
-        create_topics(relay, mechanisms)
+    # `prepare` does not log in again, so it runs under a broker without the limit.
+    with seedlog(binary, folder) as broker:
+        prepare(broker, mechanisms)
     with seedlog(binary, folder, "--config=connections.max.reauth.ms=3000") as broker, ThreadPoolExecutor() as pool:
         (folder / "token").write_text(broker.issuer.token(TOKEN_USER))
         trips = [pool.submit(round_trip, broker, java("Reauthentication"), it, "tls", it) for it in mechanisms]

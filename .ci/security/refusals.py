@@ -5,12 +5,13 @@ import ssl
 import time
 from pathlib import Path
 
-from broker import wait_until
+from admin import Admin
 from certificates import EXPIRED, Authority
-from issuer import Issuer
+from harness.issuer import Issuer
+from harness.process import get, wait_until
+from harness.wire import API_VERSIONS, SASL_AUTHENTICATE, SASL_HANDSHAKE, Connection, header, trusting
 from relay import Relay
 from servers import MECHANISMS, PASSWORD, Seedlog, seedlog
-from wire import API_VERSIONS, SASL_AUTHENTICATE, SASL_HANDSHAKE, Connection, header, trusting
 
 SASL_AUTHENTICATION_FAILED = 58
 PRODUCE = 0
@@ -56,7 +57,7 @@ def certificates(broker: Seedlog) -> None:
             with Connection(broker.ports.mtls, context) as connection:
                 # In TLS 1.3 the alert follows the client's handshake. A request would race with the broker's close.
                 if certificate != good:
-                    connection.read(1)
+                    connection.receive()
                 assert connection.is_served()
         except ssl.SSLError as error:
             return error.reason.partition("_ALERT_")[2] or error.reason
@@ -130,8 +131,8 @@ def no_secret_is_shown(broker: Seedlog, sent_tokens: list[str]) -> None:
     with connect(broker) as connection:
         assert connection.log_in("OAUTHBEARER", "last", broker.issuer.token("last")).error == 0
     wait_until("the last login in the audit log", has_last_login)
-    texts = {name: (broker.folder / name).read_text() for name in ("seedlog.log", "audit.log")}
-    texts["the metrics"] = broker.metrics()
+    texts = {it.name: it.read_text() for it in (broker.server.log, broker.server.out, broker.folder / "audit.log")}
+    texts["the metrics"] = get(f"http://127.0.0.1:{broker.ports.metrics}/metrics")
     assert all(texts.values()) and "login_failed" in texts["audit.log"]
     secrets = [PASSWORD, WRONG_PASSWORD, UNKNOWN_USER]
     secrets += [part for token in sent_tokens for part in token.split(".")[1:] if part]
@@ -144,15 +145,18 @@ def no_secret_is_shown(broker: Seedlog, sent_tokens: list[str]) -> None:
     print(f"   none of {len(secrets)} secrets is in the log at its finest level, the audit log or the metrics | held")
 
 
-def refuse(binary: str, folder: Path) -> None:
+def refuse(binary: str, folder: Path, has_jvm: bool = True) -> None:
     options = ["--log-level=debug", f"--audit-log={folder}/audit.log"]
-    with seedlog(binary, folder, *options) as broker, Relay(broker.ports.sasl) as relay:
-        relay.add_users({USER: []})
+    with seedlog(binary, folder, *options) as broker:
+        with Admin(broker.ports.sasl) as admin:
+            admin.add_user(USER, [])
         with Connection(broker.ports.sasl_tls) as before_tls, connect(broker) as after_tls:
             passwords(broker)
             certificates(broker)
             sent_tokens = tokens(broker)
-            requests_before_a_login(broker, relay)
+            if has_jvm:
+                with Relay(broker.ports.sasl) as relay:
+                    requests_before_a_login(broker, relay)
             no_secret_is_shown(broker, sent_tokens)
             # The sockets time out long before connections.max.idle.ms.
             assert before_tls.socket.recv(1) == after_tls.socket.recv(1) == b""

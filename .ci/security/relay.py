@@ -5,8 +5,8 @@ import json
 import subprocess
 from typing import Any
 
-from programs import java
-from servers import ADMIN, PASSWORD
+from harness.process import bound
+from servers import ADMIN, PASSWORD, java
 
 Json = dict[str, Any]
 
@@ -46,7 +46,8 @@ class Relay:
     def __init__(self, port: int) -> None:
         self.port = port
         self.logged_in: set[str] = set()
-        self.process = subprocess.Popen(java("Relay"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        argv = bound(java("Relay"))
+        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self) -> "Relay":
         return self
@@ -74,16 +75,3 @@ class Relay:
         assert line, f"no response to {call}"
         response: Json = json.loads(line)
         return response
-
-    def add_users(self, users: dict[str, list[str]]) -> None:
-        """Creates users with their rights. They can log in with every mechanism."""
-        for bits in (256, 512):
-            upsertions = [credential(user, bits) for user in users if user != ADMIN]
-            results = self.send("AlterUserScramCredentials", 0, {"upsertions": upsertions})["results"]
-            assert not any(it["errorCode"] for it in results), results
-        self.grant(users)
-
-    def grant(self, users: dict[str, list[str]]) -> None:
-        creations = [acl(user, right) for user, rights in users.items() for right in rights]
-        results = self.send("CreateAcls", 3, {"creations": creations})["results"]
-        assert not any(it["errorCode"] for it in results), results

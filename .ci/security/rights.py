@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from broker import wait_until
+from admin import Admin
 from cases import CASES, JOIN, UNKNOWN_ID, WAIT, new_topic
 from differences import KNOWN
+from harness.process import wait_until
 from relay import ANY_ACL, Json, Relay
 from servers import ADMIN, kafka, seedlog
 
@@ -59,7 +60,9 @@ def has_no_error(response: Json) -> bool:
 
 def prepare(relay: Relay) -> dict[str, str]:
     """Creates the users, topics, groups and transactions that the cases name. Returns the topics' ids."""
-    relay.add_users(USERS)
+    with Admin(relay.port) as admin:
+        for user, rights in USERS.items():
+            admin.add_user(user, rights)
     names = ["t-present", "hidden", *(f"t-by-{key}-{user}" for key in ("name", "id") for user in USERS)]
     created = relay.send("CreateTopics", 7, {**WAIT, "topics": [new_topic(it) for it in names]})
     assert has_no_error(created), created

@@ -37,12 +37,13 @@ def confluent() -> Any:
     else:
         config |= {"sasl.mechanism": mechanism, "sasl.username": user, "sasl.password": secret}
     producer = Producer({**config, "enable.idempotence": True})
-    producer.produce(topic, value.encode())
-    assert producer.flush(60) == 0
+    errors = []
+    producer.produce(topic, value.encode(), on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(60) == 0 and len(errors) == 1 and errors[0] is None, errors
     consumer = Consumer({**config, **{key.replace("_", "."): it for key, it in MEMBER.items()}})
     consumer.subscribe([topic])
     record = consumer.poll(60)
-    assert record is not None and not record.error(), record and record.error()
+    assert record is not None and not record.error(), record is not None and record.error()
     consumer.commit(asynchronous=False)
     consumer.close()
     return record.value()

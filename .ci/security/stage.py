@@ -1,28 +1,23 @@
-"""Runs the parts of the stage. Usage: stage.py SEEDLOG [PART...]"""
-import sys
-import tempfile
-import time
-from pathlib import Path
+"""Runs the parts of the stage. Usage: stage.py SEEDLOG [--short | PART...]"""
+from functools import partial
 
 import flood
 import logins
-import migration
 import refusals
 import rights
+import securing
 import tools
+from harness.parts import Parts, run_parts
 
-PARTS = {
+PARTS: Parts = {
     "rights": rights.compare, "tools": tools.manage, "clients": logins.round_trips,
     "reauthentication": logins.reauthenticate, "refusals": refusals.refuse, "flood": flood.flood,
-    "migration": migration.migrate,
+    "migration": securing.migrate,
+}
+SHORT: Parts = {
+    "clients": partial(logins.round_trips, clients=logins.PYTHON_CLIENTS), "denials": logins.denials,
+    "refusals": partial(refusals.refuse, has_jvm=False),
 }
 
 if __name__ == "__main__":
-    binary, *chosen = sys.argv[1:]
-    if unknown := set(chosen) - set(PARTS):
-        sys.exit(f"there is no part {', '.join(unknown)}; there are: {' '.join(PARTS)}")
-    for part in chosen or PARTS:
-        began = time.monotonic()
-        with tempfile.TemporaryDirectory() as folder:
-            PARTS[part](binary, Path(folder))
-        print(f"   the part {part} took {time.monotonic() - began:.0f} s", flush=True)
+    run_parts(PARTS, SHORT)

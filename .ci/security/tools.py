@@ -1,11 +1,11 @@
 """Kafka's AclCommand and ConfigCommand manage users, ACLs and quotas, over TLS."""
-import subprocess
 from pathlib import Path
 
 from cases import WAIT, new_topic
-from programs import java, run
+from harness.jvm import jaas, write_properties
+from harness.process import attempt, output
 from relay import Relay
-from servers import ADMIN, PASSWORD, jaas, seedlog, write_properties
+from servers import ADMIN, PASSWORD, java, seedlog
 
 ACLS = "org.apache.kafka.tools.AclCommand"
 CONFIGS = "kafka.admin.ConfigCommand"
@@ -15,7 +15,7 @@ TOPIC_AUTHORIZATION_FAILED = 29
 def login(user: str, ca: Path) -> dict[str, object]:
     return {
         "security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": ca,
-        "sasl.mechanism": "SCRAM-SHA-512", "sasl.jaas.config": jaas("SCRAM-SHA-512", user),
+        "sasl.mechanism": "SCRAM-SHA-512", "sasl.jaas.config": jaas("SCRAM-SHA-512", user, PASSWORD),
     }
 
 
@@ -27,11 +27,11 @@ def manage(binary: str, folder: Path) -> None:
             return java(tool, "--bootstrap-server", address, "--command-config", config, *words.split())
 
         def expect(tool: str, words: str, *texts: str) -> None:
-            output = run(command(tool, words))
-            assert all(it in output for it in texts), f"{words} printed {output}"
+            printed = output(command(tool, words))
+            assert all(it in printed for it in texts), f"{words} printed {printed}"
 
         def refused(error: str) -> None:
-            done = subprocess.run(command(ACLS, "--list", "alice"), capture_output=True, text=True, timeout=180)
+            done = attempt(command(ACLS, "--list", "alice"))
             assert done.returncode != 0 and error in done.stdout + done.stderr, done
 
         def produce() -> object:

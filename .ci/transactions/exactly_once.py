@@ -7,26 +7,24 @@ import itertools
 import logging
 import os
 import random
-import signal
 import subprocess
 import sys
 import time
-import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
-import network
-from bed import LIMIT_SECONDS, STATE_TOPIC, Cluster, Daemon, cluster, daemon, java
-from broker import bound, wait_until
+from common import STATE_TOPIC, java
 from confluent_kafka import Consumer, Producer, TopicPartition
-from faults import NODES, is_settled
-from network import CLIENTS, WORKERS, Drop, NamespacedVoter
+from harness import network
+from harness.broker import configs
+from harness.clients import PARTITIONS, Reader, impatient, is_stable, read
+from harness.cluster import NODES, Cluster
+from harness.network import WORKERS
+from harness.process import LIMIT_SECONDS, Process, bound, wait_until
 from outputs import STREAMS, judge, number
-from topics import PARTITIONS, Reader, is_stable, read
-from traffic import settings
 
 APPLICATIONS = ("copier-classic", "copier-consumer", STREAMS)
 SETTINGS: dict[str, object] = {
@@ -46,9 +44,9 @@ STATE_AT, PREPARE_COMMIT, PREPARE_ABORT = 16, 2, 3
 
 
 class Story:
-    def __init__(self, brokers: Cluster, workers: dict[int, Daemon]) -> None:
+    def __init__(self, brokers: Cluster, workers: dict[int, Process]) -> None:
         self.brokers, self.workers = brokers, workers
-        self.producer = Producer(settings(brokers.addresses) | {"enable.idempotence": True, "message.timeout.ms": 0})
+        self.producer = Producer(impatient(brokers.addresses) | {"enable.idempotence": True, "message.timeout.ms": 0})
         self.readers = {it: Reader(brokers.addresses, it) for it in APPLICATIONS}
         self.inputs = 0
 
@@ -85,37 +83,16 @@ class Story:
         """Waits for full ISRs and for copies from both workers, so that the next faults hit parts that work."""
         def has_full_isrs() -> bool:
             time.sleep(0.3)
-            views = [self.brokers.brokers[1].partitions(it) for it in ("input", STATE_TOPIC, "__consumer_offsets")]
-            return all(views) and all(is_settled([row]) for view in views for row in view)
+            return self.brokers.has_settled("input", STATE_TOPIC, "__consumer_offsets")
 
         def both_copy() -> bool:
             return all(len({it.key for it in self.readers[name].records[mark:]}) == 2 for name, mark in marks.items())
 
-        self.wait(f"three brokers {when}", lambda: all([it.is_ready() for it in self.brokers.brokers.values()]))
+        self.wait(f"three brokers {when}", self.brokers.is_ready)
         marks = {name: len(it.records) for name, it in self.readers.items() if name != STREAMS}
         self.wait(f"copies from both workers {when}", both_copy)
         self.wait(f"full ISRs {when}", has_full_isrs)
         self.goes_on(when)
-
-    @contextmanager
-    def failing(self, node: int, fault: str | None) -> Iterator[None]:
-        victim = self.workers[node] if node in WORKERS else self.brokers.brokers[node]
-        if fault == "killed":
-            assert victim.process.poll() is None, f"host {node} has ended by itself"
-            victim.process.kill()
-            victim.process.wait()
-        elif fault == "paused":
-            victim.process.send_signal(signal.SIGSTOP)
-        elif fault and node in WORKERS:
-            network.cut(Drop(node, it) for it in NODES)
-        elif fault:
-            others = [it for it in NODES if it != node] + ([CLIENTS, *WORKERS] if fault == "cut off" else [])
-            network.cut([*(Drop(it, node) for it in others), *(Drop(node, it) for it in others if it in NODES)])
-        yield
-        if fault == "killed":
-            victim.start()
-        elif fault == "paused":
-            victim.process.send_signal(signal.SIGCONT)
 
     def suffer(self, seconds: float) -> Counter[str]:
         """Returns how often each fault was made."""
@@ -126,7 +103,8 @@ class Story:
                 break
             broker, worker, began = random.choice(NODES), random.choice(WORKERS), time.monotonic()
             what = f"broker {broker} is {broker_fault or 'well'} and worker {worker} is {worker_fault or 'well'}"
-            with self.failing(broker, broker_fault), self.failing(worker, worker_fault):
+            with (network.failing(self.brokers.brokers[broker], broker, broker_fault),
+                  network.failing(self.workers[worker], worker, worker_fault)):
                 self.goes_on(f"while {what}")
                 counters, stall = network.dropped_packets(), time.monotonic() - began
                 assert not counters or any(counters), f"no packet is dropped while {what}"
@@ -152,7 +130,7 @@ class Story:
         committed, uncommitted = read(addresses, name), read(addresses, name, "read_uncommitted")
         rejected = judge(name, self.inputs, committed, uncommitted)
         assert sorted(self.readers[name].poll()) == committed, f"{name}: a reader saw other outputs during the faults"
-        with closing(Consumer(settings(addresses) | {"group.id": name, "socket.timeout.ms": 60_000})) as consumer:
+        with closing(Consumer(impatient(addresses) | {"group.id": name, "socket.timeout.ms": 60_000})) as consumer:
             offsets = consumer.committed([TopicPartition("input", it) for it in PARTITIONS], LIMIT_SECONDS)
         assert sum(it.offset for it in offsets) == self.inputs, f"{name} would process inputs again: {offsets}"
         states = Counter(it.value[STATE_AT] for it in read(addresses, STATE_TOPIC) if name.encode() in it.key)
@@ -162,11 +140,11 @@ class Story:
 
 
 def play(binary: str, folder: Path, seconds: float) -> None:
-    with cluster(binary, folder, SETTINGS, NamespacedVoter) as brokers, ExitStack() as stack:
-        def start(host: int) -> Daemon:
+    with network.cluster(binary, folder, configs(SETTINGS)) as brokers, ExitStack() as stack:
+        def start(host: int) -> Process:
             options = [f"-Djava.io.tmpdir={folder}", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
             argv = java(*options, "Worker", brokers.addresses, str(host), f"{folder}/state{host}")
-            return stack.enter_context(daemon(network.inside(host, *argv), folder / f"worker{host}.log"))
+            return stack.enter_context(Process(network.inside(host, *argv), folder / f"worker{host}.log"))
 
         for topic in ("input", *APPLICATIONS):
             brokers.create(topic, len(PARTITIONS))
@@ -186,12 +164,4 @@ def run(binary: str, folder: Path) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig(filename=f"{sys.argv[2]}/clients.log", level=logging.INFO, format="%(asctime)s %(message)s")
-    network.create()
-    try:
-        play(sys.argv[1], Path(sys.argv[2]), float(os.environ.get("FAULT_SECONDS", 0)))
-    except BaseException:
-        traceback.print_exc(file=sys.stdout)
-        sys.stdout.flush()
-        os._exit(1)
-    # A normal exit waits for the clients, which may never close without brokers.
-    os._exit(0)
+    network.run(lambda: play(sys.argv[1], Path(sys.argv[2]), float(os.environ.get("FAULT_SECONDS", 0))))

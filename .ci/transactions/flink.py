@@ -6,9 +6,10 @@ import signal
 from contextlib import closing
 from pathlib import Path
 
-from bed import LIMIT_SECONDS, ONE_COORDINATOR, STATE_TOPIC, Cluster, cluster, daemon, java
-from broker import wait_until
-from topics import PARTITIONS, Reader, read
+from common import ONE_COORDINATOR, STATE_TOPIC, java
+from harness.clients import PARTITIONS, Reader, read
+from harness.cluster import Cluster
+from harness.process import LIMIT_SECONDS, Process, wait_until
 
 # The job has one sink and one topic for each of Flink's ways of naming transactions.
 TOPICS = ("incrementing", "pooling")
@@ -19,7 +20,7 @@ def run_job(brokers: Cluster, folder: Path, crash: str, *restore: str) -> tuple[
     """Returns how many numbers the job's last checkpoint covers, and that checkpoint."""
     folder.mkdir()
     argv = [*OPENS, f"-Djava.io.tmpdir={folder}", "FlinkJob", brokers.addresses, f"{folder}/checkpoints", crash]
-    with daemon(java(*argv, *restore, jars="flink"), folder / "flink.log") as job:
+    with Process(java(*argv, *restore, jars="flink"), folder / "flink.log") as job:
         assert job.process.wait(LIMIT_SECONDS) == 0, "the job has failed"
         lines = job.log.read_text().splitlines()
         # The sink only logs a commit that the broker refuses.
@@ -36,7 +37,7 @@ def expect_numbers(brokers: Cluster, topic: str, count: int) -> None:
 
 
 def run(binary: str, folder: Path) -> None:
-    with cluster(binary, folder, ONE_COORDINATOR) as brokers:
+    with Cluster(binary, folder, ONE_COORDINATOR) as brokers:
         for topic in TOPICS:
             brokers.create(topic, len(PARTITIONS))
         count, checkpoint = run_job(brokers, folder / "first", "before")
@@ -45,7 +46,8 @@ def run(binary: str, folder: Path) -> None:
             assert committed < count == written, f"{topic}: {count} numbers, {written} written, {committed} committed"
 
         coordinator = brokers.brokers[brokers.leader(STATE_TOPIC)]
-        coordinator.restart(signal.SIGKILL)
+        coordinator.stop(signal.SIGKILL)
+        coordinator.start()
         brokers.leader(STATE_TOPIC)
         # The second run commits the open transactions. The third commits again what the second has committed.
         for name in "second", "third":

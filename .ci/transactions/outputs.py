@@ -2,7 +2,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from topics import PARTITIONS, Record
+from harness.clients import PARTITIONS, Record
 
 STREAMS = "streams"
 

@@ -14,24 +14,25 @@ import select
 import signal
 import subprocess
 import sys
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from itertools import repeat
 from pathlib import Path
 
-from bed import ROOT, STATE_TOPIC, TOOLS, Cluster, cluster, java
-from broker import bound, wait_until
+from common import ONE_COORDINATOR, STATE_TOPIC, TOOLS, java
 from confluent_kafka import Consumer, TopicPartition
+from harness import ROOT
+from harness.cluster import Cluster
+from harness.process import bound, wait_until
 
 HERE = ROOT / ".ci/transactions"
 PROGRAMS = {
     "java": java("Shell"),
-    **{it: bound([sys.executable, f"{HERE}/shell.py", it]) for it in ("confluent-kafka", "kafka-python", "aiokafka")},
-    "kafkajs": bound(["env", f"NODE_PATH={ROOT}/.ci/groups/node_modules", "node", f"{HERE}/shell.js"]),
-    **{it: bound([f"{TOOLS}/go-clients", it]) for it in ("franz-go", "sarama")},
+    **{it: [sys.executable, f"{HERE}/shell.py", it] for it in ("confluent-kafka", "kafka-python", "aiokafka")},
+    "kafkajs": ["env", f"NODE_PATH={ROOT}/.ci/groups/node_modules", "node", f"{HERE}/shell.js"],
+    **{it: [f"{TOOLS}/go-clients", it] for it in ("franz-go", "sarama")},
 }
-# One partition, so that one broker coordinates all clients.
-SETTINGS: dict[str, object] = {"transaction.state.log.num.partitions": 1, "offsets.topic.num.partitions": 1}
 FENCED = re.compile("fenced|old epoch|newer producer", re.IGNORECASE)
 LIMIT_SECONDS = 120
 
@@ -42,7 +43,7 @@ class Shell:
     def __init__(self, name: str, brokers: Cluster, log: Path) -> None:
         self.name, self.log = name, log
         with log.open("a") as errors:
-            self.process = subprocess.Popen([*PROGRAMS[name], brokers.addresses, name], text=True,
+            self.process = subprocess.Popen(bound([*PROGRAMS[name], brokers.addresses, name]), text=True,
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
 
     def attempt(self, command: str) -> str:
@@ -111,14 +112,14 @@ def check_outcome(shell: Shell, brokers: Cluster) -> None:
     print(f"   {name} commits, aborts, is fenced, commits an offset, and follows its coordinator | held", flush=True)
 
 
-def run_all(binary: str, folder: Path) -> None:
-    with cluster(binary, folder, SETTINGS) as brokers, ExitStack() as stack, ThreadPoolExecutor(3) as pool:
+def run(binary: str, folder: Path, clients: Sequence[str] = tuple(PROGRAMS)) -> None:
+    with Cluster(binary, folder, ONE_COORDINATOR) as brokers, ExitStack() as stack, ThreadPoolExecutor(3) as pool:
         def start(name: str) -> Shell:
             return stack.enter_context(closing(Shell(name, brokers, folder / f"{name}.log")))
 
-        for name in PROGRAMS:
+        for name in clients:
             brokers.create(name, 3)
-        shells = [start(name) for name in PROGRAMS]
+        shells = [start(name) for name in clients]
         list(pool.map(lambda it: commit_abort_and_fence(start(it.name), it), shells))
         for value, fail_over in ("moved", move_coordinator), ("killed", kill_coordinator):
             # When its coordinator refuses a connection, kafka-python drops the request and waits for ever.

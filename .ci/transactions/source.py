@@ -6,11 +6,12 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from bed import LIMIT_SECONDS, ONE_COORDINATOR, STATE_TOPIC, Cluster, Daemon, cluster, daemon, java
-from broker import free_port, wait_until
-from connect import ask, task_owner
-from recipes import properties, recipe
-from topics import PARTITIONS, Reader, read
+from common import ONE_COORDINATOR, STATE_TOPIC, java
+from harness.clients import PARTITIONS, Reader, read
+from harness.cluster import Cluster
+from harness.jvm import properties
+from harness.process import LIMIT_SECONDS, Process, free_port, wait_until
+from harness.recipes import ask, recipe, task_owner
 
 NAME = "lines"
 WORKER = {"exactly.once.source.support": "enabled", "scheduled.rebalance.max.delay.ms": 0}
@@ -28,7 +29,7 @@ CONNECTOR = {
 class Lines:
     """The source's file, and what has become of it."""
 
-    def __init__(self, brokers: Cluster, worker: Daemon, address: str, file: Path) -> None:
+    def __init__(self, brokers: Cluster, worker: Process, address: str, file: Path) -> None:
         self.brokers, self.worker, self.address, self.file = brokers, worker, address, file
         self.reader = Reader(brokers.addresses, NAME)
         self.count = 0
@@ -77,12 +78,12 @@ def run(binary: str, folder: Path) -> None:
     address, config, file = f"127.0.0.1:{free_port()}", folder / "connect.properties", folder / NAME
     argv = java("org.apache.kafka.connect.cli.ConnectDistributed", str(config))
     connector = json.dumps({"name": NAME, "config": CONNECTOR | {"file": str(file)}})
-    with cluster(binary, folder, ONE_COORDINATOR) as brokers:
+    with Cluster(binary, folder, ONE_COORDINATOR) as brokers:
         brokers.create(NAME, len(PARTITIONS))
         places = {"seedlog-1:9092,seedlog-2:9092,seedlog-3:9092": brokers.addresses, "connect-1:8083": address,
                   "plugin.path=/opt/connect/plugins\n": ""}
         config.write_text(recipe("connect.properties", places) + properties(WORKER))
-        with daemon(argv, folder / "connect.log") as worker, closing(Lines(brokers, worker, address, file)) as lines:
+        with Process(argv, folder / "connect.log") as worker, closing(Lines(brokers, worker, address, file)) as lines:
             lines.wait("the worker", lambda: ask(address, "/health"))
             lines.wait(NAME, lambda: ask(address, "/connectors", connector) or ask(address, f"/connectors/{NAME}"))
             lines.goes_on("at first")

@@ -4,27 +4,21 @@ import re
 import signal
 from pathlib import Path
 
-from bed import LIMIT_SECONDS, ONE_COORDINATOR, STATE_TOPIC, Cluster, cluster, java, output
-from broker import wait_until
+from common import ONE_COORDINATOR, STATE_TOPIC, java
 from confluent_kafka import Producer
-from topics import PARTITIONS, is_stable, read
+from harness.clients import PARTITIONS, is_stable, open_transaction, read
+from harness.cluster import Cluster
+from harness.process import LIMIT_SECONDS, output, wait_until
 
 PACKAGE = "org.apache.kafka.tools"
 TOPIC = "orders"
 JOURNAL_BYTES = 1 << 20
-SETTINGS = ONE_COORDINATOR | {"--journal-initial-bytes": JOURNAL_BYTES, "--journal-max-bytes": JOURNAL_BYTES}
+OPTIONS = [*ONE_COORDINATOR, f"--journal-initial-bytes={JOURNAL_BYTES}", f"--journal-max-bytes={JOURNAL_BYTES}"]
 PARTITION = ("--topic", TOPIC, "--partition", "0")
 
 
 def write(brokers: Cluster, name: str) -> Producer:
-    """Opens a transaction of one record. The name is its transactional id and the record's value."""
-    producer = Producer({"bootstrap.servers": brokers.addresses, "transactional.id": name, "log_level": 0,
-                         "transaction.timeout.ms": 900_000})
-    producer.init_transactions(LIMIT_SECONDS)
-    producer.begin_transaction()
-    producer.produce(TOPIC, name, partition=0)
-    assert producer.flush(LIMIT_SECONDS) == 0
-    return producer
+    return open_transaction(brokers.addresses, name, TOPIC, [0], 900_000)
 
 
 def transactions_command(brokers: Cluster) -> None:
@@ -69,7 +63,7 @@ def dump_log_segments(brokers: Cluster) -> None:
         producer.produce("filler", bytes(10_000))
     assert producer.flush(LIMIT_SECONDS) == 0
     brokers.brokers[1].stop(signal.SIGTERM)
-    data = Path(brokers.brokers[1].path("data"))
+    data = brokers.brokers[1].data
     text = dump(data, TOPIC)
     found = re.findall(r"^\| offset: .* (?:payload|endTxnMarker): (\w+)", text, re.MULTILINE)
     assert found == ["committed", "COMMIT", "aborted", "ABORT", "open", "ABORT"], text
@@ -84,7 +78,7 @@ def dump_log_segments(brokers: Cluster) -> None:
 
 
 def run(binary: str, folder: Path) -> None:
-    with cluster(binary, folder, SETTINGS) as brokers:
+    with Cluster(binary, folder, OPTIONS) as brokers:
         brokers.create(TOPIC, len(PARTITIONS))
         write(brokers, "committed").commit_transaction(LIMIT_SECONDS)
         wait_until("the commit's marker", lambda: is_stable(brokers.addresses, TOPIC))

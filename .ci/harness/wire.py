@@ -1,13 +1,21 @@
-"""A connection that sends frames as they are, for requests that no real client would send."""
+"""Kafka requests by hand, for what a real client would retry, hide or never send.
+
+The encoder is .ci/power/wire.py. This module adds what that one lacks: TLS, logins and flexible versions.
+"""
 import base64
 import hashlib
 import hmac
 import socket
 import ssl
 import struct
-from typing import NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple, Self
 
-METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 17, 18, 36
+from wire import Client, Reader, array, batch, create, produce, produced, records, text, topic_error
+
+__all__ = ["Reader", "array", "batch", "produce", "produced", "records", "text"]
+
+METADATA, FIND_COORDINATOR, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 10, 17, 18, 36
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 
@@ -26,38 +34,56 @@ def trusting(authority: str, certificate: str | None = None) -> ssl.SSLContext:
 
 
 def header(key: int, version: int) -> bytes:
+    """Has no client id."""
     return struct.pack(">hhih", key, version, 1, -1)
 
 
-class Connection:
-    def __init__(self, port: int, tls: ssl.SSLContext | None = None, source: str = "127.0.0.1") -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=120, source_address=(source, 0))
+def framed(request: bytes) -> bytes:
+    return struct.pack(">i", len(request)) + request
+
+
+def compact(data: bytes) -> bytes:
+    """A string or bytes of a flexible version."""
+    size, head = len(data) + 1, b""
+    while size > 0x7F:
+        size, head = size >> 7, head + bytes([size & 0x7F | 0x80])
+    return head + bytes([size]) + data
+
+
+class Connection(Client):
+    """`first` is the first correlation id, and `source` the address that the broker sees."""
+
+    def __init__(self, port: int, tls: ssl.SSLContext | None = None, source: str = "", host: str = "127.0.0.1",
+                 first: int = 0, limit: float = 60) -> None:
+        self.socket = socket.create_connection((host, port), limit, (source, 0) if source else None)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
-            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
+        self.next, self.rest = first, b""
 
-    def __enter__(self) -> "Connection":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.socket.close()
-
-    def read(self, size: int) -> bytes:
-        data = b""
-        while len(data) < size:
-            if not (more := self.socket.recv(size - len(data))):
-                raise ConnectionResetError("the broker has closed the connection")
-            data += more
-        return data
+        self.close()
 
     def exchange(self, request: bytes) -> bytes | None:
         """Returns the response after its correlation id, or None if the broker closes the connection instead."""
         try:
-            self.socket.sendall(struct.pack(">i", len(request)) + request)
-            size = self.read(4)
+            self.socket.sendall(framed(request))
+            return bytes(self.receive()[1].data)
         except CLOSED:
+            assert not self.rest, "the broker has closed the connection within a response"
             return None
-        return self.read(int.from_bytes(size))[4:]
+
+    def create_topic(self, topic: str, partitions: int, configs: Sequence[tuple[str, str]] = ()) -> None:
+        error = topic_error(self.call(create(topic, partitions, configs)))
+        assert error == 0, f"creating {topic} gets error {error}"
+
+    def coordinator(self, group: str) -> int | None:
+        """The first question makes the broker create __consumer_offsets."""
+        error, node = self.call((FIND_COORDINATOR, 0, text(group))).take("hi")
+        return None if error else int(node)
 
     def is_served(self) -> bool:
         return self.exchange(header(METADATA, 1) + bytes(4)) is not None
@@ -69,11 +95,11 @@ class Connection:
         return {key: (low, high) for key, low, high in struct.iter_unpack(">hhh", response[6:])}
 
     def handshake(self, mechanism: str) -> None:
-        response = self.exchange(header(SASL_HANDSHAKE, 1) + struct.pack(">h", len(mechanism)) + mechanism.encode())
+        response = self.exchange(header(SASL_HANDSHAKE, 1) + text(mechanism))
         assert response and response[:2] == bytes(2), f"{mechanism}: {response!r}"
 
     def authenticate(self, message: str) -> Answer:
-        response = self.exchange(header(SASL_AUTHENTICATE, 1) + struct.pack(">i", len(message)) + message.encode())
+        response = self.exchange(header(SASL_AUTHENTICATE, 1) + framed(message.encode()))
         assert response, "the broker has closed the connection without an error code"
         error, length = struct.unpack_from(">hh", response)
         end = 4 + max(length, 0)

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from broker import wait_until
 from confluent_kafka import Consumer, KafkaError, Producer
+from harness.process import wait_until
 
 TOPIC, GROUP, PARTITIONS = "orders", "billing", 6
 # A restart closes connections, and the client reports that. Any other error counts.

@@ -6,7 +6,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from programs import run
+from harness.process import output
 
 ISSUER, AUDIENCE = "https://issuer.invalid", "seedlog"
 PADDINGS = {"RS256": [], "PS256": ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest"]}
@@ -21,17 +21,19 @@ class Issuer:
 
     def __init__(self, folder: Path, name: str = "issuer") -> None:
         self.key, self.jwks = f"{folder}/{name}.key", folder / f"{name}.jwks"
-        run(["openssl", "genrsa", "-out", self.key, "2048"])
-        modulus = bytes.fromhex(run(["openssl", "rsa", "-in", self.key, "-noout", "-modulus"]).partition("=")[2])
+        output(["openssl", "genrsa", "-out", self.key, "2048"])
+        modulus = bytes.fromhex(output(["openssl", "rsa", "-in", self.key, "-noout", "-modulus"]).partition("=")[2])
         keys = [{"kty": "RSA", "kid": it, "alg": it, "n": base64url(modulus), "e": "AQAB"} for it in PADDINGS]
         self.jwks.write_text(json.dumps({"keys": keys}))
+        # With these a broker accepts the tokens.
+        self.options = [f"--oauth-jwks-file={self.jwks}", f"--oauth-issuer={ISSUER}", f"--oauth-audience={AUDIENCE}"]
 
     def sign(self, algorithm: str, message: bytes) -> bytes:
         if algorithm == "none":
             return b""
         if algorithm == "HS256":
             # A broker that lets the token choose the algorithm would take its public key for the shared secret.
-            return hmac.digest(run(["openssl", "rsa", "-in", self.key, "-pubout"]).encode(), message, "sha256")
+            return hmac.digest(output(["openssl", "rsa", "-in", self.key, "-pubout"]).encode(), message, "sha256")
         command = ["openssl", "dgst", "-sha256", *PADDINGS[algorithm], "-sign", self.key]
         return subprocess.check_output(command, input=message)
 
