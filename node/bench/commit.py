@@ -28,9 +28,10 @@ from pathlib import Path
 from typing import Any
 
 import plot
-from compare import P50, P99, TARGET, build_client, figure, find_kafka, run
+from checkout import TARGET
+from compare import P50, P99, figure
 from security import Table, new_table, rotated
-from subjects import Cluster, Kind, SlowSync, Subject, started
+from subjects import Kind, Running, SlowSync, Subject, build_client, find_kafka, run, started
 
 PARTS = ("commit", "curve", "mixed", "slow")
 TOPIC, PARTITIONS, RECORD_BYTES = "commit", 6, 200
@@ -83,7 +84,7 @@ class Producer:
     """The mode commit of compare.c, which stays connected between loads."""
 
     process: subprocess.Popen[str]
-    cluster: Cluster
+    cluster: Running
 
     def send(self, records: int, rate: int) -> list[float]:
         """Returns p50 and p99 of the acks in ms, and the seconds that the load took."""
@@ -110,7 +111,7 @@ class Producer:
 
 
 @contextlib.contextmanager
-def connected(setup: Setup, cluster: Cluster) -> Iterator[Producer]:
+def connected(setup: Setup, cluster: Running) -> Iterator[Producer]:
     command = [str(it) for it in (setup.client, "commit", cluster.addresses, TOPIC, PARTITIONS, RECORD_BYTES)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -154,7 +155,7 @@ def measure_curve(setup: Setup, producer: Producer) -> None:
         setup.record("curve", f"{rate:,} records/s", producer.cluster.subject, values)
 
 
-def measure_single_records(setup: Setup, cluster: Cluster) -> None:
+def measure_single_records(setup: Setup, cluster: Running) -> None:
     with connected(setup, cluster) as producer:
         seconds = setup.seconds if cluster.subject.kind is Kind.KAFKA else min(setup.seconds, 0.5)
 
@@ -169,20 +170,20 @@ def measure_single_records(setup: Setup, cluster: Cluster) -> None:
             measure_curve(setup, producer)
 
 
-def mixed(setup: Setup, cluster: Cluster, *flags: str) -> Any:
+def mixed(setup: Setup, cluster: Running, *flags: str) -> Any:
     """Runs the mixed load, and returns its JSON."""
     fixed = "--replication-factor=3", f"--record-size={RECORD_BYTES}B", f"--duration={setup.seconds * 1000:.0f}ms"
     return json.loads(run(setup.tool, "bench", "mixed", "-b", cluster.addresses, *fixed, *flags, "-o", "json"))
 
 
-def at_full_speed(setup: Setup, cluster: Cluster) -> Values:
+def at_full_speed(setup: Setup, cluster: Running) -> Values:
     """The CPU time includes accepting the load's connections."""
     before = cluster.cpu_seconds()
     result = mixed(setup, cluster)
     return {"records/s": result["records_per_second"], CPU: (cluster.cpu_seconds() - before) * 1e6 / result["records"]}
 
 
-def measure_mixed(setup: Setup, cluster: Cluster, part: str) -> None:
+def measure_mixed(setup: Setup, cluster: Running, part: str) -> None:
     best = at_full_speed(setup, cluster)
     setup.record(part, "full speed", cluster.subject, best | {"memory of all three, MiB": cluster.resident_mib()})
     result = mixed(setup, cluster, f"--rate={math.ceil(best['records/s'] / 2)}")
@@ -192,7 +193,7 @@ def measure_mixed(setup: Setup, cluster: Cluster, part: str) -> None:
     setup.record(part, "half of that rate", cluster.subject, latencies)
 
 
-def check_syncs_are_slow(setup: Setup, cluster: Cluster) -> None:
+def check_syncs_are_slow(setup: Setup, cluster: Running) -> None:
     """Exits if Seedlog's commits avoid slow_sync.c, which would make its figures too good."""
     with connected(setup, cluster) as producer:
         records, before = 20, setup.slow_sync.count()
@@ -317,7 +318,7 @@ def main() -> None:
                     print(f"Run {number + 1} of {arguments.runs}: {subject.name}", file=sys.stderr)
                     try:
                         measure(setup, subject, folder)
-                    except SystemExit as failure:
+                    except (SystemExit, AssertionError, TimeoutError) as failure:
                         # The other subjects' runs are still worth having.
                         setup.note(f"Run {number + 1} of {subject.name} is incomplete: {failure}")
                         has_failed = True

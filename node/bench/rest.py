@@ -10,19 +10,15 @@ import argparse
 import json
 import os
 import statistics
-import struct
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-from overhead import cpu_seconds
-
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE / "../../.ci" / it) for it in ("clients", "power")]
-import wire  # noqa: E402
-from broker import Broker, free_port  # noqa: E402
+from checkout import HERE
+from harness.broker import dev
+from harness.process import cpu_seconds, free_port
+from harness.wire import Connection, framed, header, produce
 
 CONNECTIONS, TOPIC, BATCHES = 64, "clicks", (100, 1)
 VALUE = json.dumps({"user": 4711, "page": "/products/42", "note": "x" * 55}, separators=(",", ":")).encode()
@@ -36,9 +32,8 @@ def http_request(records: int) -> bytes:
 
 
 def kafka_request(records: int) -> bytes:
-    key, version, body = wire.produce(TOPIC, [VALUE] * records, [0])
-    frame: bytes = struct.pack(">hhi", key, version, 0) + wire.text("bench") + body
-    return struct.pack(">i", len(frame)) + frame
+    key, version, body = produce(TOPIC, [VALUE] * records, [0])
+    return framed(header(key, version) + body)
 
 
 REQUESTS = {"kafka": kafka_request, "http": http_request}
@@ -49,16 +44,12 @@ def measure(binary: str, tool: str, protocol: str, records: int, seconds: float)
     with tempfile.TemporaryDirectory() as folder:
         http_port, request = free_port(), Path(folder, "request")
         request.write_bytes(REQUESTS[protocol](records))
-        broker = Broker(binary, f"{folder}/broker", options=["--http-port", str(http_port)])
-        try:
-            assert wire.topic_error(wire.Client(broker.port).call(wire.create(TOPIC, 1))) == 0
+        with dev(binary, Path(folder), f"--http-port={http_port}") as broker, Connection(broker.port) as connection:
+            connection.create_topic(TOPIC, 1)
             port, before = http_port if protocol == "http" else broker.port, cpu_seconds(broker.process.pid)
             began = time.monotonic()
             rate = subprocess.check_output([tool, *map(str, (protocol, port, request, records, CONNECTIONS, seconds))])
             return float(rate), (cpu_seconds(broker.process.pid) - before) / (time.monotonic() - began)
-        finally:
-            broker.process.kill()
-            broker.process.wait()
 
 
 def main() -> None:

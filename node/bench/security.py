@@ -16,21 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from compare import (
-    CPU,
-    P50,
-    P99,
-    RATE,
-    TARGET,
-    build_client,
-    figure,
-    find_kafka,
-    free_ports,
-    kafka_command,
-    run,
-    serving,
-)
-from overhead import cpu_seconds
+from checkout import TARGET
+from compare import CPU, P50, P99, RATE, figure
+from harness.broker import server
+from harness.jvm import listeners
+from harness.process import cpu_seconds, free_port
+from subjects import build_client, find_kafka, kafka, run, wait_for_port
 
 PARTITIONS, RECORD_BYTES = 6, 1024
 PASSWORD = "a-password-of-this-benchmark"
@@ -116,12 +107,11 @@ def print_table(headings: list[str], table: Table, ratios: dict[str, tuple[str, 
 
 @contextlib.contextmanager
 def seedlog(setup: Setup, protection: str, settings: Settings, *flags: str) -> Iterator[Endpoint]:
-    port, _ = free_ports()
+    address = f"127.0.0.1:{free_port()}"
+    listener = f"--listener=clients://{address}{protection}"
     with tempfile.TemporaryDirectory(dir=setup.folder) as name:
-        command = [str(setup.binary), "start", f"--data={name}/data", "--format-if-empty", *flags]
-        command += [f"--listener=clients://127.0.0.1:{port}{protection}"]
-        with serving("Seedlog", command, Path(name, "log"), port) as pid:
-            yield Endpoint(setup, pid, port, settings)
+        with server(setup.binary, Path(name), address, listener, *flags) as broker:
+            yield Endpoint(setup, broker.process.pid, broker.port, settings)
 
 
 def tls_settings(setup: Setup) -> Settings:
@@ -143,21 +133,20 @@ def seedlog_with_logins(setup: Setup) -> contextlib.AbstractContextManager[Endpo
 
 @contextlib.contextmanager
 def kafka_with_tls(setup: Setup, jars: Path) -> Iterator[Endpoint]:
-    port, controller_port = free_ports()
-    with tempfile.TemporaryDirectory(dir=setup.folder) as name:
-        command = kafka_command(jars, Path(name), port, controller_port)
-        keystore = Path(name, "keystore.pem")
-        keystore.write_text("".join((setup.folder / it).read_text() for it in ("broker.key", "broker.pem")))
-        with Path(name, "server.properties").open("a") as properties:
-            properties.write(
-                f"listeners=SSL://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n"
-                "listener.security.protocol.map=SSL:SSL,CONTROLLER:PLAINTEXT\n"
-                "inter.broker.listener.name=SSL\n"
-                f"ssl.keystore.type=PEM\nssl.keystore.location={keystore}\n"
-                f"ssl.truststore.type=PEM\nssl.truststore.location={setup.folder}/broker.pem\n"
-            )
-        with serving("Kafka", command, Path(name, "log"), port) as pid:
-            yield Endpoint(setup, pid, port, tls_settings(setup))
+    port, keystore = free_port(), setup.folder / "keystore.pem"
+    keystore.write_text("".join((setup.folder / it).read_text() for it in ("broker.key", "broker.pem")))
+    settings = {
+        **listeners(1, f"127.0.0.1:{port}", {1: f"127.0.0.1:{free_port()}"}, "SSL"),
+        "listener.security.protocol.map": "SSL:SSL,CONTROLLER:PLAINTEXT",
+        "inter.broker.listener.name": "SSL",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": keystore,
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": setup.folder / "broker.pem",
+    }
+    with tempfile.TemporaryDirectory(dir=setup.folder) as name, kafka(jars, Path(name), settings) as broker:
+        wait_for_port(broker, port)
+        yield Endpoint(setup, broker.process.pid, port, tls_settings(setup))
 
 
 def measure_tls(setup: Setup, jars: Path) -> None:

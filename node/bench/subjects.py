@@ -1,4 +1,4 @@
-"""Starts three processes of Seedlog, of the bound or of Kafka for a benchmark, and reads what they cost."""
+"""Starts one or three processes of Seedlog, of the bound or of Kafka for a benchmark, and reads what they cost."""
 
 import contextlib
 import os
@@ -8,16 +8,46 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
-from compare import HERE, START_SECONDS, accepts, kafka_command, resident_mib, run, serving
-from overhead import cpu_seconds
+from checkout import HERE, TARGET
+from harness import jvm
+from harness.broker import dev
+from harness.cluster import NODES, Cluster, create_topic
+from harness.process import LIMIT_SECONDS, Process, cpu_seconds, free_port, resident_bytes, wait_until
 
-NODES = (1, 2, 3)
+KAFKA_VERSION = "4.3.0"
+POM = f"""<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>seedlog</groupId><artifactId>compare</artifactId><version>0</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>{KAFKA_VERSION}</version>
+    </dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
+  </dependencies>
+</project>
+"""
+# The heap and the collector that Kafka's own start script chooses.
+JVM_OPTIONS = [
+    "-Xms1G",
+    "-Xmx1G",
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:MaxInlineLevel=15",
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+]
+KAFKA_REPLICATED = {
+    "min.insync.replicas": 2,
+    "offsets.topic.replication.factor": 3,
+    "transaction.state.log.replication.factor": 3,
+    "transaction.state.log.min.isr": 2,
+}
 
 
 class Kind(Enum):
@@ -32,6 +62,44 @@ class Subject:
     kind: Kind
     # A binary, or the directory of Kafka's jars.
     path: Path
+
+
+def run(*command: object) -> str:
+    """Returns the command's output, or exits with its error."""
+    words = [str(word) for word in command]
+    try:
+        done = subprocess.run(words, capture_output=True, text=True)
+    except OSError as error:
+        sys.exit(f"cannot run {words[0]}: {error.strerror}")
+    if done.returncode != 0:
+        sys.exit(f"{' '.join(words)} failed:\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def find_kafka(directory: Path | None) -> Path:
+    """Returns the directory of Kafka's jars. Without a directory, Maven downloads them once."""
+    if directory is not None:
+        for jars in directory / "libs", directory:
+            if any(jars.glob("kafka_*.jar")):
+                return jars
+        sys.exit(f"{directory} has no kafka_*.jar, and neither has its libs")
+    home = TARGET / "kafka"
+    done = home / f"downloaded-{KAFKA_VERSION}"
+    if not done.exists():
+        print(f"Getting Kafka {KAFKA_VERSION} with Maven", file=sys.stderr)
+        home.mkdir(exist_ok=True)
+        for stale in home.glob("libs/*.jar"):
+            stale.unlink()
+        (home / "pom.xml").write_text(POM)
+        run("mvn", "-q", "-B", "-f", home / "pom.xml", "dependency:copy-dependencies", "-DoutputDirectory=libs")
+        done.touch()
+    return home / "libs"
+
+
+def build_client(directory: Path) -> Path:
+    client = directory / "compare-client"
+    run("cc", "-O2", "-pthread", HERE / "compare.c", "-o", client, "-lrdkafka")
+    return client
 
 
 class SlowSync:
@@ -54,7 +122,9 @@ class SlowSync:
 
 
 @dataclass(frozen=True)
-class Cluster:
+class Running:
+    """The processes of a subject."""
+
     subject: Subject
     pids: list[int]
     addresses: str
@@ -64,7 +134,7 @@ class Cluster:
         return sum(cpu_seconds(pid) for pid in self.pids)
 
     def resident_mib(self) -> float:
-        return sum(resident_mib(pid) for pid in self.pids)
+        return sum(resident_bytes(pid) for pid in self.pids) / 2**20
 
     def switches(self) -> dict[Path, int]:
         """The voluntary and involuntary context switches of each living thread."""
@@ -86,67 +156,71 @@ class Cluster:
         return int((disk / "stat").read_text().split()[15])
 
     def create_topic(self, tool: Path, topic: str, partitions: int) -> None:
-        """Tries until all three brokers have registered. In the bound every topic exists."""
-        command = [str(tool), "topic", "create", topic, f"--partitions={partitions}", "--replication-factor=3"]
-        deadline = time.monotonic() + START_SECONDS
-        while self.subject.kind is not Kind.BOUND:
-            done = subprocess.run([*command, "-b", self.addresses], capture_output=True, text=True)
-            # An attempt that timed out may still have created the topic.
-            if done.returncode == 0 or "already exists" in done.stderr:
-                return
-            if time.monotonic() > deadline:
-                sys.exit(f"{self.subject.name} does not create the topic {topic}:\n{done.stderr}")
-            time.sleep(0.2)
+        """In the bound every topic exists."""
+        if len(self.pids) == 1:
+            run(tool, "topic", "create", topic, f"--partitions={partitions}", "-b", self.addresses)
+        elif self.subject.kind is not Kind.BOUND:
+            create_topic(tool, self.addresses, topic, partitions, LIMIT_SECONDS)
 
 
-def ports_of_nodes() -> tuple[dict[int, int], dict[int, int]]:
-    """A free port for each node's clients, and one for its peers."""
-    with contextlib.ExitStack() as stack:
-        clients, peers = (
-            {node: stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for node in NODES}
-            for _ in range(2)
-        )
-        return clients, peers
+def wait_for_port(process: Process, port: int) -> None:
+    def accepts() -> bool:
+        process.check()
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    wait_until(f"the port {port} of {process.binary}", accepts, LIMIT_SECONDS)
 
 
-def node_command(subject: Subject, node: int, home: Path, clients: dict[int, int], peers: dict[int, int]) -> list[str]:
-    voters = ",".join(f"{it}@127.0.0.1:{port}" for it, port in peers.items())
+def kafka(jars: Path, folder: Path, settings: Mapping[str, object]) -> Process:
+    folder.mkdir(exist_ok=True)
+    return jvm.kafka(["java", *JVM_OPTIONS, "-cp", f"{jars}/*"], folder, settings)
+
+
+def kafka_nodes(jars: Path, folder: Path, replicas: int) -> dict[int, Process]:
+    ports = {node: free_port() for node in NODES[:replicas]}
+    controllers = {node: f"127.0.0.1:{free_port()}" for node in ports}
+    settings = {} if replicas == 1 else KAFKA_REPLICATED
+    return {
+        port: kafka(jars, folder / str(node), {**jvm.listeners(node, f"127.0.0.1:{port}", controllers), **settings})
+        for node, port in ports.items()
+    }
+
+
+def bound_nodes(binary: Path, folder: Path) -> dict[int, Process]:
+    """The leader comes first."""
+    ports = [free_port() for _ in NODES]
+    processes = {}
+    for port, verb in zip(ports, ("lead", "follow", "follow"), strict=True):
+        argv = [str(binary), verb, "--port", str(port), "--data", f"{folder}/{port}"]
+        processes[port] = Process(argv, folder / f"{port}.log")
+    processes[ports[0]].options += ["--followers", ",".join(f"127.0.0.1:{it}" for it in ports[1:])]
+    return processes
+
+
+def nodes(subject: Subject, folder: Path, replicas: int) -> Mapping[int, Process]:
+    """The subject's processes, by the port that each opens."""
     if subject.kind is Kind.KAFKA:
-        overrides = f"node.id={node}\ncontroller.quorum.voters={voters}\nmin.insync.replicas=2\n"
-        overrides += "offsets.topic.replication.factor=3\n"
-        overrides += "transaction.state.log.replication.factor=3\ntransaction.state.log.min.isr=2\n"
-        return kafka_command(subject.path, home, clients[node], peers[node], overrides)
-    if subject.kind is Kind.SEEDLOG:
-        flags = [f"--listen=127.0.0.1:{clients[node]}", f"--peer-listen=127.0.0.1:{peers[node]}", f"--voters={voters}"]
-        flags += [f"--node-id={node}", f"--data={home}/data", "--cluster-id=bench", "--format-if-empty"]
-        return [str(subject.path), "start", *flags]
-    flags = ["--port", str(clients[node]), "--data", f"{home}/data"]
-    if node != NODES[0]:
-        return [str(subject.path), "follow", *flags]
-    return [str(subject.path), "lead", *flags, "--followers", ",".join(f"127.0.0.1:{clients[it]}" for it in NODES[1:])]
+        return kafka_nodes(subject.path, folder, replicas)
+    if subject.kind is Kind.BOUND:
+        return bound_nodes(subject.path, folder)
+    if replicas == 1:
+        broker = dev(subject.path, folder)
+        return {broker.port: broker}
+    return {it.port: it for it in Cluster(subject.path, folder, is_bare=True).brokers.values()}
 
 
 @contextlib.contextmanager
-def started(subject: Subject, parent: Path, prefix: list[str]) -> Iterator[Cluster]:
-    """Runs the three processes on empty data directories, each with `prefix` before its command."""
-    clients, peers = ports_of_nodes()
-    with tempfile.TemporaryDirectory(dir=parent) as name, contextlib.ExitStack() as stack:
-        pids, logs = [], [Path(name, str(node), "log") for node in NODES]
-        for node, log in zip(NODES, logs, strict=True):
-            log.parent.mkdir()
-            command = [*prefix, *node_command(subject, node, log.parent, clients, peers)]
-            # A broker may open its clients' port only when a quorum runs.
-            port = clients[node] if subject.kind is Kind.BOUND else peers[node]
-            pids.append(stack.enter_context(serving(subject.name, command, log, port)))
-        ports = [clients[NODES[0]]] if subject.kind is Kind.BOUND else list(clients.values())
-        try:
-            deadline = time.monotonic() + START_SECONDS
-            while not all(map(accepts, ports)):
-                if time.monotonic() > deadline:
-                    sys.exit(f"{subject.name} does not open its ports for clients")
-                time.sleep(0.05)
-            yield Cluster(subject, pids, ",".join(f"127.0.0.1:{port}" for port in ports), Path(name))
-        except SystemExit:
-            for log in logs:
-                print(f"The end of node {log.parent.name}'s log:\n{log.read_text()[-1000:]}", file=sys.stderr)
-            raise
+def started(subject: Subject, parent: Path, prefix: Sequence[str] = (), replicas: int = 3) -> Iterator[Running]:
+    """Runs a process for each replica on an empty data directory, with `prefix` before its command."""
+    with tempfile.TemporaryDirectory(prefix="subject-", dir=parent) as name, contextlib.ExitStack() as stack:
+        processes = nodes(subject, Path(name), replicas)
+        # A broker may open its port only when a quorum runs, so all start before the first wait.
+        for process in processes.values():
+            process.prefix = list(prefix)
+            stack.push(process).start()
+        for port, process in processes.items():
+            wait_for_port(process, port)
+        ports = list(processes)[:1] if subject.kind is Kind.BOUND else processes
+        addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
+        yield Running(subject, [it.process.pid for it in processes.values()], addresses, Path(name))

@@ -17,31 +17,13 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import compare
-import subjects
-from compare import HERE, TARGET, build_client, find_kafka, run
+from checkout import HERE, TARGET
 from security import Table, new_table, print_table, rotated
-from subjects import Kind, Subject
+from subjects import Kind, Subject, build_client, find_kafka, run, started
 
 PARTITIONS, RECORD_BYTES, PACE = 3, 200, 20
 # Kafka's back-to-back transactions mostly sleep, so several producers warm its JVM up.
 WARMING_PRODUCERS = 8
-
-
-@contextlib.contextmanager
-def started(subject: Subject, tool: Path, replicas: int, topics: list[str]) -> Iterator[str]:
-    """Runs as many brokers as there are replicas, creates the topics, and yields the addresses."""
-    if replicas == 1:
-        jars = subject.path if subject.kind is Kind.KAFKA else None
-        with compare.started(compare.Broker(subject.name, tool, jars)) as (_, address):
-            for topic in topics:
-                run(tool, "topic", "create", topic, f"--partitions={PARTITIONS}", "-b", address)
-            yield address
-    else:
-        with subjects.started(subject, TARGET, []) as cluster:
-            for topic in topics:
-                cluster.create_topic(tool, topic, PARTITIONS)
-            yield cluster.addresses
 
 
 @contextlib.contextmanager
@@ -109,8 +91,10 @@ def main() -> None:
         for replicas in arguments.replicas:
             for number in range(arguments.runs):
                 for subject in rotated(both, number):
-                    with started(subject, tool, replicas, [*programs, "warm-up"]) as addresses:
-                        measure(subject, addresses, programs, arguments, table, replicas)
+                    with started(subject, TARGET, replicas=replicas) as running:
+                        for topic in (*programs, "warm-up"):
+                            running.create_topic(tool, topic, PARTITIONS)
+                        measure(subject, running.addresses, programs, arguments, table, replicas)
     print_table(["replicas", "client", "transactions"], table, {"ratio": ("Seedlog", "Kafka")})
 
 
