@@ -7,7 +7,7 @@ mod meter;
 #[path = "../fuzz/src/lib.rs"]
 mod targets;
 
-use targets::{config, server, TARGETS};
+use targets::{security, TARGETS};
 
 #[test]
 fn random_bytes_are_decoded_or_refused() {

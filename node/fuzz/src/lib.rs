@@ -1,19 +1,10 @@
 //! The fuzz targets for tokens and certificate subjects.
 //!
-//! The node is a binary, and an instrumented build of all of it is slow. This crate therefore includes only the four
-//! source files that parse. `node/tests/decoders.rs` runs the same targets without libFuzzer.
+//! An instrumented build of the node's crates is slow, so this crate includes only the module that parses.
+//! `node/tests/decoders.rs` runs the same targets without libFuzzer.
 
-#[path = "../../src/config"]
-pub(crate) mod config {
-    pub mod jwk;
-    pub mod principal_rules;
-}
-
-#[path = "../../src/server"]
-pub(crate) mod server {
-    pub mod jwt;
-    pub mod subject;
-}
+#[path = "../../base/src/security/mod.rs"]
+pub(crate) mod security;
 
 mod subjects;
 mod tokens;

@@ -1,7 +1,7 @@
 //! Fuzzes the subjects of certificates, and the rules that map them to users.
 
-use crate::config::principal_rules::PrincipalRules;
-use crate::server::subject::{not_after, subject};
+use crate::security::principal_rules::PrincipalRules;
+use crate::security::subject::{not_after, subject};
 
 /// The operator writes the rules. Longer ones only make runs slow.
 const RULES_BYTES_MAX: usize = 256;

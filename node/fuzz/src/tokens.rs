@@ -2,8 +2,8 @@
 
 use serde_json::{json, Value};
 
-use crate::config::jwk::usable_keys;
-use crate::server::jwt::{accepted, verified, TokenRules};
+use crate::security::jwk::usable_keys;
+use crate::security::jwt::{accepted, verified, TokenRules};
 
 /// A key for each algorithm. Their private halves signed the corpus's tokens, and were not kept.
 const KEYS: &[u8] = include_bytes!("keys.json");

@@ -64,7 +64,7 @@ fn a_run_follows_a_leader_that_moves() {
         serde_json::from_str::<Value>(&described).expect("an object")["partitions"][0].take()
     };
     let other = partition()["leader"].as_i64().expect("a leader") % 3 + 1;
-    let mut command = std::process::Command::new(SEEDLOG);
+    let mut command = seedlog();
     let line =
         "bench produce t --total 3000B --record-size 1B --batch-size 1B --in-flight 2 -o json";
     command.args(words(line)).args(["-b", &broker.address]);

@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use crate::process::*;
 
 fn check(data: &Path) -> Output {
-    output_of(Command::new(SEEDLOG).arg("check").arg(data))
+    output_of(seedlog().arg("check").arg(data))
 }
 
 fn printed(out: &Output) -> String {

@@ -214,7 +214,7 @@ fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     };
-    let documented = output_of(Command::new(SEEDLOG).args(["config", "default"])).stdout;
+    let documented = output_of(seedlog().args(["config", "default"])).stdout;
     let documented = String::from_utf8(documented).expect("text");
     // Every default that it prints can be set; the forms of other values are in capitals.
     let lines = documented.lines().filter(|it| {

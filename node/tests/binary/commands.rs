@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
 use crate::ports::serving;
@@ -83,7 +83,7 @@ fn a_closed_output_pipe_is_not_an_error() {
     for (topic, count) in [("large", 50_000), ("small", 1)] {
         let lines = "a line that is printed\n".repeat(count);
         client_with(&broker, &["produce", topic], lines.as_bytes());
-        let mut command = Command::new(SEEDLOG);
+        let mut command = seedlog();
         command.args(["consume", topic, "-b", &broker.address]);
         let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().expect("run");
@@ -123,7 +123,7 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
     let data = scratch_dir("future");
     let broker = start(&data);
     client(&broker, &["topic", "create", "times"]);
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["produce", "times", "-o", "json", "-b", &broker.address]);
     let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
@@ -154,7 +154,7 @@ fn a_bad_line_hides_no_record_that_was_refused() {
     let data = scratch_dir("hides");
     let broker = start(&data);
     client(&broker, &words("topic create little"));
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["produce", "little", "-o", "json", "-b", &broker.address]);
     let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
@@ -232,7 +232,7 @@ fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped
     let broker = start(&data);
     client(&broker, &["topic", "create", "quiet"]);
     let proxy = proxy(&broker);
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["produce", "quiet", "-b", &proxy.address]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
@@ -258,7 +258,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
     let mut broker = start(&data);
     client(&broker, &["topic", "create", "read"]);
     let proxy = proxy(&broker);
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["consume", "read", "-b", &proxy.address]);
     let mut process = command.stdout(Stdio::piped()).spawn().expect("run");
     let watched = watch(&process);
@@ -294,7 +294,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
 #[test]
 fn a_command_waits_for_a_full_pipe_to_print_its_error() {
     let (mut reader, writer) = crate::full_pipe();
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["topic", "ls", "-b", "127.0.0.1:1"]);
     let process = command.stderr(writer).spawn().expect("run");
     drop(command);
@@ -340,7 +340,7 @@ fn a_partition_that_is_added_meanwhile_is_written_and_read_and_nothing_twice() {
     let broker = start(&data);
     client(&broker, &words("topic create t"));
     let [mut writer, mut reader] = ["produce t -o json", "consume t"].map(|line| {
-        let mut command = Command::new(SEEDLOG);
+        let mut command = seedlog();
         command.args(words(line)).args(["-b", &broker.address]);
         spawned(command.stdin(Stdio::piped()))
     });

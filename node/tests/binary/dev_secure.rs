@@ -170,7 +170,7 @@ fn a_secured_kafka_config_gets_no_open_listener_by_accident() {
         command
             .args(line.split_whitespace())
             .env("SEEDLOG_LISTEN", variable);
-        let output = command.current_dir(&data).output().expect("ran");
+        let output = output_of(command.current_dir(&data).stdin(Stdio::null()));
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(error.contains(cause), "{listeners} {flags}: {error}");
     }

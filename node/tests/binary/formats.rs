@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::process::*;
 
@@ -34,7 +33,7 @@ fn every_saved_directory_is_checked_read_and_written_to() {
     assert!(names.contains(&"2".to_string()));
     for name in names {
         let data = copy_of(&name, "opened");
-        let out = output_of(Command::new(SEEDLOG).arg("check").arg(&data));
+        let out = output_of(seedlog().arg("check").arg(&data));
         let whole =
             String::from_utf8_lossy(&out.stdout).contains("partitions=21 damaged=0 records=201 ");
         assert!(out.status.success() && whole, "{name}: {out:?}");

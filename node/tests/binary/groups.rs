@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use seedlog_core::api::*;
 use seedlog_core::group::embedded::{self, PartitionsByName};
@@ -24,7 +24,7 @@ fn described_with(broker: &Broker, parts: &[&str]) -> String {
 }
 
 fn member(broker: &Broker, out: impl Into<Stdio>) -> Child {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command
         .args(words("consume t --group g -b"))
         .arg(&broker.address);
@@ -98,10 +98,7 @@ fn a_member_fetches_and_commits_by_topic_id_without_metadata_requests() {
     client_with(&broker, &words("produce t"), b"one\n");
     let (address, requests) = watched(&broker);
     let line = format!("consume t -g g --until-end -b {address}");
-    assert_eq!(
-        output_of(Command::new(SEEDLOG).args(words(&line))).stdout,
-        b"one\n"
-    );
+    assert_eq!(output_of(seedlog().args(words(&line))).stdout, b"one\n");
     let later = requests.try_iter().skip_while(|it| it.0 != FETCH);
     let later = later.filter(|it| [FETCH, METADATA, OFFSET_COMMIT].contains(&it.0));
     // The first versions with ids are 13 and 10.

@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use crate::process::*;
 
 fn offline(line: &str, path: &Path) -> Output {
-    output_of(Command::new(SEEDLOG).args(words(line)).arg(path))
+    output_of(seedlog().args(words(line)).arg(path))
 }
 
 fn shown(line: &str, path: &Path) -> String {

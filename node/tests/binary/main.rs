@@ -126,7 +126,7 @@ fn a_terminal_that_is_gone_stops_cleanly_unless_that_is_ignored() {
         let plain = dev(&data);
         let mut command = Command::new("env");
         command.arg(how).arg(SEEDLOG).args(plain.get_args());
-        command.stdin(Stdio::null());
+        command.stdin(Stdio::null()).stderr(captured());
         let mut broker = started(&mut command);
         if !stops {
             send(&broker, "-HUP");
@@ -150,7 +150,7 @@ fn a_failed_output_write_is_an_error_and_no_panic() {
         &["topic", "create", "b"],
         &["consume", "a", "--until-end"],
     ] {
-        let mut command = Command::new(SEEDLOG);
+        let mut command = seedlog();
         command.args(args).args(["-b", &broker.address]);
         command.stdout(full().expect("a device"));
         let out = ended(command.stderr(Stdio::piped()).spawn().expect("run"));
@@ -168,7 +168,7 @@ fn a_line_that_is_typed_is_sent_at_once() {
     let broker = start(&data);
     client(&broker, &["topic", "create", "a"]);
     let all = || client(&broker, &["consume", "a", "--until-end"]);
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["produce", "a", "-b", &broker.address]);
     let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
@@ -335,7 +335,7 @@ fn an_irregular_file_is_refused_without_blocking() {
 fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     let data = scratch_dir("bytes");
     let broker = start(&data);
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["produce", "bytes", "-b", &broker.address]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
@@ -352,7 +352,7 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     assert_eq!(out.status.code(), Some(1), "{output}");
     assert!(output.starts_with("2 records acknowledged\n"), "{output}");
     assert!(output.contains("MESSAGE_TOO_LARGE"), "{output}");
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["consume", "bytes", "--until-end", "-b", &broker.address]);
     assert_eq!(output_of(&mut command).stdout, b"first\n\xff\xfe\n");
     drop(broker);
@@ -397,7 +397,7 @@ fn another_number_of_shards_is_only_another_start() {
 #[test]
 fn a_batch_of_ten_megabytes_goes_in_and_comes_out() {
     let data = scratch_dir("megabytes");
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["dev", "--port", "0", "--shards", "1", "--data"]);
     let mut broker = started(command.arg(&data).stdin(Stdio::null()));
     let config = ["--config", "max.message.bytes=16000000"];
@@ -632,10 +632,7 @@ fn a_journal_larger_than_memory_stops_the_start() {
     let journal = data.join("journal/shard-0.ring");
     let file = fs::OpenOptions::new().write(true).open(&journal);
     file.and_then(|file| file.set_len(1 << 43)).expect("grown");
-    for command in [
-        &mut dev(&data),
-        Command::new(SEEDLOG).arg("check").arg(&data),
-    ] {
+    for command in [&mut dev(&data), seedlog().arg("check").arg(&data)] {
         let output = failed(&output_of(command));
         assert!(output.contains("shard-0.ring: cannot be read"), "{output}");
     }

@@ -13,7 +13,6 @@
 
 use std::fs;
 use std::ops::Range;
-use std::process::Command;
 
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
@@ -36,7 +35,7 @@ fn consumed(broker: &Broker, topic: &str, partition: &str) -> String {
 }
 
 fn checked(data: &std::path::Path) -> (bool, String) {
-    let out = output_of(Command::new(SEEDLOG).arg("check").arg(data));
+    let out = output_of(seedlog().arg("check").arg(data));
     let output = String::from_utf8_lossy(&out.stdout).into_owned();
     (out.status.success(), output)
 }
@@ -162,7 +161,7 @@ fn format_leaves_the_migration_to_the_next_start() {
     let data = copy_of("2-killed", "format");
     let stamp = fs::read(data.join("stamp.a")).expect("read");
     let cluster = seedlog_core::ids::Uuid(stamp[12..28].try_into().expect("an id"));
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args([
         "format",
         "--node-id",

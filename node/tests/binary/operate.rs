@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use seedlog_core::api::*;
@@ -26,11 +26,7 @@ pub fn wait_for_output(broker: &Broker, line: &str, wanted: &str) -> String {
 }
 
 pub fn tried(broker: &Broker, line: &str) -> std::process::Output {
-    output_of(
-        Command::new(SEEDLOG)
-            .args(words(line))
-            .args(["-b", &broker.address]),
-    )
+    output_of(seedlog().args(words(line)).args(["-b", &broker.address]))
 }
 
 /// Repeat a command that is refused until the controller has a fresh status of every node that it concerns.
@@ -66,7 +62,7 @@ fn a_single_broker_grows_to_three_and_then_leaves() {
             "start --node-id {id} --listen 127.0.0.1:0 --peer-listen {own} --voters 0@{voter} --shards 1 \
              --cluster-id {cluster} --format-if-empty --journal-initial-bytes 128KiB --data"
         );
-        started(Command::new(SEEDLOG).args(words(&line)).arg(data.join(id.to_string())).stderr(Stdio::piped()))
+        started(seedlog().args(words(&line)).arg(data.join(id.to_string())).stderr(Stdio::piped()))
     });
     succeeds(&second, "cluster add-voter 1");
     succeeds(&second, "cluster add-voter 2");
@@ -86,7 +82,7 @@ fn a_single_broker_grows_to_three_and_then_leaves() {
     assert_eq!(stop(&mut first, "-KILL"), None);
     let refusal = refused(&output_of(&mut dev(&data.join("0"))));
     assert!(refusal.contains("a cluster with other voters"), "{refusal}");
-    let checked = output_of(Command::new(SEEDLOG).arg("check").arg(data.join("0")));
+    let checked = output_of(seedlog().arg("check").arg(data.join("0")));
     assert!(checked.status.success(), "{checked:?}");
     produce(&second, 100..200);
     wait_for_output(&third, "cluster status", "0 of 5");
@@ -109,7 +105,7 @@ fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
         "cluster reassign t --replicas 3 --throttle 1KB -b {}",
         any.address
     );
-    let mut moving = Command::new(SEEDLOG)
+    let mut moving = seedlog()
         .args(words(&line))
         .stdout(Stdio::null())
         .spawn()
@@ -258,11 +254,9 @@ fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
     suspend(&two.process);
     let both = format!("{},{}", two.address, three.address);
     let began = Instant::now();
-    assert!(
-        output_of(Command::new(SEEDLOG).args(["topic", "ls", "-b", &both]))
-            .status
-            .success()
-    );
+    assert!(output_of(seedlog().args(["topic", "ls", "-b", &both]))
+        .status
+        .success());
     assert!(
         began.elapsed() < Duration::from_secs(30),
         "it has waited for the broker that stands still"

@@ -63,9 +63,21 @@ pub fn scratch_dir(name: &str) -> PathBuf {
     path
 }
 
+/// A standard error that goes to the test's own output, which the harness shows only if the test fails.
+pub fn captured() -> Stdio {
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    std::thread::spawn(|| {
+        for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+            eprintln!("{}", String::from_utf8_lossy(&line));
+        }
+    });
+    writer.into()
+}
+
 /// The binary, without the developer's own variables, which would configure a broker or make it warn.
 pub fn seedlog() -> Command {
     let mut command = Command::new(SEEDLOG);
+    command.stderr(captured());
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("SEEDLOG_") || text.starts_with("KAFKA_") || text == "NOTIFY_SOCKET" {
@@ -131,7 +143,7 @@ pub fn client(broker: &Broker, args: &[&str]) -> String {
 
 /// Run a command with this standard input; returns its standard output.
 pub fn client_with(broker: &Broker, args: &[&str], input: &[u8]) -> String {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(args).args(["-b", &broker.address]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut process = command.stderr(Stdio::piped()).spawn().expect("run");
@@ -212,9 +224,7 @@ pub fn refused(out: &Output) -> String {
 /// Run a command that is to fail; returns its one line.
 pub fn client_refused(broker: &Broker, args: &[&str]) -> String {
     refused(&output_of(
-        Command::new(SEEDLOG)
-            .args(args)
-            .args(["-b", &broker.address]),
+        seedlog().args(args).args(["-b", &broker.address]),
     ))
 }
 

@@ -14,7 +14,7 @@ fn node(data: &Path, ports: usize, id: usize, more: &str) -> Command {
 }
 
 fn recover(data: &Path, more: &str) -> Output {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command
         .arg("recover")
         .arg(data)

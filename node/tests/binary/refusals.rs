@@ -1,7 +1,7 @@
 //! Tests that commands refuse changes which would harm a degraded cluster. `mistakes.rs` covers a single broker.
 
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use snapbox::{assert_data_eq, str};
 
@@ -16,7 +16,7 @@ fn refusal(broker: &Broker, line: &str) -> String {
 
 /// Broker 3 is down, so that no move to it ends.
 fn a_move_is_cancelled_while_a_command_waits_for_it(any: &Broker) {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     let line = format!("cluster reassign t --replicas 3 --wait -b {}", any.address);
     let command = command.args(words(&line)).stdout(Stdio::null());
     let waiting = command.stderr(Stdio::piped()).spawn().expect("started");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use crate::cluster::{logged, member, scraped};
 use crate::operate::{tried, wait_for_output};
@@ -36,7 +36,7 @@ pub fn flip(file: &Path, at: usize) {
 }
 
 fn check(data: &Path) -> Output {
-    output_of(Command::new(SEEDLOG).arg("check").arg(data))
+    output_of(seedlog().arg("check").arg(data))
 }
 
 /// All replicas lose the same batch, and then one gets it back.

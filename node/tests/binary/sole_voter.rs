@@ -14,7 +14,7 @@ use crate::process::*;
 /// A `start` command with this working directory.
 fn start_in(cwd: &Path, more: &str) -> Command {
     fs::create_dir_all(cwd).expect("made");
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     let line = format!("start --listen 127.0.0.1:0 --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2{more}");
     command
         .args(words(&line))

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::process::*;
 
@@ -14,7 +13,7 @@ fn start_with(data: &Path, bypass_bytes: u64) -> Broker {
 
 /// What `inspect` shows of the blocks that a start needs. It may meet one that is being written.
 fn journal(data: &Path) -> String {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     let out = output_of(
         command
             .args(["inspect", "journal"])
@@ -35,7 +34,7 @@ fn extents_outlive_a_kill_and_leave_the_journal_once_they_are_turned_off() {
     };
     until(produce, |it| it.matches(" Extent ").count() >= 3);
     stop(&mut broker, "-KILL");
-    let checked = output_of(Command::new(SEEDLOG).arg("check").arg(&data));
+    let checked = output_of(seedlog().arg("check").arg(&data));
     let whole = format!("damaged=0 records={} ", all.lines().count());
     assert!(
         String::from_utf8_lossy(&checked.stdout).contains(&whole),

@@ -2,7 +2,7 @@
 
 use crate::repository::{assert_none, files, samples, words, File};
 
-const FOLDER: &str = "node/src/http/console/assets/";
+const FOLDER: &str = "node/http/src/console/assets/";
 const BYTES_MAX: usize = 150 << 10;
 const BANNED: [&str; 7] = [
     "innerHTML",

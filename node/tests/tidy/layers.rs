@@ -1,26 +1,19 @@
-//! Checks that imports point one way: between crates, between the modules of core and node, and between files.
+//! Checks that imports point one way: between crates, between the modules of core, and between files.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use crate::imports;
-use crate::repository::{assert_none, code, root, samples, sources, words, File};
+use crate::repository::{assert_none, code, node_crates, root, samples, sources, words, File};
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
 const CORE: &str = "planted ids principal time timers seed error_code disk codec secret sasl batch work api limits pools \
     config image authorizer balance format contract log turn partition ledger metadata group transaction access storage replication \
     broker quorum requests gateway shard decoders search legacy";
 
-/// The same for node: nothing imports the command line. Modules that are joined by `+` may import each other.
-const NODE: &str = "random client config+logging+disk+metrics+http+offline+server cli";
-
 /// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
 fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {
-    let rank = |module: &str| {
-        order
-            .split_whitespace()
-            .position(|layer| layer.split('+').any(|it| it == module))
-    };
+    let rank = |module: &str| order.split_whitespace().position(|it| it == module);
     let mut faults = Vec::new();
     for (path, text) in files {
         let module = imports::module_of(&path[format!("{package}/src/").len()..]);
@@ -61,21 +54,24 @@ fn circle(package: &str) -> Option<String> {
 
 /// Finds dependencies of a crate on one that it must not know.
 fn wrong_dependencies(package: &str, manifest: &str) -> Vec<String> {
-    let allowed: &[&str] = match package {
-        "core" => &[],
-        "net" => &["core"],
-        _ => &["core", "net"],
+    let is_allowed = |other: &str| match package {
+        "core" => false,
+        "net" => other == "core",
+        "sim" => ["core", "net"].contains(&other),
+        // The simulator would put its own clock into the broker.
+        _ => other != "sim",
     };
     let named = manifest
         .lines()
         .filter_map(|line| words(line.strip_prefix("seedlog-")?).next());
-    let wrong = named.filter(|other| !allowed.contains(other));
+    let wrong = named.filter(|other| !is_allowed(other));
     wrong.map(|other| format!("{package} -> {other}")).collect()
 }
 
 #[test]
 fn crates_and_files_import_one_way() {
-    for package in ["core", "net", "sim", "node"] {
+    let packages = ["core", "net", "sim", "node"].map(String::from);
+    for package in &[&packages[..], &node_crates()].concat() {
         let manifest = fs::read_to_string(root().join(package).join("Cargo.toml"));
         assert_none(wrong_dependencies(package, &manifest.expect("a manifest")));
         assert_none(circle(package));
@@ -85,11 +81,6 @@ fn crates_and_files_import_one_way() {
 #[test]
 fn the_modules_of_core_import_downwards() {
     assert_none(upward_imports("core", CORE, &sources("core/src/")));
-}
-
-#[test]
-fn the_modules_of_node_import_downwards() {
-    assert_none(upward_imports("node", NODE, &sources("node/src/")));
 }
 
 #[test]

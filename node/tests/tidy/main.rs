@@ -5,6 +5,7 @@
 mod components;
 mod console;
 mod imports;
+mod internal;
 mod layers;
 mod planted;
 mod references;

@@ -97,7 +97,7 @@ fn dead_paths((path, text): &File, all: &[File]) -> Vec<String> {
 /// Finds the top folders of core and node that the code map omits.
 fn unmapped_folders(map: &str, all: &[File]) -> Vec<String> {
     let mut folders = Vec::from_iter(all.iter().filter_map(|(path, _)| {
-        let top = ["core/src/", "node/src/"]
+        let top = ["core/src/", "node/"]
             .into_iter()
             .find(|it| path.starts_with(it))?;
         Some(format!("`{top}{}/`", path[top.len()..].split_once('/')?.0))

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 /// A file's path from the repository's root, and its text.
 pub type File = (String, String);
@@ -41,11 +42,14 @@ fn walk(prefix: &str, found: &mut Vec<File>) {
 
 /// Every text file, sorted by path.
 pub fn files() -> Vec<File> {
-    let mut found = Vec::new();
-    walk("", &mut found);
-    found.sort();
-    assert!(found.len() > 400, "the repository was not found");
-    found
+    static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
+        let mut found = Vec::new();
+        walk("", &mut found);
+        found.sort();
+        assert!(found.len() > 400, "the repository was not found");
+        found
+    });
+    FILES.clone()
 }
 
 /// Every Rust file whose path starts with `prefix`.
@@ -54,6 +58,15 @@ pub fn sources(prefix: &str) -> Vec<File> {
     found.retain(|(path, _)| path.starts_with(prefix) && path.ends_with(".rs"));
     assert!(!found.is_empty(), "{prefix} has no sources");
     found
+}
+
+/// The folders of the library crates below `node/`.
+pub fn node_crates() -> Vec<String> {
+    let sources = sources("node/");
+    let folders = sources
+        .iter()
+        .filter_map(|(path, _)| path.strip_suffix("/src/lib.rs"));
+    Vec::from_iter(folders.filter(|it| *it != "node/fuzz").map(String::from))
 }
 
 /// The lines of a source that are not comments, without its unit tests.

@@ -1,4 +1,4 @@
-//! The broker's end of its connections. It does what `node/src/server` does with real sockets.
+//! The broker's end of its connections. It does what `node/server/` does with real sockets.
 //!
 //! It reads nothing from a connection that is paused or has a whole request waiting, and little while the shard has no
 //! budget for bytes. It decodes a request once that request's pool has room. The shard learns what the socket has taken of its

@@ -1,0 +1,139 @@
+//! `seedlog acl mode`, `enforce` and `super-users`: show and change the authorizer's configs.
+
+use seedlog_base::logging::escape;
+use seedlog_client::access::{acls, acls_json, authorizer, users, Authorizer};
+use seedlog_client::routing::Client;
+use seedlog_client::topics::alter_configs;
+use seedlog_core::api::{ConfigChange, OPERATION_SET};
+use seedlog_core::image::{AuthorizerMode, AUTHORIZER_MODE, SUPER_USERS};
+use serde_json::json;
+
+use super::flags::principal;
+use super::rows::print_acls;
+use crate::error::CommandError;
+use crate::output::{print_json, print_line, Output};
+use crate::user::{print_users, users_json};
+
+/// Parses the argument of `acl mode`.
+pub fn open_mode(text: &str) -> Result<AuthorizerMode, &'static str> {
+    match AuthorizerMode::named(text) {
+        Some(AuthorizerMode::Enforce) => {
+            Err("use `seedlog acl enforce`, which first shows who will have access")
+        }
+        mode => mode.ok_or("expected off or log"),
+    }
+}
+
+/// Parses a superuser's name.
+pub fn super_user(text: &str) -> Result<String, &'static str> {
+    match text.contains(';') {
+        true => Err("give each superuser as an argument of its own, without ';'"),
+        false => principal(text),
+    }
+}
+
+/// Every command reads first, because Kafka would store an unknown config and ignore it.
+fn current(client: &mut Client) -> Result<Authorizer, CommandError> {
+    authorizer(client)?.ok_or_else(|| {
+        CommandError::failed(
+            "the broker is not Seedlog; Kafka takes authorizer.class.name and super.users from server.properties",
+        )
+    })
+}
+
+fn change(name: &str, value: &str) -> ConfigChange {
+    ConfigChange {
+        name: name.into(),
+        operation: OPERATION_SET,
+        value: Some(value.into()),
+    }
+}
+
+/// Sets the mode if one is given, and prints the mode.
+pub fn mode(
+    client: &mut Client,
+    wanted: Option<AuthorizerMode>,
+    output: Output,
+) -> Result<(), CommandError> {
+    let before = current(client)?.mode;
+    let mode = wanted.map_or(&before[..], |it| it.name());
+    if wanted.is_some() {
+        alter_configs(client, &[None], &[change(AUTHORIZER_MODE, mode)])?;
+    }
+    output.print_line(mode, json!({"mode": mode}))
+}
+
+fn print_names(names: &[String]) -> Result<(), CommandError> {
+    names
+        .iter()
+        .try_for_each(|it| print_line(&escape::line(it)))
+}
+
+/// Replaces the superusers if a list is given, and prints them.
+pub fn super_users(
+    client: &mut Client,
+    wanted: Option<&[String]>,
+    output: Output,
+) -> Result<(), CommandError> {
+    let before = current(client)?.super_users;
+    let names = wanted.unwrap_or(&before);
+    if wanted.is_some() {
+        alter_configs(client, &[None], &[change(SUPER_USERS, &names.join(";"))])?;
+    }
+    match output {
+        Output::Json => print_json(&json!(names)),
+        _ => print_names(names),
+    }
+}
+
+/// Shows who will have access. With `execute`, then sets the superusers and the mode in one request.
+pub fn enforce(
+    client: &mut Client,
+    named: &[String],
+    execute: bool,
+    output: Output,
+) -> Result<(), CommandError> {
+    let before = current(client)?;
+    // With the mode off this fails, so nobody enforces ACLs that they could not see.
+    let (acls, users) = (acls(client)?, users(client, None)?);
+    let after = if named.is_empty() {
+        &before.super_users
+    } else {
+        named
+    };
+    if after.is_empty() {
+        return Err(CommandError::failed(
+            "the cluster has no superuser; name one with --super-user NAME",
+        ));
+    }
+    if output != Output::Json {
+        print_line("Until ACLs are enforced, any client can add users, superusers and ACLs. Check each of these.\n\nUsers:")?;
+        print_users(&users, output)?;
+        print_line("\nSuperusers now:")?;
+        print_names(&before.super_users)?;
+        print_line("\nSuperusers afterwards:")?;
+        print_names(after)?;
+        print_line("\nACLs:")?;
+        print_acls(&acls, output)?;
+        print_line("")?;
+    }
+    if execute {
+        let changes = [
+            change(SUPER_USERS, &after.join(";")),
+            change(AUTHORIZER_MODE, AuthorizerMode::Enforce.name()),
+        ];
+        alter_configs(client, &[None], &changes)?;
+    }
+    let text = match execute {
+        true => "The brokers now enforce ACLs.",
+        false => "Nothing was changed. To enforce these ACLs, log in as one of the superusers and add --execute.",
+    };
+    let json = json!({
+        "users": users_json(&users),
+        "super_users_before": before.super_users,
+        "super_users": after,
+        "acls": acls_json(&acls),
+        "executed": execute,
+    });
+    output.print_line(text, json)
+}

@@ -1,0 +1,95 @@
+//! Reads flags and settings from `SEEDLOG_*` environment variables.
+//!
+//! The variable names are derived from the names of the flags and settings, so a new flag needs no entry here.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use clap::Command;
+use seedlog_base::config::suggest::closest;
+
+use super::error::ArgumentError;
+use super::source::{flags, settings, Key, Source, CONFIG};
+
+const PREFIX: &str = "SEEDLOG_";
+/// The variables of `-b`. The last one that is set counts.
+const BOOTSTRAP: [&str; 2] = ["SEEDLOG_BOOTSTRAP_SERVER", "SEEDLOG_BOOTSTRAP"];
+
+/// Variables by name.
+pub type Environment = BTreeMap<String, OsString>;
+
+/// The variables of this process. An empty one counts as unset, as Compose and systemd files expect.
+pub fn environment() -> Environment {
+    let set = std::env::vars_os().filter(|it| !it.1.is_empty());
+    set.filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+        .collect()
+}
+
+fn variable(name: &str) -> String {
+    format!("{PREFIX}{}", name.to_uppercase().replace(['-', '.'], "_"))
+}
+
+fn text<'a>(name: &str, value: &'a OsString) -> Result<&'a str, ArgumentError> {
+    // A file of variables that was saved on Windows leaves a CR at each end.
+    let text = value.to_str().map(str::trim);
+    text.ok_or_else(|| ArgumentError::invalid(name, "the value is not UTF-8"))
+}
+
+/// The file that `SEEDLOG_CONFIG` names.
+pub fn config_file(environment: &Environment) -> Result<Option<&str>, ArgumentError> {
+    let found = environment.get_key_value(&variable(CONFIG));
+    found.map(|(name, value)| text(name, value)).transpose()
+}
+
+/// Reads the variable for `-b`.
+pub fn for_client(environment: &Environment) -> Result<Source, ArgumentError> {
+    let mut source = Source::default();
+    for name in BOOTSTRAP {
+        if let Some(value) = environment.get(name) {
+            source.push(Key::Flag("bootstrap".into()), text(name, value)?, name);
+        }
+    }
+    Ok(source)
+}
+
+/// Reads the variables for these commands' flags and for the settings, and warns about unknown ones.
+pub fn for_broker(
+    environment: &Environment,
+    commands: [&Command; 2],
+) -> Result<Source, ArgumentError> {
+    let longs = commands.into_iter().flat_map(flags).map(|it| it.0);
+    let mut known = BTreeMap::from_iter(longs.map(|it| (variable(it), Key::Flag(it.into()))));
+    known.extend((settings().into_iter()).map(|it| (variable(it), Key::Setting(it.into()))));
+    let (mut source, mut unknown, mut of_kafka) = (Source::default(), Vec::new(), Vec::new());
+    for (name, value) in environment {
+        if let Some(rest) = name.strip_prefix("KAFKA_") {
+            let own = variable(rest.strip_prefix("CFG_").unwrap_or(rest));
+            of_kafka.push(match known.contains_key(&own) {
+                true => format!("{name} (set {own})"),
+                false => name.clone(),
+            });
+        }
+        if !name.starts_with(PREFIX) || BOOTSTRAP.contains(&&name[..]) || *name == variable(CONFIG)
+        {
+            continue;
+        }
+        // Kubernetes sets NAME_PORT=tcp://... for each service, which may be called seedlog or seedlog-metrics.
+        let is_link = name.ends_with("_PORT") && value.as_encoded_bytes().starts_with(b"tcp://");
+        match (known.get(name), closest(name, known.keys())) {
+            _ if is_link => unknown.push(format!("{name} (a link to a Kubernetes service)")),
+            (Some(key), _) => source.push(key.clone(), text(name, value)?, name),
+            (None, Some(close)) => unknown.push(format!("{name} (did you mean {close}?)")),
+            (None, None) => unknown.push(name.clone()),
+        }
+    }
+    for (names, what) in [
+        (unknown, "these variables match no flag or setting"),
+        (of_kafka, "Seedlog reads no KAFKA_* variables"),
+    ] {
+        let warning = format!("{what}; ignored: {}", names.join(", "));
+        source
+            .warnings
+            .extend((!names.is_empty()).then_some(warning));
+    }
+    Ok(source)
+}

@@ -1,0 +1,132 @@
+//! Reads the file of `--command-config`: Kafka's client.properties, with the key names of Java or of librdkafka.
+//!
+//! Errors name keys and paths, and never quote another value, because it may be a secret.
+
+mod tls;
+
+use std::collections::BTreeMap;
+
+use seedlog_client::security::Security;
+use seedlog_core::sasl::{ClientLogin, Mechanism};
+use seedlog_core::secret::Secret;
+
+use crate::arguments::{file, jaas, properties};
+
+type Properties = BTreeMap<String, String>;
+
+/// Reads the file, and the certificates and the key that it names.
+pub fn read(path: &str) -> Result<Security, String> {
+    let bytes = file::read_bytes(path).map_err(|it| it.to_string())?;
+    parse(&file::utf8_or_latin1(&bytes))
+}
+
+fn parse(text: &str) -> Result<Security, String> {
+    let all = properties::parse(text).map_err(|it| it.to_string())?;
+    let set = all.into_iter().filter(|it| !it.value.is_empty());
+    let all = Properties::from_iter(set.map(|it| (it.key, it.value)));
+    let protocol = all.get("security.protocol").map(|it| it.to_uppercase());
+    let (has_tls, has_login) = match protocol.as_deref() {
+        None if all
+            .keys()
+            .any(|it| it.starts_with("sasl.") || it.starts_with("ssl.")) =>
+        {
+            return Err("the file has sasl.* or ssl.* keys, but no security.protocol".into())
+        }
+        None | Some("PLAINTEXT") => (false, false),
+        Some("SSL") => (true, false),
+        Some("SASL_PLAINTEXT") => (false, true),
+        Some("SASL_SSL") => (true, true),
+        Some(_) => {
+            return Err(
+                "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".into(),
+            )
+        }
+    };
+    let login = has_login.then(|| login(&all)).transpose()?;
+    Ok(Security::new(
+        has_tls.then(|| tls::config(&all)).transpose()?,
+        login,
+    ))
+}
+
+fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
+    let name = all.get("sasl.mechanism").or(all.get("sasl.mechanisms"));
+    let mechanism = name
+        .and_then(|it| Mechanism::named(&it.to_uppercase()))
+        .filter(|it| *it != Mechanism::OAuthBearer)
+        .ok_or("sasl.mechanism must be SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN")?;
+    let options = all
+        .get("sasl.jaas.config")
+        .map(|it| jaas::options(it))
+        .transpose()?;
+    let value = |name: &str| match &options {
+        Some(options) => options.get(name),
+        None => all.get(&format!("sasl.{name}")),
+    };
+    let (user, password) = value("username").zip(value("password")).ok_or(
+        "a login needs username and password in sasl.jaas.config, or sasl.username and sasl.password",
+    )?;
+    Ok(ClientLogin {
+        mechanism,
+        user: user.clone(),
+        secret: Secret::new(password.as_bytes()),
+        authorization_id: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    const SASL: &str = "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\n";
+
+    #[test]
+    fn java_and_librdkafka_give_the_same_login() {
+        for keys in [
+            "sasl.jaas.config=a.PlainLoginModule required \\\n  username=al password = \"p; =\\\\\"'\";",
+            "sasl.jaas.config=M required password='p; =\"\\\\'' username='al' ;",
+            "sasl.username=al\nsasl.password=p; =\"'",
+        ] {
+            let login = parse(&format!("{SASL}{keys}")).expect(keys).login.expect(keys);
+            assert_eq!((&login.user[..], login.secret.expose()), ("al", &b"p; =\"'"[..]));
+        }
+    }
+
+    #[test]
+    fn errors_name_the_cause_and_no_secret() {
+        for (keys, cause) in [
+            (
+                "sasl.jaas.config=M required password=\"hunter2;",
+                "closing quote",
+            ),
+            (
+                "sasl.jaas.config=M required username=a hunter2;",
+                "must have the form",
+            ),
+            (
+                "sasl.jaas.config=M required username=a password=hunter2",
+                "must have the form",
+            ),
+            (
+                "sasl.jaas.config=M required password=hunter2;",
+                "needs username",
+            ),
+            ("sasl.mechanism=hunter2", "sasl.mechanism must"),
+            ("security.protocol=hunter2", "security.protocol must"),
+            (
+                "security.protocol=\nsasl.password=hunter2",
+                "no security.protocol",
+            ),
+            (
+                "security.protocol=SSL\nssl.keystore.key=hunter2",
+                "ssl.keystore.key is not",
+            ),
+        ] {
+            let error = parse(&format!("{SASL}{keys}")).expect_err(keys);
+            assert!(
+                error.contains(cause) && !error.contains("hunter2"),
+                "{error}"
+            );
+        }
+    }
+}

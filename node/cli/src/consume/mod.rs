@@ -1,0 +1,450 @@
+//! `seedlog consume`: fetches a topic's records and prints them, optionally as a member of a consumer group.
+
+mod member;
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::Args;
+use rustix::event::PollFlags;
+use seedlog_base::logging::nonblocking::is_ready;
+#[cfg(not(test))]
+use seedlog_base::logging::writer::report_error;
+use seedlog_client::aborted::Aborted;
+use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use seedlog_client::records::{append_time, fetch_request, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::routing::Client;
+use seedlog_client::topics::{
+    check_topic_id, describe_partitions, describe_topic, isolated_offsets, offsets, Isolation,
+    EARLIEST, LATEST,
+};
+use seedlog_core::api::*;
+use seedlog_core::batch::HEADER_LEN;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::work::plain;
+use seedlog_net::records::{self, Record};
+
+use crate::advice::with_advice;
+use crate::error::CommandError;
+use crate::group::name::find_group;
+use crate::interrupt::stop_signal;
+use crate::output::print_line;
+use crate::position::Position;
+use crate::record_text::{separator, Format, Printer};
+use crate::target::Target;
+use member::Member;
+
+#[derive(Args, Debug)]
+pub struct Consume {
+    /// Topic name.
+    pub topic: String,
+    /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
+    /// (2026-12-19T18:00:00Z).
+    #[arg(long, default_value = "start", allow_negative_numbers = true)]
+    pub from: Position,
+    /// The same as --from start, which is the default.
+    #[arg(long, conflicts_with = "from")]
+    pub from_beginning: bool,
+    /// Stop after this many records.
+    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
+    pub count: Option<u64>,
+    /// Join this consumer group, resume from its committed offsets, and commit what was printed. --from then applies
+    /// only to partitions without a committed offset.
+    #[arg(long, short = 'g', conflicts_with = "partition")]
+    pub group: Option<String>,
+    /// Read only this partition.
+    #[arg(long, short = 'p')]
+    pub partition: Option<i32>,
+    /// Stop at the end instead of waiting for more.
+    #[arg(long)]
+    pub until_end: bool,
+    /// read_committed leaves out aborted transactions, and ends before the first open one. read_uncommitted prints all.
+    #[arg(long, alias = "isolation-level", value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
+    pub isolation: Isolation,
+    /// Print partition, offset, timestamp and key before the value, tab-separated.
+    #[arg(long)]
+    pub meta: bool,
+    /// Print the key and this separator before the value.
+    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = separator)]
+    pub key_separator: Option<String>,
+    /// Output format. On a terminal, control characters are escaped.
+    #[arg(long, short = 'o', default_value = "lines")]
+    pub format: Format,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+fn count(text: &str) -> Result<u64, &'static str> {
+    let count = text.parse().ok().filter(|it| *it > 0);
+    count.ok_or("expected a number, 1 or greater")
+}
+
+fn isolation(text: &str) -> Result<Isolation, &'static str> {
+    match text {
+        "read_committed" => Ok(Isolation::ReadCommitted),
+        "read_uncommitted" => Ok(Isolation::ReadUncommitted),
+        _ => Err("expected read_committed or read_uncommitted"),
+    }
+}
+
+/// The interval at which the consumer checks for added partitions.
+const METADATA_REFRESH: Duration = Duration::from_secs(30);
+
+/// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause of a consumer that has nothing to read.
+const IDLE: Duration = Duration::from_millis(100);
+
+/// The records that a fetch has returned for one partition.
+struct Fetched {
+    index: i32,
+    /// The offset after the last batch.
+    next_offset: i64,
+    records: Vec<Record>,
+}
+
+/// The result of one fetch.
+struct FetchResult {
+    partitions: Vec<Fetched>,
+    /// The partitions that no longer have the requested offset.
+    out_of_range: Vec<i32>,
+    /// The first permanent error of a partition. It is reported after the other partitions are printed.
+    error: Option<ClientError>,
+}
+
+/// For each partition, the offset that could not be read, and the time of the first failure.
+#[derive(Debug, Default)]
+struct Repairs(BTreeMap<i32, (i64, Instant)>);
+
+impl Repairs {
+    /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
+    fn awaits(&mut self, index: i32, offset: i64, failure: &ClientError, now: Instant) -> bool {
+        if failure.code() != ErrorCode::KafkaStorageError {
+            return false;
+        }
+        if self.0.get(&index).is_none_or(|it| it.0 != offset) {
+            report_error(&format!("{}; waiting for its repair", with_advice(failure)));
+            self.0.insert(index, (offset, now));
+        }
+        now < self.0[&index].1 + REPAIR_TIMEOUT
+    }
+}
+
+/// The state of one `consume`.
+struct Reader<'a> {
+    options: &'a Consume,
+    topic: TopicRef,
+    repairs: Repairs,
+    /// Records that may still be printed.
+    left: u64,
+}
+
+/// Runs `consume`.
+pub fn consume(options: &Consume) -> Result<(), CommandError> {
+    let client = &mut options.target.connect()?;
+    let topic = describe_partitions(client, &options.topic, options.partition)?;
+    let ends = isolated_offsets(client, &topic, LATEST, options.isolation)?;
+    let read = TopicRef {
+        name: options.topic.clone(),
+        id: topic.id,
+    };
+    let mut reader = Reader {
+        options,
+        topic: read.clone(),
+        repairs: Repairs::default(),
+        left: options.count.unwrap_or(u64::MAX),
+    };
+    if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
+        print_line("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
+    }
+    if let Some(group) = &options.group {
+        let group = find_group(client, group)?;
+        let mut member = Member::new(&group, read, options.from, options.isolation)?;
+        return match consume_in_group(client, &mut reader, &mut member, &ends) {
+            // The coordinator cannot be reached, so do not try to leave the group.
+            Err(failure) if failure.is_unreachable() => Err(failure),
+            Err(failure) if failure.exit_code() != 0 => {
+                // Report the first error, not a later one.
+                let _ = member.leave(client);
+                Err(failure)
+            }
+            _ => Ok(member.leave(client)?),
+        };
+    }
+    let mut next = options
+        .from
+        .isolated_offsets(client, &topic, &ends, options.isolation)?;
+    let mut refreshed_at = Instant::now();
+    loop {
+        let all = !options.until_end && options.partition.is_none();
+        if all && refreshed_at.elapsed() >= METADATA_REFRESH {
+            refreshed_at = Instant::now();
+            read_new_partitions(client, &options.topic, &mut next)?;
+        }
+        keep_unread(options, &mut next, &ends);
+        if next.is_empty() || reader.left == 0 {
+            return Ok(());
+        }
+        check_output_open()?;
+        print_more(client, &mut reader, &mut next)?;
+    }
+}
+
+/// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at these end offsets.
+fn consume_in_group(
+    client: &mut Client,
+    reader: &mut Reader,
+    member: &mut Member,
+    ends: &BTreeMap<i32, i64>,
+) -> Result<(), CommandError> {
+    let no_signals = |e: io::Error| CommandError::io("cannot install signal handlers", e);
+    let (stop, options) = (stop_signal().map_err(no_signals)?, reader.options);
+    while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+        check_output_open()?;
+        member.poll(client)?;
+        let mut next = member.next.clone();
+        keep_unread(options, &mut next, ends);
+        if !next.is_empty() {
+            let printed = print_more(client, reader, &mut next);
+            member.next.extend(next);
+            printed?;
+        } else if options.until_end && member.is_settled(client)? {
+            break;
+        } else {
+            thread::sleep(IDLE);
+        }
+    }
+    Ok(())
+}
+
+/// With `--until-end`, drops the partitions that have reached their end.
+fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) {
+    if options.until_end {
+        next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
+    }
+}
+
+/// Detects a closed output pipe. Without new records, no write would notice it.
+fn check_output_open() -> Result<(), CommandError> {
+    match is_ready(&io::stdout(), PollFlags::empty()) {
+        Ok(true) => Err(CommandError::output(ErrorKind::BrokenPipe.into())),
+        _ => Ok(()),
+    }
+}
+
+/// Fetches once and prints the records. `next` advances only over flushed output, because a group commits it.
+fn print_more(
+    client: &mut Client,
+    reader: &mut Reader,
+    next: &mut BTreeMap<i32, i64>,
+) -> Result<(), CommandError> {
+    let options = reader.options;
+    let fetched = fetch(
+        client,
+        &reader.topic,
+        next,
+        options.isolation,
+        &mut reader.repairs,
+    )?;
+    if !fetched.out_of_range.is_empty() {
+        let topic = describe_partitions(client, &options.topic, options.partition)?;
+        let starts = offsets(client, &topic, EARLIEST)?;
+        for index in fetched.out_of_range {
+            skip_to(next, &options.topic, index, starts.get(&index).copied())?;
+        }
+    }
+    let printer = Printer {
+        format: options.format,
+        meta: options.meta,
+        separator: options.key_separator.as_deref(),
+        is_terminal: io::stdout().is_terminal(),
+    };
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    for Fetched {
+        index,
+        next_offset: mut after,
+        records,
+    } in fetched.partitions
+    {
+        for record in records.iter().filter(|it| it.offset >= next[&index]) {
+            if reader.left == 0 {
+                after = record.offset;
+                break;
+            }
+            reader.left -= 1;
+            printer
+                .print(&mut out, index, record)
+                .map_err(CommandError::output)?;
+        }
+        out.flush().map_err(CommandError::output)?;
+        next.insert(index, after.max(next[&index]));
+    }
+    fetched.error.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
+fn read_new_partitions(
+    client: &mut Client,
+    name: &str,
+    next: &mut BTreeMap<i32, i64>,
+) -> Result<(), CommandError> {
+    let found = describe_topic(client, name).ok();
+    if let Some(topic) = found.filter(|it| it.partitions.len() > next.len()) {
+        for (index, start) in offsets(client, &topic, EARLIEST)? {
+            next.entry(index).or_insert(start);
+        }
+    }
+    Ok(())
+}
+
+/// Skips to the log start after retention or DeleteRecords has overtaken the consumer, and reports the gap.
+fn skip_to(
+    next: &mut BTreeMap<i32, i64>,
+    topic: &str,
+    index: i32,
+    start: Option<i64>,
+) -> Result<(), CommandError> {
+    let wanted = next.get(&index).copied().unwrap_or(0);
+    let Some(start) = start.filter(|start| *start > wanted) else {
+        let text =
+            format!("{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log");
+        return Err(CommandError::failed(text));
+    };
+    let last = start - 1;
+    report_error(&format!(
+        "{topic}/{index}: offsets {wanted} to {last} were deleted before they could be read"
+    ));
+    next.insert(index, start);
+    Ok(())
+}
+
+fn fetch(
+    client: &mut Client,
+    topic: &TopicRef,
+    next: &BTreeMap<i32, i64>,
+    isolation: Isolation,
+    repairs: &mut Repairs,
+) -> Result<FetchResult, ClientError> {
+    let request = fetch_request(topic.clone(), next, isolation);
+    // A retry is safe: the offsets advance only when records are printed.
+    with_retries(|| {
+        let response = match client.call_with_reconnect(&request)? {
+            Response::Fetch(response) => response,
+            other => return Err(ClientError::unexpected(&other)),
+        };
+        check_code(response.error, "fetch", None)?;
+        if is_in_doubt(&response) {
+            check_topic_id(client, topic)?;
+        }
+        let parts = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        let (gone, parts): (Vec<_>, Vec<_>) =
+            parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
+        let out_of_range = gone.into_iter().map(|part| part.index).collect();
+        let (mut fetched, mut error) = (Vec::<Fetched>::new(), None);
+        for part in &parts {
+            let offset = next[&part.index];
+            match decoded(&topic.name, offset, part) {
+                Ok(part) => {
+                    repairs.0.remove(&part.index);
+                    fetched.push(part)
+                }
+                Err(failure)
+                    if client.is_of_cluster()
+                        && repairs.awaits(part.index, offset, &failure, Instant::now()) => {}
+                Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
+                Err(failure) => _ = error.get_or_insert(failure),
+            }
+        }
+        // A fetch with an error returns at once, so pause here instead of spinning.
+        if fetched.len() < parts.len() && fetched.iter().all(|it| it.records.is_empty()) {
+            thread::sleep(IDLE);
+        }
+        Ok(FetchResult {
+            partitions: fetched,
+            out_of_range,
+            error,
+        })
+    })
+}
+
+/// Whether the response may be about a deleted topic, or a new topic of the same name.
+fn is_in_doubt(response: &FetchResponse) -> bool {
+    response.topics.iter().any(|response| {
+        let is_by_name = response.topic.id.is_zero();
+        (response.partitions.iter())
+            .any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0))
+    })
+}
+
+/// Decompresses and decodes the records of one partition.
+fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, ClientError> {
+    let what = format!("fetch of {topic}/{} from offset {from}", part.index);
+    check_code(part.error, &what, None)?;
+    let (mut after, mut found) = (0, Vec::new());
+    let mut aborted = Aborted::new(part.aborted.as_deref().unwrap_or_default());
+    let batches = records::batches(Bytes::from(part.records.concat()));
+    for (header, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
+        after = header.next_offset();
+        if aborted.covers(&header) || header.is_control() || header.record_count == 0 {
+            // Skip aborted batches, transaction markers, and batches that compaction has emptied.
+            continue;
+        }
+        let inside = batch.slice(HEADER_LEN..);
+        let plain = plain(header.attributes, &inside, DECOMPRESSED_BYTES_MAX).map_err(|_| {
+            let at = header.base_offset;
+            ClientErrorKind::Malformed(format!(
+                "{what}: cannot decompress the batch at offset {at}"
+            ))
+        })?;
+        let read =
+            records::read(&header, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?;
+        found.extend(read.into_iter().map(|record| Record {
+            timestamp: append_time(&header).unwrap_or(record.timestamp),
+            ..record
+        }));
+    }
+    Ok(Fetched {
+        index: part.index,
+        next_offset: after,
+        records: found,
+    })
+}
+
+/// The test harness captures only what the macros print.
+#[cfg(test)]
+fn report_error(text: &str) {
+    eprintln!("{text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_damaged_offset_has_its_own_repair_timeout() {
+        let (mut repairs, now) = (Repairs::default(), Instant::now());
+        let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
+            .map(|it| ClientError::broker(it, "", None));
+        assert!(!repairs.awaits(0, 5, &other, now));
+        assert!(repairs.awaits(0, 5, &damaged, now));
+        let later = [(1, 5), (0, 5), (0, 6)]
+            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIR_TIMEOUT));
+        assert_eq!(later, [true, false, true]);
+    }
+
+    #[test]
+    fn reading_goes_on_behind_what_was_deleted_and_never_back() {
+        let mut next = BTreeMap::from([(3, 10)]);
+        assert!(skip_to(&mut next, "a", 3, Some(10)).is_err());
+        assert!(skip_to(&mut next, "a", 3, None).is_err());
+        assert!(skip_to(&mut next, "a", 3, Some(12)).is_ok());
+        assert_eq!(next[&3], 12);
+    }
+}

@@ -1,0 +1,156 @@
+//! `seedlog group describe`: prints a group's members, committed offsets and lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_base::logging::escape;
+use seedlog_client::groups::{self, Described};
+use serde_json::{json, Value};
+
+use crate::error::CommandError;
+use crate::group::name::find_group;
+use crate::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::target::Target;
+
+/// How far the group is in one partition.
+struct Progress<'a> {
+    topic: &'a str,
+    index: i32,
+    committed: Option<i64>,
+    end: Option<i64>,
+    owner: Option<&'a str>,
+}
+
+impl Progress<'_> {
+    fn lag(&self) -> Option<i64> {
+        Some(groups::lag(self.committed?, self.end?))
+    }
+
+    fn cells(&self) -> [String; 6] {
+        [
+            escape::name(self.topic),
+            self.index.to_string(),
+            or_dash(self.committed),
+            or_dash(self.end),
+            or_dash(self.lag()),
+            or_dash(self.owner.map(escape::name)),
+        ]
+    }
+}
+
+/// The error for a group that does not exist.
+pub fn not_found(name: &str) -> CommandError {
+    CommandError::failed(format!(
+        "group {name} does not exist; list the groups with `seedlog group ls`"
+    ))
+}
+
+/// Runs `group describe`.
+pub fn describe(
+    target: &Target,
+    typed: &str,
+    why: bool,
+    output: Output,
+) -> Result<(), CommandError> {
+    let client = &mut target.connect()?;
+    let name = &find_group(client, typed)?;
+    let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
+    let committed = groups::committed_by(client, name)?;
+    let owners: BTreeMap<_, _> = (group.members.iter())
+        .flat_map(|member| member.owned.iter().map(|it| (it, member.id.as_str())))
+        .collect();
+    let partitions: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
+    // Request the end offsets after the commits, so that no commit appears to be past the end.
+    let ends = groups::ends(client, partitions.iter().map(|(topic, _)| topic.as_str()))?;
+    let progress = Vec::from_iter(partitions.into_iter().map(|it| Progress {
+        topic: &it.0,
+        index: it.1,
+        committed: committed.get(it).copied(),
+        end: ends.get(it).copied(),
+        owner: owners.get(it).copied(),
+    }));
+    if output == Output::Json {
+        return print_json(&as_json(&group, &progress));
+    }
+    print_members(&group, why, output)?;
+    let mut rows = progress.iter().map(Progress::cells);
+    if output == Output::Terminal {
+        print_line("")?;
+        return print_table(
+            ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "OWNER"],
+            rows,
+        );
+    }
+    rows.try_for_each(|[topic, index, at, end, lag, owner]| {
+        print_line(&format!(
+            "  {topic}/{index}  committed={at} end={end} lag={lag} owner={owner}"
+        ))
+    })
+}
+
+fn print_members(group: &Described, why: bool, output: Output) -> Result<(), CommandError> {
+    let (id, members) = (escape::name(&group.id), &group.members);
+    let (protocol, state, count) = (group.protocol, &group.state, members.len());
+    print_line(&format!(
+        "{id}  protocol={protocol} state={state} members={count}"
+    ))?;
+    let rows = members.iter().map(|it| {
+        let [id, client, host] = [&it.id, &it.client, &it.host].map(|it| escape::name(it));
+        [
+            id,
+            client,
+            host,
+            it.owned.len().to_string(),
+            escape::line(&it.why),
+        ]
+    });
+    if output == Output::Piped {
+        for [id, client, host, count, why] in rows {
+            print_line(&format!(
+                "  member {id}  client={client} host={host} partitions={count}"
+            ))?;
+            if !why.is_empty() {
+                print_line(&format!("    {why}"))?;
+            }
+        }
+    } else if count > 0 {
+        print_line("")?;
+        print_table(
+            [
+                "MEMBER",
+                "CLIENT",
+                "HOST",
+                "PARTITIONS",
+                if why { "WHY" } else { "" },
+            ],
+            rows,
+        )?;
+    }
+    if why && members.iter().all(|member| member.why.is_empty()) {
+        print_line("  no member keeps it waiting")?;
+    }
+    Ok(())
+}
+
+fn as_json(group: &Described, progress: &[Progress]) -> Value {
+    let members = group.members.iter().map(|it| {
+        let why = Some(&it.why).filter(|it| !it.is_empty());
+        json!({"id": it.id, "client": it.client, "host": it.host, "partitions": it.owned.len(), "why": why})
+    });
+    let partitions = progress.iter().map(|it| {
+        json!({
+            "topic": it.topic,
+            "partition": it.index,
+            "committed": it.committed,
+            "end": it.end,
+            "lag": it.lag(),
+            "owner": it.owner,
+        })
+    });
+    json!({
+        "name": group.id,
+        "protocol": group.protocol,
+        "state": group.state,
+        "members": Value::from_iter(members),
+        "partitions": Value::from_iter(partitions),
+    })
+}

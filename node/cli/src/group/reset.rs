@@ -1,0 +1,136 @@
+//! `seedlog group reset`: sets the committed offsets of a group that has no members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{ArgGroup, Args};
+use seedlog_base::logging::escape;
+use seedlog_client::error::ClientError;
+use seedlog_client::groups::{self, Offsets};
+use seedlog_client::routing::Client;
+use seedlog_client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
+use seedlog_core::error_code::ErrorCode;
+use serde_json::{json, Value};
+
+use crate::error::CommandError;
+use crate::group::name::find_group;
+use crate::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::position::Position;
+use crate::target::Target;
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("where").required(true).args(["to", "shift"])))]
+pub struct Reset {
+    /// Group id.
+    name: String,
+    /// New position: earliest, latest, an offset, -10 for ten before the end, an age (10m, 2h), or a time
+    /// (2026-12-19T18:00:00Z).
+    #[arg(long, allow_negative_numbers = true)]
+    to: Option<Position>,
+    /// Move the committed offsets by this amount; a negative number moves them back.
+    #[arg(long, allow_negative_numbers = true)]
+    shift: Option<i64>,
+    /// Reset this topic; may be repeated. The default is every topic with a committed offset.
+    #[arg(long = "topic")]
+    topics: Vec<String>,
+    /// Reset only this partition.
+    #[arg(long, short = 'p', requires = "topics")]
+    partition: Option<i32>,
+    /// Apply the reset instead of only printing it.
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// The error for a group with members, which would overwrite the new offsets.
+pub fn has_members(name: &str) -> CommandError {
+    let name = escape::name(name);
+    CommandError::failed(format!(
+        "group {name} has members; stop them first. `seedlog group describe {name}` lists them"
+    ))
+}
+
+/// Runs `group reset`.
+pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
+    let client = &mut options.target.connect()?;
+    let name = &find_group(client, &options.name)?;
+    if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
+        return Err(has_members(name));
+    }
+    let committed = groups::committed_by(client, name)?;
+    let topics: BTreeSet<&String> = match options.topics.is_empty() {
+        true => committed.keys().map(|(topic, _)| topic).collect(),
+        false => options.topics.iter().collect(),
+    };
+    let mut planned = Offsets::new();
+    for topic in topics {
+        let plan = plan(client, options, topic, &committed)?.into_iter();
+        planned.extend(plan.map(|(index, offset)| ((topic.clone(), index), offset)));
+    }
+    if planned.is_empty() {
+        return Err(CommandError::failed(format!(
+            "group {name} has no committed offsets; set some with --topic NAME --to earliest|latest|OFFSET"
+        )));
+    }
+    if options.execute {
+        let done = groups::commit(client, name, None, &planned, None);
+        done.map_err(|failure| match failure.code() {
+            // A member has joined since the check above.
+            ErrorCode::UnknownMemberId => has_members(name),
+            _ => failure.into(),
+        })?;
+    }
+    let rows = (planned.iter()).map(|(it, after)| (&it.0, it.1, committed.get(it), after));
+    match output {
+        Output::Json => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                json!({"topic": topic, "partition": index, "before": before, "after": after})
+            });
+            let offsets = Value::from_iter(rows);
+            return print_json(
+                &json!({"group": name, "executed": options.execute, "offsets": offsets}),
+            );
+        }
+        Output::Terminal => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                [
+                    topic.clone(),
+                    index.to_string(),
+                    or_dash(before),
+                    after.to_string(),
+                ]
+            });
+            print_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
+        }
+        Output::Piped => {
+            for (topic, index, before, after) in rows {
+                print_line(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
+            }
+        }
+    }
+    match options.execute {
+        true => print_line(&format!("reset {}", escape::name(name))),
+        false => print_line("nothing was changed; --execute does it"),
+    }
+}
+
+/// Computes a topic's new offsets, clamped to its logs. A shift skips partitions without a committed offset.
+fn plan(
+    client: &mut Client,
+    options: &Reset,
+    name: &str,
+    committed: &Offsets,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    let topic = describe_partitions(client, name, options.partition)?;
+    let ends = offsets(client, &topic, LATEST)?;
+    if let Some(position) = options.to {
+        return position.offsets(client, &topic, &ends);
+    }
+    let starts = offsets(client, &topic, EARLIEST)?.into_iter();
+    let shifted = starts.filter_map(|(index, start)| {
+        let before = committed.get(&(name.to_string(), index))?;
+        let after = before.saturating_add(options.shift?);
+        Some((index, after.min(*ends.get(&index)?).max(start)))
+    });
+    Ok(shifted.collect())
+}

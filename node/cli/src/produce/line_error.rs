@@ -1,0 +1,33 @@
+//! The reasons why `seedlog produce` refuses a line of its input.
+
+use seedlog_base::config::encoding::DecodeError;
+use seedlog_core::error_code::ErrorCode;
+
+use crate::advice;
+use crate::record_json::JsonError;
+
+/// A line is malformed, or the topic would refuse its record.
+#[derive(Debug, thiserror::Error)]
+pub enum LineError {
+    #[error("the line is longer than {} MiB", .max_bytes >> 20)]
+    TooLong { max_bytes: usize },
+    #[error("{0}; --raw sends bytes as they are")]
+    Decode(#[from] DecodeError),
+    #[error("the lines end in CR alone; `tr '\\r' '\\n'` converts them")]
+    CarriageReturns,
+    #[error("the key separator '{0}' is missing; --allow-keyless sends such a line without a key")]
+    NoSeparator(String),
+    #[error(transparent)]
+    Json(#[from] JsonError),
+    #[error(
+        "{topic} has no partition {index} (it has {count}, numbered from 0); add partitions with `seedlog topic \
+         alter {topic} --partitions N`"
+    )]
+    NoSuchPartition {
+        topic: String,
+        index: i32,
+        count: u32,
+    },
+    #[error("{reason} [{}]{}", code.name(), advice::for_code(*code, true))]
+    Refused { code: ErrorCode, reason: String },
+}

@@ -1,0 +1,306 @@
+//! `seedlog produce`: sends the lines of standard input as records.
+//!
+//! Input that can be read twice is validated to its end before the first record is sent, so a corrected file can be
+//! sent again without duplicates. A stream is sent up to its first bad line. With a transactional id, any input
+//! is committed whole or not at all.
+
+mod input;
+pub mod line_error;
+mod rules;
+mod sender;
+mod transaction;
+
+use std::io::{self, Write};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use clap::builder::NonEmptyStringValueParser;
+use clap::Args;
+use seedlog_base::config::encoding::UTF8_MARK;
+use seedlog_client::topics::{metadata, topic_ref};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+
+use crate::error::CommandError;
+use crate::record_json::{self, Parsed};
+use crate::record_text::{self, Format};
+use crate::target::Target;
+use input::{Content, Input, Lines, Stop};
+use line_error::LineError;
+use sender::Sender;
+
+#[derive(Args, Debug)]
+pub struct Produce {
+    /// Topic name.
+    topic: String,
+    /// Separator between key and value, such as : or '\t'. Without it the whole line is the value.
+    #[arg(long, short = 'K', conflicts_with = "format", value_parser = record_text::separator)]
+    key_separator: Option<String>,
+    /// Send a line without the separator as a record without a key, instead of refusing it.
+    #[arg(long, requires = "key_separator")]
+    allow_keyless: bool,
+    /// Send all records to this partition.
+    #[arg(long, short = 'p')]
+    partition: Option<i32>,
+    /// Add a header to every record, as name=value; may be repeated.
+    #[arg(long = "header", short = 'H', value_parser = header)]
+    headers: Vec<(String, String)>,
+    /// Send only full batches, and the rest at the end. Use it for a file that arrives through a slow pipe. By default,
+    /// buffered records are sent whenever the input pauses.
+    #[arg(long)]
+    batch: bool,
+    /// Input format.
+    #[arg(
+        long,
+        short = 'f',
+        short_alias = 'o',
+        alias = "input-format",
+        default_value = "lines"
+    )]
+    format: Format,
+    /// Keep a byte order mark, and do not decode UTF-16. Use it for binary data.
+    #[arg(long)]
+    raw: bool,
+    /// Send the whole input in one transaction, so that read_committed sees all of it or nothing. An earlier producer
+    /// with this id is fenced.
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    transactional_id: Option<String>,
+    /// The broker aborts the transaction if it takes longer, counted from its first batch.
+    #[arg(
+        long,
+        value_name = "DURATION",
+        requires = "transactional_id",
+        default_value = "15m",
+        value_parser = transaction::timeout_ms
+    )]
+    transaction_timeout: i32,
+    #[command(flatten)]
+    target: Target,
+}
+
+fn header(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected name=value")?;
+    Ok((name.into(), value.into()))
+}
+
+/// Runs `produce`.
+pub fn produce(options: &Produce) -> Result<(), CommandError> {
+    let mut client = options.target.connect()?;
+    let found = metadata(&mut client, Some(&options.topic))?;
+    let is_new = found
+        .iter()
+        .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
+    let content = match (options.format, &options.key_separator) {
+        _ if options.raw => Content::Raw,
+        (Format::Lines, None) => Content::Values,
+        _ => Content::Fields,
+    };
+    let none_sent = |failure| {
+        // Report the first error, not a later one.
+        let _ = report(options, 0);
+        failure
+    };
+    let input = Input::open(content).map_err(none_sent)?;
+    if is_new {
+        // A bad file must not leave an empty topic behind.
+        check(&input, options, |_| Ok(())).map_err(none_sent)?;
+        client.call(&Request::Metadata(MetadataRequest {
+            topics: Some(vec![topic_ref(&options.topic).into()]),
+            allow_auto_topic_creation: true,
+            ..MetadataRequest::default()
+        }))?;
+    }
+    let transactional = options
+        .transactional_id
+        .as_deref()
+        .map(|id| (id, options.transaction_timeout));
+    let mut sender = Sender::new(client, &options.topic, transactional)?;
+    let sent =
+        check(&input, options, |it| sender.check(it, now())).and_then(|()| match transactional {
+            Some(_) => send_whole(&mut sender, options, &input),
+            None => send(&mut sender, options, &input),
+        });
+    let (count, transaction) = sender.finish();
+    let Some((transaction, mut client)) = transaction else {
+        return sent.and(report(options, count));
+    };
+    match transaction.end(&mut client, sent) {
+        Ok(()) => {
+            // An exit code other than 0 would make a script import the records again.
+            let _ = report(options, count);
+            Ok(())
+        }
+        Err(it) if it.is_in_doubt => Err(it.error),
+        Err(it) => Err(none_sent(it.error)),
+    }
+}
+
+/// Prints the number of records that are known to be stored, however the command ended.
+fn report(options: &Produce, count: u64) -> Result<(), CommandError> {
+    let state = options
+        .transactional_id
+        .as_ref()
+        .map_or("acknowledged", |_| "committed");
+    writeln!(io::stderr(), "{count} records {state}").map_err(CommandError::output)
+}
+
+fn now() -> i64 {
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH);
+    wall.unwrap_or_default().as_millis() as i64
+}
+
+/// Validates the whole input without sending anything, if it can be read twice.
+fn check(
+    input: &Input,
+    options: &Produce,
+    mut admit: impl FnMut(&Parsed) -> Result<(), LineError>,
+) -> Result<(), CommandError> {
+    if !input.is_repeatable() {
+        return Ok(());
+    }
+    let mut lines = input.lines()?;
+    let mut check_all = || {
+        while let Some(line) = lines.next(|| Ok(()))? {
+            let parsed = parse(line, options).map_err(Stop::BadLine)?;
+            parsed
+                .iter()
+                .try_for_each(&mut admit)
+                .map_err(Stop::BadLine)?;
+        }
+        Ok(())
+    };
+    // The end of a transaction adds its own outcome.
+    let consequence = options
+        .transactional_id
+        .as_ref()
+        .map_or("; nothing was sent", |_| "");
+    check_all().map_err(|stop| failure(stop, lines.number, consequence))
+}
+
+fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
+    match stop {
+        Stop::BadLine(source) => CommandError::Line {
+            number: line,
+            source,
+            consequence,
+        },
+        Stop::Failed(failure) => failure,
+    }
+}
+
+fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
+    let mut lines = input.lines()?;
+    let stop = match send_lines(sender, options, &mut lines) {
+        Ok(()) => return Ok(sender.flush_all()?),
+        Err(Stop::Failed(failure)) if failure.is_unreachable() => return Err(failure),
+        Err(stop) => stop,
+    };
+    // A stream cannot be read again, so the lines before the fault are sent.
+    Err(match sender.flush_all() {
+        Ok(()) if lines.number == 1 => failure(stop, 1, "; nothing was sent"),
+        Ok(()) => failure(stop, lines.number, "; the lines before it were sent"),
+        Err(then) => CommandError::Both {
+            first: Box::new(failure(stop, lines.number, "")),
+            then: Box::new(then.into()),
+        },
+    })
+}
+
+/// Sends the input of a transaction. It succeeds only if the transaction may be committed.
+fn send_whole(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
+    let mut lines = input.lines()?;
+    send_lines(sender, options, &mut lines).map_err(|stop| failure(stop, lines.number, ""))?;
+    sender.flush_all()?;
+    input.check_not_stopped()
+}
+
+fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Stop> {
+    // Someone who types a line expects it to be sent at once.
+    while let Some(line) = lines.next(|| {
+        if options.batch {
+            Ok(())
+        } else {
+            Ok(sender.flush_all()?)
+        }
+    })? {
+        if let Some(mut parsed) = parse(line, options).map_err(Stop::BadLine)? {
+            let now = now();
+            sender.check(&parsed, now).map_err(Stop::BadLine)?;
+            parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
+            sender.add(parsed).map_err(CommandError::from)?;
+        }
+    }
+    Ok(())
+}
+
+/// Parses a line into a record. With keys or JSON, a blank line yields none.
+fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
+    // Files that were joined have a mark inside. A plain value keeps it, because it may be the value's own.
+    let unmarked = line
+        .strip_prefix(UTF8_MARK)
+        .filter(|_| !options.raw)
+        .unwrap_or(line);
+    let is_blank = unmarked.trim_ascii().is_empty();
+    let of = |key: Option<&[u8]>, value| {
+        Parsed::of(
+            key.map(Bytes::copy_from_slice),
+            Bytes::copy_from_slice(value),
+        )
+    };
+    let mut parsed = match (options.format, &options.key_separator) {
+        (Format::Json, _) if is_blank => return Ok(None),
+        (Format::Json, _) => record_json::parse(unmarked)?,
+        (Format::Lines, None) => of(None, line),
+        (Format::Lines, Some(separator)) => match split_once(unmarked, separator.as_bytes()) {
+            Some((key, value)) => of(Some(key), value),
+            None if is_blank => return Ok(None),
+            None if options.allow_keyless => of(None, line),
+            None => return Err(LineError::NoSeparator(separator.clone())),
+        },
+    };
+    parsed.partition = options.partition.or(parsed.partition);
+    let headers =
+        (options.headers.iter()).map(|(name, value)| (name.clone(), Some(value.clone().into())));
+    parsed.record.headers.extend(headers);
+    Ok(Some(parsed))
+}
+
+/// Splits a line at the first separator. The line may have any encoding.
+fn split_once<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let mut places = 0..=line.len().checked_sub(separator.len())?;
+    let at = places.find(|at| line[*at..].starts_with(separator))?;
+    Some((&line[..at], &line[at + separator.len()..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::split_once;
+
+    #[test]
+    fn a_line_is_split_at_the_first_separator() {
+        let split = |line: &'static str, separator: &str| {
+            let (key, value) = split_once(line.as_bytes(), separator.as_bytes())?;
+            Some((
+                std::str::from_utf8(key).ok()?,
+                std::str::from_utf8(value).ok()?,
+            ))
+        };
+        for (line, separator) in [
+            ("key=value", "="),
+            ("key=va=lue", "="),
+            ("=value", "="),
+            ("key=", "="),
+            ("key::value", "::"),
+            ("key:value", "::"),
+            (":", "::"),
+            ("", "="),
+            ("value", ""),
+        ] {
+            assert_eq!(split(line, separator), line.split_once(separator), "{line}");
+        }
+        assert_eq!(
+            split_once(b"\xff:\xfe", b":"),
+            Some((&b"\xff"[..], &b"\xfe"[..]))
+        );
+    }
+}

@@ -1,0 +1,344 @@
+//! Converts between a record and one line of JSON.
+//!
+//! The parser accepts the output of `seedlog consume -o json` and `kcat -J`, and the forms that people write by hand.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use base64::engine::general_purpose::STANDARD;
+use base64::Engine;
+use bytes::Bytes;
+use seedlog_net::records::{Borrowed, Record};
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+
+type Headers = Vec<(String, Option<Bytes>)>;
+
+/// A line is not a record in JSON.
+#[derive(Debug, thiserror::Error)]
+pub enum JsonError {
+    #[error("byte {position} is not UTF-8; save the file as UTF-8")]
+    NotUtf8 { position: usize },
+    #[error("expected a JSON object")]
+    NotAnObject,
+    #[error("expected a JSON object; `jq -c '.[]'` turns an array into lines")]
+    Array,
+    #[error("the JSON object does not end in this line; `jq -c .` puts each object on one line")]
+    Unterminated,
+    #[error("{}", describe_fields_error(.0))]
+    Fields(#[source] serde_json::Error),
+    #[error("{}", cause(.0))]
+    String(#[source] serde_json::Error),
+    #[error("base64: {}", .0.to_string().trim_end_matches('.'))]
+    Base64(#[from] base64::DecodeError),
+    #[error(
+        "headers are {{\"name\": \"value\"}}, [[\"name\", \"value\"]] or [\"name\", \"value\"]"
+    )]
+    Headers,
+}
+
+/// Bytes that are not UTF-8.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Binary {
+    base64: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Text<'a> {
+    Plain(&'a str),
+    Binary(Binary),
+}
+
+impl Text<'_> {
+    fn of(bytes: Option<&[u8]>) -> Option<Text<'_>> {
+        let bytes = bytes?;
+        Some(std::str::from_utf8(bytes).map_or_else(
+            |_| {
+                Text::Binary(Binary {
+                    base64: STANDARD.encode(bytes),
+                })
+            },
+            Text::Plain,
+        ))
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Printed<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<&'a str>,
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    key: Option<Text<'a>>,
+    value: Option<Text<'a>>,
+    headers: Vec<(Cow<'a, str>, Option<Text<'a>>)>,
+}
+
+/// Formats a record as a line, without the line ending.
+pub fn line(partition: i32, record: &Record) -> String {
+    let headers = record.headers.iter();
+    let borrowed = Borrowed {
+        offset: record.offset,
+        timestamp: record.timestamp,
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: headers
+            .map(|(name, value)| (name.as_bytes(), value.as_deref()))
+            .collect(),
+    };
+    line_with_topic(None, partition, &borrowed)
+}
+
+/// Like [`line`], with a field for the topic if one is given. Bytes of a header name that are not UTF-8 become U+FFFD.
+pub fn line_with_topic(topic: Option<&str>, partition: i32, record: &Borrowed) -> String {
+    let headers = record.headers.iter();
+    let printed = Printed {
+        topic,
+        partition,
+        offset: record.offset,
+        timestamp: record.timestamp,
+        key: Text::of(record.key),
+        value: Text::of(record.value),
+        headers: headers
+            .map(|(name, value)| (String::from_utf8_lossy(name), Text::of(*value)))
+            .collect(),
+    };
+    serde_json::to_string(&printed).expect("it holds only strings and numbers")
+}
+
+/// A line that is read. The fields with an underscore say where the record came from, and are not used.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Object<'a> {
+    #[serde(borrow)]
+    key: Option<&'a RawValue>,
+    #[serde(borrow, alias = "payload")]
+    value: Option<&'a RawValue>,
+    #[serde(borrow)]
+    headers: Option<&'a RawValue>,
+    #[serde(alias = "ts")]
+    timestamp: Option<i64>,
+    partition: Option<i32>,
+    #[serde(rename = "offset")]
+    _offset: IgnoredAny,
+    #[serde(rename = "topic")]
+    _topic: IgnoredAny,
+    #[serde(rename = "tstype")]
+    _timestamp_type: IgnoredAny,
+    #[serde(rename = "broker")]
+    _broker: IgnoredAny,
+}
+
+/// A record that was read from a line.
+#[derive(Debug, Default)]
+pub struct Parsed {
+    pub record: Record,
+    /// The timestamp and the partition, if the line gives them.
+    pub timestamp: Option<i64>,
+    pub partition: Option<i32>,
+}
+
+impl Parsed {
+    /// A record with only a key and a value.
+    pub fn of(key: Option<Bytes>, value: Bytes) -> Parsed {
+        let mut parsed = Parsed::default();
+        (parsed.record.key, parsed.record.value) = (key, Some(value));
+        parsed
+    }
+
+    /// An upper bound on the bytes that the record adds to a batch.
+    pub fn size_bound(&self) -> usize {
+        /// The lengths and deltas of a record or a header. For short lines they are most of the size.
+        const OVERHEAD: usize = 32;
+        let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+        let headers =
+            (self.record.headers.iter()).map(|(name, value)| OVERHEAD + name.len() + bytes(value));
+        OVERHEAD + bytes(&self.record.key) + bytes(&self.record.value) + headers.sum::<usize>()
+    }
+}
+
+/// Parses one line.
+pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
+    let line = std::str::from_utf8(line).map_err(|e| JsonError::NotUtf8 {
+        position: e.valid_up_to() + 1,
+    })?;
+    // Serde would take an array too, with its elements as the fields in their order.
+    match line.trim_start().chars().next() {
+        Some('{') => {}
+        Some('[') => return Err(JsonError::Array),
+        _ => return Err(JsonError::NotAnObject),
+    }
+    let object: Object = serde_json::from_str(line).map_err(|error| match error.is_eof() {
+        true => JsonError::Unterminated,
+        false => JsonError::Fields(error),
+    })?;
+    let record = Record {
+        key: object.key.map_or(Ok(None), bytes)?,
+        value: object.value.map_or(Ok(None), bytes)?,
+        headers: object.headers.map_or(Ok(Vec::new()), headers)?,
+        ..Record::default()
+    };
+    Ok(Parsed {
+        record,
+        timestamp: object.timestamp,
+        partition: object.partition,
+    })
+}
+
+/// Rewords serde's message for users. Serde exposes these details only as text.
+fn describe_fields_error(error: &serde_json::Error) -> String {
+    let cause = cause(error);
+    if cause.starts_with("unknown field") {
+        return format!(
+            "{}; a record has key, value, headers, timestamp and partition, and --format lines sends each line as a \
+             value",
+            cause.split(", expected").next().unwrap_or_default()
+        );
+    }
+    let cause = cause.replace("expected i64", "expected a timestamp as an integer");
+    let cause = cause.replace("expected i32", "expected a partition as an integer");
+    format!("{cause} at column {}", error.column())
+}
+
+/// Serde's message without its position, which would always be in line 1.
+fn cause(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    text.rsplit_once(" at line ")
+        .map_or(&text[..], |it| it.0)
+        .into()
+}
+
+/// A string stands for its text and `{"base64": "..."}` for its bytes. Any other JSON is sent exactly as it is written.
+fn bytes(value: &RawValue) -> Result<Option<Bytes>, JsonError> {
+    let text = value.get();
+    let binary = text
+        .starts_with('{')
+        .then(|| serde_json::from_str(text).ok());
+    Ok(Some(match binary.flatten() {
+        Some(Binary { base64 }) => STANDARD.decode(base64)?.into(),
+        None if text == "null" => return Ok(None),
+        None if text.starts_with('"') => serde_json::from_str::<String>(text)
+            .map_err(JsonError::String)?
+            .into(),
+        None => Bytes::copy_from_slice(text.as_bytes()),
+    }))
+}
+
+/// Keeps the order of an object's members and repeated names, as Kafka's headers do.
+struct Members;
+
+impl<'a> Visitor<'a> for Members {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'a>>(self, mut map: M) -> Result<Self::Value, M::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}
+
+fn headers(value: &RawValue) -> Result<Headers, JsonError> {
+    let text = value.get();
+    let as_object = || {
+        serde_json::Deserializer::from_str(text)
+            .deserialize_map(Members)
+            .ok()
+    };
+    let as_kcats = || {
+        let flat: Vec<&RawValue> = serde_json::from_str(text).ok()?;
+        let pairs = flat
+            .chunks(2)
+            .map(|it| Some((serde_json::from_str(it[0].get()).ok()?, *it.get(1)?)));
+        pairs.collect()
+    };
+    let pairs = serde_json::from_str(text)
+        .ok()
+        .or_else(as_object)
+        .or_else(as_kcats);
+    let pairs = pairs.ok_or(JsonError::Headers)?;
+    pairs
+        .into_iter()
+        .map(|(name, value)| Ok((name, bytes(value)?)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn part() -> impl Strategy<Value = Option<Bytes>> {
+        let text = any::<String>().prop_map(Bytes::from);
+        let bytes = prop::collection::vec(any::<u8>(), 0..9).prop_map(Bytes::from);
+        prop::option::of(prop_oneof![text, bytes])
+    }
+
+    proptest! {
+        #[test]
+        fn json_that_was_printed_reads_as_the_same_record(
+            (key, value) in (part(), part()),
+            timestamp in any::<i64>(),
+            headers in prop::collection::vec((any::<String>(), part()), 0..3),
+        ) {
+            let record = Record { offset: 7, timestamp, key, value, headers };
+            let mut read = parse(line(3, &record).as_bytes()).expect("read");
+            prop_assert_eq!((read.timestamp, read.partition), (Some(timestamp), Some(3)));
+            (read.record.offset, read.record.timestamp) = (7, timestamp);
+            prop_assert_eq!(read.record, record);
+        }
+    }
+
+    #[test]
+    fn a_value_that_is_no_string_is_sent_as_it_is_written() {
+        for value in [
+            r#"{"z": 1.10, "a": [18446744073709551617]}"#,
+            r#"{"base64": "YQ==", "b": 1}"#,
+            r#"["YQ=="]"#,
+            "7",
+            "true",
+        ] {
+            let read = parse(format!(r#"{{"value": {value} }}"#).as_bytes()).expect(value);
+            assert_eq!(read.record.value, Some(value.into()));
+        }
+    }
+
+    #[test]
+    fn every_form_of_headers_keeps_order_repeats_and_null() {
+        let wanted = [("z", Some("1")), ("a", None), ("z", Some("2"))];
+        let wanted = wanted.map(|(name, value)| (name.to_string(), value.map(Bytes::from)));
+        for form in [
+            r#"[["z", "1"], ["a", null], ["z", "2"]]"#,
+            r#"["z", "1", "a", null, "z", "2"]"#,
+            r#"{"z": "1", "a": null, "z": 2}"#,
+        ] {
+            let read = parse(format!(r#"{{"headers": {form}}}"#).as_bytes()).expect(form);
+            assert_eq!(read.record.headers, wanted, "{form}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_means_nothing_is_refused() {
+        let refused = parse(br#"{"vlaue": "x"}"#)
+            .expect_err("unknown")
+            .to_string();
+        assert!(refused.contains("vlaue"), "{refused}");
+        assert!(parse(br#"{"value": {"base64": "*"}}"#).is_err());
+        for line in [
+            "[]",
+            "[null]",
+            " [0,7]",
+            "7",
+            r#"{"headers": ["a"]}"#,
+            r#"{"value": "a", "payload": "b"}"#,
+        ] {
+            assert!(parse(line.as_bytes()).is_err(), "{line}");
+        }
+    }
+}

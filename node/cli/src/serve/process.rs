@@ -1,0 +1,77 @@
+//! The frame around a running broker: the panic hook, the log, the startup banner and the exit code.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::ExitCode;
+
+use seedlog_base::logging::writer::{self, log, LogOptions};
+use seedlog_server::options::Options;
+use seedlog_server::{broker, panics};
+use tracing::Level;
+
+use crate::arguments::Arguments;
+use crate::error::CommandError;
+
+/// Sets up the process for a broker, calls `run`, and logs its error.
+pub fn serve(
+    options: LogOptions,
+    arguments: &Arguments,
+    run: impl FnOnce() -> Result<(), CommandError>,
+) -> ExitCode {
+    panics::exit_on_panic();
+    writer::start_log(options);
+    arguments
+        .warnings
+        .iter()
+        .for_each(|it| log(Level::WARN, it));
+    let reason = run().err().map(|error| error.to_string());
+    seedlog_base::logging::audit_file::finish();
+    writer::finish(reason.as_deref());
+    // After a failure other threads may still run, and the process must not wait for them.
+    reason.map_or(ExitCode::SUCCESS, |_| std::process::exit(1))
+}
+
+/// Runs one broker, which logs `when_ready` once it serves.
+pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), CommandError> {
+    let data = options.data.clone();
+    Ok(broker::run(vec![options], move |addresses| {
+        when_ready.iter().for_each(|it| log(Level::INFO, it));
+        print_banner(addresses[0].kafka, &data, &examples(addresses[0].kafka));
+    })?)
+}
+
+/// Quotes a path for the shell, so that a command works when it is pasted.
+pub fn quoted(path: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
+    match path.chars().all(plain) {
+        true => path.into(),
+        false => format!("'{}'", path.replace('\'', r"'\''")),
+    }
+}
+
+/// The command that runs this program.
+pub fn program() -> String {
+    std::env::current_exe().map_or("seedlog".into(), |path| quoted(&path.display().to_string()))
+}
+
+/// The lines of the banner that show first commands.
+pub fn examples(address: SocketAddr) -> String {
+    let me = program();
+    let to = match address.port() {
+        9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
+        _ => format!(" -b {address}"),
+    };
+    format!(
+        "try:\n  \
+         {me} topic create clicks --partitions 3{to}\n  \
+         echo 'user1:hello' | {me} produce clicks --key-separator :{to}\n  \
+         {me} consume clicks --until-end{to}"
+    )
+}
+
+/// Prints the startup banner. Scripts parse its first line.
+pub fn print_banner(address: SocketAddr, data: &std::path::Path, rest: &str) {
+    let dir = data.display();
+    writer::write_banner(&format!(
+        "seedlog is ready on {address}, data in {dir}\n{rest}"
+    ));
+}

@@ -1,0 +1,297 @@
+//! `seedlog topic`: lists, creates, describes and deletes topics.
+
+mod alter;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytesize::ByteSize;
+use clap::Subcommand;
+use seedlog_base::config::units::name_and_value;
+use seedlog_client::error::{check_code, ClientError};
+use seedlog_client::routing::Client;
+use seedlog_client::topics::{
+    config_source, create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref,
+    EARLIEST, LATEST,
+};
+use seedlog_core::api::*;
+use serde_json::{json, Value};
+
+use crate::error::CommandError;
+use crate::output::{ids, json_ids, or_dash, print_json, print_line, print_table, Output};
+use crate::target::Target;
+use alter::Alter;
+
+#[derive(Debug, Subcommand)]
+pub enum Topic {
+    /// List topics.
+    #[command(visible_alias = "list")]
+    Ls {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Create a topic.
+    Create {
+        /// Topic name.
+        name: String,
+        /// Number of partitions.
+        #[arg(long, short = 'p', default_value_t = 1)]
+        partitions: i32,
+        /// Number of replicas of each partition. The default is 3, or the number of brokers if that is smaller.
+        #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
+        replication_factor: Option<i16>,
+        /// Set a topic config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
+        #[arg(long = "config", short = 'c')]
+        configs: Vec<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Change a topic's configs, or add partitions.
+    Alter(Alter),
+    /// Show a topic's partitions, and the configs that are set for it.
+    Describe {
+        /// Topic name.
+        name: String,
+        /// Also show the configs that the topic inherits, and where each comes from.
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delete a topic.
+    #[command(visible_alias = "delete")]
+    Rm {
+        /// Topic name.
+        name: String,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+/// Runs a `topic` subcommand.
+pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
+    match command {
+        Topic::Ls { target } => list(target, output),
+        Topic::Create {
+            name,
+            partitions,
+            replication_factor,
+            configs,
+            target,
+        } => {
+            let client = &mut target.connect()?;
+            let parse = |text: &String| {
+                name_and_value(text).map(|(key, value)| NewConfig::new(key, &value))
+            };
+            let configs = configs.iter().map(parse).collect::<Result<_, _>>()?;
+            let made = create_topic(client, name, *partitions, *replication_factor, configs)?;
+            let json = json!({"created": name, "partitions": made});
+            output.print_line(&format!("created {name} with {made} partitions"), json)
+        }
+        Topic::Alter(options) => alter::alter(options, output),
+        Topic::Describe { name, all, target } => describe(target, name, *all, output),
+        Topic::Rm { name, target } => remove(target, name, output),
+    }
+}
+
+fn list(target: &Target, output: Output) -> Result<(), CommandError> {
+    let client = &mut target.connect()?;
+    let topics = metadata(client, None)?;
+    if output == Output::Piped {
+        let line =
+            |it: &TopicMetadata| format!("{}\t{} partitions", it.name(), it.partitions.len());
+        return topics.iter().try_for_each(|it| print_line(&line(it)));
+    }
+    let sizes = partition_sizes(client, &topics);
+    let rows = topics.iter().map(|topic| {
+        let (name, partitions) = (topic.name(), &topic.partitions);
+        let replicas = partitions.iter().map(|it| it.replicas.len()).max();
+        let each = partitions
+            .iter()
+            .map(|it| sizes.get(&(name.into(), it.index)));
+        (name, partitions.len(), replicas, each.sum::<Option<u64>>())
+    });
+    if output == Output::Json {
+        return print_json(&Value::from_iter(rows.map(|(name, partitions, replicas, bytes)| {
+            json!({"name": name, "partitions": partitions, "replication_factor": replicas, "bytes": bytes})
+        })));
+    }
+    let rows = rows.map(|(name, partitions, replicas, bytes)| {
+        [
+            name.into(),
+            partitions.to_string(),
+            or_dash(replicas),
+            or_dash(bytes.map(ByteSize)),
+        ]
+    });
+    print_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
+}
+
+/// The size of each partition's largest replica, among the brokers that respond.
+fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(String, i32), u64> {
+    let partitions = topics.iter().flat_map(|it| &it.partitions);
+    let up = partitions.flat_map(|it| {
+        it.replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+    });
+    let request = Request::DescribeLogDirs(DescribeLogDirsRequest { topics: None });
+    let mut sizes = BTreeMap::new();
+    for node in BTreeSet::from_iter(up) {
+        let Ok(Response::DescribeLogDirs(response)) = client.call_at(*node, &request) else {
+            continue;
+        };
+        for topic in response.dirs.iter().flat_map(|it| &it.topics) {
+            for it in &topic.partitions {
+                let size = sizes
+                    .entry((topic.topic.name.clone(), it.index))
+                    .or_insert(0);
+                *size = u64::try_from(it.size).unwrap_or(0).max(*size);
+            }
+        }
+    }
+    sizes
+}
+
+fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandError> {
+    let request = DeleteTopicsRequest {
+        topics: vec![topic_ref(name).into()],
+        topic_names: Vec::new(),
+        timeout_ms: 30_000,
+    };
+    match target.connect()?.call(&Request::DeleteTopics(request))? {
+        Response::DeleteTopics(response) => response.topics.iter().try_for_each(|response| {
+            check_code(
+                response.error,
+                &format!("topic {name}"),
+                response.error_message.as_deref(),
+            )?;
+            output.print_line(&format!("deleted {name}"), json!({"deleted": name}))
+        }),
+        other => Err(ClientError::unexpected(&other).into()),
+    }
+}
+
+/// What `topic describe` shows.
+struct Description {
+    topic: TopicMetadata,
+    /// Partitions without a leader are missing from both.
+    starts: BTreeMap<i32, i64>,
+    ends: BTreeMap<i32, i64>,
+}
+
+fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), CommandError> {
+    let client = &mut target.connect()?;
+    let topic = describe_topic(client, name)?;
+    // A partition without a leader is what an operator most needs to see.
+    let mut led = topic.clone();
+    led.partitions.retain(|it| it.leader.0 >= 0);
+    let (starts, ends) = (
+        offsets(client, &led, EARLIEST)?,
+        offsets(client, &led, LATEST)?,
+    );
+    let description = Description {
+        topic,
+        starts,
+        ends,
+    };
+    if output == Output::Json {
+        return print_json(&description.json(&topic_configs(client, name)?));
+    }
+    print_line(&format!("{name}  id={}", description.topic.id.to_base64()))?;
+    match output {
+        Output::Terminal => description.print_table()?,
+        _ => description.print_lines()?,
+    }
+    let mut configs = topic_configs(client, name)?;
+    configs.retain(|it| all || it.source == SOURCE_TOPIC);
+    let rows = (configs.iter()).map(|it| {
+        [
+            it.name.clone(),
+            it.value.clone().unwrap_or_default(),
+            config_source(it).into(),
+        ]
+    });
+    if output == Output::Piped {
+        return rows
+            .into_iter()
+            .try_for_each(|[name, value, source]| match &source[..] {
+                "topic" => print_line(&format!("  config {name}={value}")),
+                _ => print_line(&format!("  inherited {name}={value} source={source}")),
+            });
+    }
+    print_line("")?;
+    match configs.is_empty() {
+        true => print_line("No config is set for this topic; --all shows the inherited ones."),
+        false => print_table(["CONFIG", "VALUE", "SOURCE"], rows),
+    }
+}
+
+impl Description {
+    fn print_lines(&self) -> Result<(), CommandError> {
+        self.topic.partitions.iter().try_for_each(|it| {
+            let (index, leader, epoch) = (it.index, it.leader.0, it.leader_epoch);
+            let [start, end] =
+                [&self.starts, &self.ends].map(|marks| marks.get(&index).unwrap_or(&-1));
+            let copies = match it.replicas == [it.leader] {
+                true => String::new(),
+                false => format!(" replicas={} isr={}", ids(&it.replicas), ids(&it.isr)),
+            };
+            print_line(&format!(
+                "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"
+            ))
+        })
+    }
+
+    fn print_table(&self) -> Result<(), CommandError> {
+        let rows = self.topic.partitions.iter().map(|it| {
+            [
+                it.index.to_string(),
+                or_dash(Some(it.leader.0).filter(|it| *it >= 0)),
+                it.leader_epoch.to_string(),
+                ids(&it.replicas),
+                ids(&it.isr),
+                or_dash(self.starts.get(&it.index)),
+                or_dash(self.ends.get(&it.index)),
+            ]
+        });
+        print_line("")?;
+        print_table(
+            [
+                "PARTITION",
+                "LEADER",
+                "EPOCH",
+                "REPLICAS",
+                "ISR",
+                "START",
+                "END",
+            ],
+            rows,
+        )
+    }
+
+    fn json(&self, configs: &[DescribedConfig]) -> Value {
+        let partitions = self.topic.partitions.iter().map(|it| {
+            json!({
+                "partition": it.index,
+                "leader": Some(it.leader.0).filter(|it| *it >= 0),
+                "epoch": it.leader_epoch,
+                "replicas": json_ids(&it.replicas),
+                "isr": json_ids(&it.isr),
+                "start": self.starts.get(&it.index),
+                "end": self.ends.get(&it.index),
+            })
+        });
+        let configs = (configs.iter()).map(|it| {
+            (
+                &it.name,
+                json!({"value": it.value, "source": config_source(it)}),
+            )
+        });
+        json!({
+            "name": self.topic.name(),
+            "id": self.topic.id.to_base64(),
+            "partitions": Value::from_iter(partitions),
+            "configs": Value::from_iter(configs),
+        })
+    }
+}

@@ -1,0 +1,265 @@
+//! The client's errors, and the retry loop for those that are temporary.
+
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use seedlog_base::random::RandomError;
+use seedlog_core::api::Response;
+use seedlog_core::error_code::ErrorCode;
+
+/// How long a temporary error is retried, such as one during a leader election.
+const RETRY_WINDOW: Duration = Duration::from_secs(15);
+/// How long an unknown topic is retried. A topic that was just created may not have reached every broker.
+const UNKNOWN_TOPIC_WINDOW: Duration = Duration::from_secs(2);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// A request has failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{kind}")]
+pub struct ClientError {
+    /// What went wrong.
+    #[source]
+    pub kind: ClientErrorKind,
+    /// How long retrying may help. It is zero for a permanent error.
+    pub retry_for: Duration,
+}
+
+/// The cause of a [`ClientError`].
+#[derive(Debug, thiserror::Error)]
+pub enum ClientErrorKind {
+    #[error("{address}: {source}")]
+    Unreachable {
+        address: String,
+        source: ConnectionError,
+    },
+    #[error(transparent)]
+    Login(LoginError),
+    #[error(transparent)]
+    Random(RandomError),
+    #[error("no broker is known")]
+    NoBroker,
+    #[error("{subject}{} [{}]", detail(*code, message.as_deref()), code.name())]
+    Broker {
+        code: ErrorCode,
+        subject: String,
+        message: Option<String>,
+    },
+    #[error(
+        "{address}: the server supports no version of {api} that this build knows; it may be too old, or this may \
+         be a controller port"
+    )]
+    Unsupported { address: String, api: String },
+    #[error("unexpected response from the broker: {0:?}")]
+    UnexpectedResponse(Box<Response>),
+    #[error("{0}")]
+    Malformed(String),
+    #[error(
+        "no controller is available; a majority of the voters must be able to reach each other"
+    )]
+    NoController,
+    #[error("topic {topic}: the broker returned no metadata")]
+    NoMetadata { topic: String },
+    #[error("topic {topic} was deleted and recreated")]
+    TopicRecreated { topic: String },
+    #[error("{topic}/{index}: no such partition")]
+    NoSuchPartition { topic: String, index: i32 },
+    #[error("{topic}: no such topic or partition")]
+    NothingSelected { topic: String },
+}
+
+/// The broker has refused a login, or has not proved that it knows the user.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{address}: cannot log in as {user}: {reason} [{}]", code.name())]
+pub struct LoginError {
+    pub address: String,
+    pub user: String,
+    pub code: ErrorCode,
+    pub reason: String,
+}
+
+impl From<&LoginError> for ClientError {
+    fn from(error: &LoginError) -> ClientError {
+        ClientErrorKind::Login(error.clone()).into()
+    }
+}
+
+/// The reason why a broker cannot be reached.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectionError {
+    #[error(transparent)]
+    Resolve(io::Error),
+    #[error("the host name has no address")]
+    NoAddress,
+    #[error(transparent)]
+    Socket(io::Error),
+    #[error(
+        "no response within {} s; the server may still be starting, or may not be a Kafka broker",
+        .0.as_secs()
+    )]
+    Timeout(Duration),
+    #[error("the server does not speak the Kafka protocol: {0}")]
+    NotKafka(#[source] io::Error),
+    #[error("the broker closed the connection")]
+    Closed,
+    /// A SASL listener does this to a client that has not logged in.
+    #[error("the broker closed the connection at the first request")]
+    ClosedWithoutLogin,
+    #[error("the server expects TLS")]
+    ExpectsTls,
+    #[error("TLS failed: {0}")]
+    Tls(#[source] io::Error),
+    #[error("the connection broke: {0}")]
+    Broken(#[source] io::Error),
+}
+
+/// Describes the errors that brokers return without a message.
+fn meaning(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            "the topic or partition does not exist"
+        }
+        ErrorCode::InvalidTopic => "the topic name is invalid",
+        ErrorCode::LeaderNotAvailable => "a partition has no leader",
+        ErrorCode::NotLeaderOrFollower => "the broker does not lead the partition",
+        ErrorCode::NotEnoughReplicas => "too few replicas are in sync",
+        ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
+            "no coordinator is available"
+        }
+        ErrorCode::CoordinatorLoadInProgress => "the coordinator is still loading",
+        ErrorCode::RequestTimedOut => "the request timed out",
+        ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => {
+            "the transaction has timed out, or another producer has taken its id"
+        }
+        ErrorCode::InvalidTransactionTimeout => {
+            "the timeout exceeds the broker's transaction.max.timeout.ms"
+        }
+        ErrorCode::TransactionalIdNotFound => "no coordinator knows this id",
+        ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
+        ErrorCode::TopicAuthorizationFailed
+        | ErrorCode::GroupAuthorizationFailed
+        | ErrorCode::ClusterAuthorizationFailed
+        | ErrorCode::TransactionalIdAuthorizationFailed => "not authorized",
+        _ => return None,
+    })
+}
+
+fn detail(code: ErrorCode, message: Option<&str>) -> String {
+    let text = message.or(meaning(code)).filter(|it| !it.is_empty());
+    text.map_or(String::new(), |it| format!(": {it}"))
+}
+
+fn retry_window(code: ErrorCode) -> Duration {
+    match code {
+        ErrorCode::LeaderNotAvailable
+        | ErrorCode::NotLeaderOrFollower
+        | ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::NotCoordinator
+        | ErrorCode::NotEnoughReplicas
+        | ErrorCode::OffsetNotAvailable
+        | ErrorCode::RequestTimedOut
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::ConcurrentTransactions
+        // This also stands for codes that this build does not know.
+        | ErrorCode::UnknownServerError => RETRY_WINDOW,
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => UNKNOWN_TOPIC_WINDOW,
+        _ => Duration::ZERO,
+    }
+}
+
+impl From<ClientErrorKind> for ClientError {
+    fn from(kind: ClientErrorKind) -> ClientError {
+        let retry_for = match kind {
+            ClientErrorKind::Broker { code, .. } => retry_window(code),
+            _ => Duration::ZERO,
+        };
+        ClientError { kind, retry_for }
+    }
+}
+
+impl ClientError {
+    /// The broker has returned an error code for `subject`, such as "topic clicks".
+    pub fn broker(code: ErrorCode, subject: &str, message: Option<&str>) -> ClientError {
+        let (subject, message) = (subject.into(), message.map(String::from));
+        ClientErrorKind::Broker {
+            code,
+            subject,
+            message,
+        }
+        .into()
+    }
+
+    /// The broker at `address` cannot be reached.
+    pub fn unreachable(address: &str, source: ConnectionError) -> ClientError {
+        ClientErrorKind::Unreachable {
+            address: address.into(),
+            source,
+        }
+        .into()
+    }
+
+    /// The response does not match its request.
+    pub fn unexpected(response: &Response) -> ClientError {
+        ClientErrorKind::UnexpectedResponse(Box::new(response.clone())).into()
+    }
+
+    /// The broker's error code, or [`ErrorCode::None`] if the error did not come from a broker.
+    pub fn code(&self) -> ErrorCode {
+        match self.kind {
+            ClientErrorKind::Broker { code, .. } => code,
+            _ => ErrorCode::None,
+        }
+    }
+
+    /// Whether no broker could be reached, or the connection was lost.
+    pub fn is_unreachable(&self) -> bool {
+        matches!(
+            self.kind,
+            ClientErrorKind::Unreachable { .. } | ClientErrorKind::NoBroker
+        )
+    }
+
+    /// Marks the error as temporary.
+    pub fn retriable(self) -> ClientError {
+        ClientError {
+            retry_for: RETRY_WINDOW,
+            ..self
+        }
+    }
+
+    /// Marks a lost connection as temporary, for callers that can wait for a restart or for another leader.
+    pub fn retriable_if_unreachable(self) -> ClientError {
+        match self.is_unreachable() {
+            true => self.retriable(),
+            false => self,
+        }
+    }
+}
+
+/// Repeats `attempt` while it fails with a temporary error. The retry window starts at the first error.
+pub fn with_retries<T>(
+    mut attempt: impl FnMut() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let mut first_failure = None;
+    loop {
+        match attempt() {
+            Err(error)
+                if first_failure.get_or_insert_with(Instant::now).elapsed() < error.retry_for =>
+            {
+                thread::sleep(RETRY_BACKOFF)
+            }
+            other => return other,
+        }
+    }
+}
+
+/// Turns an error code of a response into a result. `subject` says what was requested.
+pub fn check_code(
+    code: ErrorCode,
+    subject: &str,
+    message: Option<&str>,
+) -> Result<(), ClientError> {
+    match code {
+        ErrorCode::None => Ok(()),
+        code => Err(ClientError::broker(code, subject, message)),
+    }
+}

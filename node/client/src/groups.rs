@@ -1,0 +1,325 @@
+//! The requests about consumer groups: list, describe, fetch and commit offsets, and look up end offsets for the lag.
+//!
+//! Groups of the classic and the consumer protocol are returned in one common form.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::embedded;
+
+use crate::error::{check_code, with_retries, ClientError};
+use crate::routing::Client;
+use crate::topics::{check_topic_id, describe_topic, offsets, topic_ref, LATEST};
+
+/// From this many records on, the log and `cluster health` mention the lag of a group.
+pub const LARGE_LAG: i64 = 10_000;
+
+/// An offset for each of some partitions, by topic and index.
+pub type Offsets = BTreeMap<(String, i32), i64>;
+
+/// A group of either protocol.
+#[derive(Debug)]
+pub struct Described {
+    /// The group id.
+    pub id: String,
+    /// `classic` or `consumer`.
+    pub protocol: &'static str,
+    /// Such as Stable.
+    pub state: String,
+    /// The members.
+    pub members: Vec<Participant>,
+}
+
+/// A member of a group.
+#[derive(Debug)]
+pub struct Participant {
+    /// The member id.
+    pub id: String,
+    /// The client id.
+    pub client: String,
+    /// The client's host.
+    pub host: String,
+    /// The assigned partitions, by topic and index.
+    pub owned: Vec<(String, i32)>,
+    /// Whether the member has yet to receive its target assignment.
+    pub is_behind: bool,
+    /// Why the member holds up a rebalance, if that was requested.
+    pub why: String,
+}
+
+fn pairs(topic: String, indexes: Vec<i32>) -> impl Iterator<Item = (String, i32)> {
+    indexes.into_iter().map(move |index| (topic.clone(), index))
+}
+
+impl From<DescribedConsumerGroup> for Described {
+    fn from(group: DescribedConsumerGroup) -> Described {
+        let members = group.members.into_iter().map(|member| Participant {
+            is_behind: member.member_epoch != group.group_epoch
+                || member.assignment != member.target_assignment,
+            id: member.member_id,
+            client: member.client_id,
+            host: member.client_host,
+            owned: (member.assignment.topics.into_iter())
+                .flat_map(|it| pairs(it.topic_name, it.partitions))
+                .collect(),
+            why: member.why,
+        });
+        Described {
+            id: group.group_id,
+            protocol: "consumer",
+            state: group.state,
+            members: members.collect(),
+        }
+    }
+}
+
+impl From<DescribedGroup> for Described {
+    fn from(group: DescribedGroup) -> Described {
+        let members = group.members.into_iter().map(|member| {
+            // The assignments of Kafka Connect and other protocol types are not lists of partitions.
+            let given = embedded::read::<embedded::Assignment>(&member.assignment)
+                .filter(|_| group.protocol_type == embedded::CONSUMER);
+            Participant {
+                id: member.member_id,
+                client: member.client_id,
+                host: member.client_host,
+                owned: (given.into_iter().flat_map(|it| it.topics))
+                    .flat_map(|it| pairs(it.topic, it.partitions))
+                    .collect(),
+                is_behind: group.state != "Stable",
+                why: member.why,
+            }
+        });
+        Described {
+            members: members.collect(),
+            id: group.group_id,
+            protocol: "classic",
+            state: group.state,
+        }
+    }
+}
+
+/// The groups that one broker coordinates, in the order of their ids.
+pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, ClientError> {
+    let request = Request::ListGroups(ListGroupsRequest::default());
+    let mut groups = with_retries(|| match client.call(&request)? {
+        Response::ListGroups(it) => {
+            check_code(it.error, "list of groups", None).map(|()| it.groups)
+        }
+        other => Err(ClientError::unexpected(&other)),
+    })?;
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    Ok(groups)
+}
+
+/// Describes those of the groups that exist.
+pub fn describe(
+    client: &mut Client,
+    ids: &[String],
+    why: bool,
+) -> Result<Vec<Described>, ClientError> {
+    with_retries(|| {
+        let mut found = consumer_groups(client, ids, why)?;
+        let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
+        let groups: Vec<String> = others.cloned().collect();
+        if groups.is_empty() {
+            return Ok(found);
+        }
+        let request = DescribeGroupsRequest {
+            groups,
+            why,
+            ..DescribeGroupsRequest::default()
+        };
+        let groups = match client.call_with_reconnect(&Request::DescribeGroups(request))? {
+            Response::DescribeGroups(response) => response.groups,
+            other => return Err(ClientError::unexpected(&other)),
+        };
+        for group in groups {
+            if group.error != ErrorCode::GroupIdNotFound {
+                let what = format!("group {}", group.group_id);
+                check_code(group.error, &what, group.error_message.as_deref())?;
+                found.extend((group.state != "Dead").then(|| group.into()));
+            }
+        }
+        Ok(found)
+    })
+}
+
+fn consumer_groups(
+    client: &mut Client,
+    ids: &[String],
+    why: bool,
+) -> Result<Vec<Described>, ClientError> {
+    let request = Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+        groups: ids.to_vec(),
+        operations: false,
+        why,
+    });
+    let mut found = Vec::new();
+    if !client.is_served(&request) {
+        return Ok(found);
+    }
+    let groups = match client.call_with_reconnect(&request)? {
+        Response::ConsumerGroupDescribe(response) => response.groups,
+        other => return Err(ClientError::unexpected(&other)),
+    };
+    for group in groups {
+        if group.error != ErrorCode::GroupIdNotFound {
+            let what = format!("group {}", group.group_id);
+            check_code(group.error, &what, group.error_message.as_deref())?;
+            found.push(group.into());
+        }
+    }
+    Ok(found)
+}
+
+/// The group, if there is one.
+pub fn describe_one(
+    client: &mut Client,
+    id: &str,
+    why: bool,
+) -> Result<Option<Described>, ClientError> {
+    Ok(describe(client, &[id.to_string()], why)?.pop())
+}
+
+/// Fetches all committed offsets of these groups, by group id.
+pub fn committed(
+    client: &mut Client,
+    ids: &[String],
+) -> Result<BTreeMap<String, Offsets>, ClientError> {
+    let request = committed_request(ids);
+    with_retries(|| {
+        let groups = match client.call_with_reconnect(&request)? {
+            Response::OffsetFetch(response) => response.groups,
+            other => return Err(ClientError::unexpected(&other)),
+        };
+        let mut found = BTreeMap::new();
+        // Older versions support only one group, and do not name it.
+        for (requested, group) in ids.iter().zip(groups) {
+            let id = Some(&group.group_id).filter(|id| !id.is_empty());
+            let id = id.unwrap_or(requested);
+            found.insert(id.clone(), committed_in(&group, id)?);
+        }
+        Ok(found)
+    })
+}
+
+/// Asks for all committed offsets of these groups.
+pub fn committed_request(ids: &[String]) -> Request {
+    let queries = ids.iter().map(|id| GroupOffsetQuery {
+        group_id: id.clone(),
+        topics: None,
+        ..GroupOffsetQuery::default()
+    });
+    Request::OffsetFetch(OffsetFetchRequest {
+        groups: queries.collect(),
+        ..OffsetFetchRequest::default()
+    })
+}
+
+/// Reads one group's part of the response to [`committed_request`].
+pub fn committed_in(group: &GroupOffsets, id: &str) -> Result<Offsets, ClientError> {
+    let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
+    check_code(group.error, &what, None)?;
+    for topic in &group.topics {
+        for part in &topic.partitions {
+            check_code(part.error, &what, None)?;
+            if part.offset >= 0 {
+                offsets.insert((topic.topic.name.clone(), part.index), part.offset);
+            }
+        }
+    }
+    Ok(offsets)
+}
+
+/// Fetches all committed offsets of one group.
+pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, ClientError> {
+    let mut found = committed(client, &[id.to_string()])?;
+    Ok(found.remove(id).unwrap_or_default())
+}
+
+/// The member on whose behalf offsets are committed.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberEpoch<'a> {
+    /// The member id.
+    pub id: &'a str,
+    /// The member epoch.
+    pub epoch: i32,
+}
+
+/// Commits offsets as the given member, or from outside the group with `None`. If `of` is given, all offsets belong to
+/// that topic, and a recreated topic of the same name does not receive them.
+pub fn commit(
+    client: &mut Client,
+    group: &str,
+    member: Option<MemberEpoch>,
+    offsets: &Offsets,
+    of: Option<&TopicRef>,
+) -> Result<(), ClientError> {
+    let mut topics: BTreeMap<&str, Vec<PartitionCommit>> = BTreeMap::new();
+    for ((topic, index), offset) in offsets {
+        topics.entry(topic).or_default().push(PartitionCommit {
+            index: *index,
+            offset: *offset,
+            ..PartitionCommit::default()
+        });
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| TopicCommit {
+        topic: of.cloned().unwrap_or_else(|| topic_ref(name)),
+        partitions,
+    });
+    let request = Request::OffsetCommit(OffsetCommitRequest {
+        group_id: group.to_string(),
+        epoch: member.map_or(-1, |it| it.epoch),
+        member_id: member.map_or("", |it| it.id).into(),
+        topics: topics.collect(),
+        ..OffsetCommitRequest::default()
+    });
+    if let Some(topic) = of.filter(|_| !client.sends_ids(&request)) {
+        check_topic_id(client, topic)?;
+    }
+    with_retries(|| match client.call_with_reconnect(&request)? {
+        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|result| {
+            let topic = of.unwrap_or(&result.topic);
+            result.partitions.iter().try_for_each(|part| {
+                if part.error == ErrorCode::UnknownTopicId {
+                    check_topic_id(client, topic)?;
+                }
+                let (name, index) = (&topic.name, part.index);
+                check_code(
+                    part.error,
+                    &format!("commit of {name}/{index} in group {group}"),
+                    None,
+                )
+            })
+        }),
+        other => Err(ClientError::unexpected(&other)),
+    })
+}
+
+/// Looks up the end offsets of all partitions of these topics. A topic that was deleted meanwhile is skipped.
+pub fn ends<'a>(
+    client: &mut Client,
+    topics: impl IntoIterator<Item = &'a str>,
+) -> Result<Offsets, ClientError> {
+    let mut found = Offsets::new();
+    for name in BTreeSet::from_iter(topics) {
+        match describe_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
+            Ok(ends) => {
+                found.extend(
+                    ends.into_iter()
+                        .map(|(index, end)| ((name.to_string(), index), end)),
+                );
+            }
+            Err(failure) if failure.code() == ErrorCode::UnknownTopicOrPartition => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(found)
+}
+
+/// The consumer lag. A client may commit an offset beyond the end, which counts as no lag.
+pub fn lag(committed: i64, end: i64) -> i64 {
+    end.saturating_sub(committed).max(0)
+}

@@ -1,0 +1,26 @@
+//! Internal to the `seedlog` binary: this crate offers no API.
+//!
+//! A blocking Kafka client, used by the command line.
+//!
+//! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
+//! `security.rs` says how connections encrypt and log in. `topics.rs`, `records.rs`, `groups.rs`, `transactions.rs`,
+//! `cluster.rs` and `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit
+//! codes and no advice: the command line adds those. The console has its own transport, and shares the functions that
+//! build a request or read a response, and `trouble.rs`.
+#![allow(missing_docs, reason = "the crate offers no API")]
+
+pub mod aborted;
+pub mod access;
+pub mod cluster;
+pub mod connection;
+pub mod error;
+pub mod groups;
+pub mod http;
+pub mod partitioner;
+pub mod records;
+pub mod routing;
+pub mod security;
+mod stream;
+pub mod topics;
+pub mod transactions;
+pub mod trouble;

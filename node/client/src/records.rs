@@ -1,0 +1,88 @@
+//! Builds Produce and Fetch requests, and requests producer ids.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+
+use crate::error::{check_code, with_retries, ClientError};
+use crate::routing::Client;
+use crate::topics::{topic_ref, Isolation};
+
+/// The maximum size of a decompressed batch.
+pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
+
+/// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
+pub fn append_time(header: &BatchHeader) -> Option<i64> {
+    (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
+}
+
+/// Requests a producer id and epoch.
+pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
+    init_producer(client, InitProducerIdRequest::default(), "a producer id")
+}
+
+/// Sends InitProducerId, and returns the producer id and epoch. `subject` names the request in an error.
+pub fn init_producer(
+    client: &mut Client,
+    request: InitProducerIdRequest,
+    subject: &str,
+) -> Result<(i64, i16), ClientError> {
+    let request = Request::InitProducerId(request);
+    with_retries(|| match client.call_with_reconnect(&request)? {
+        Response::InitProducerId(response) => {
+            check_code(response.error, subject, None)?;
+            Ok((response.producer_id, response.producer_epoch))
+        }
+        other => Err(ClientError::unexpected(&other)),
+    })
+}
+
+/// Builds a produce request for one batch, with acks=all.
+pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
+    Request::Produce(produce_of(topic, index, batch))
+}
+
+/// The body of [`produce_request`].
+pub fn produce_of(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
+    let partitions = vec![PartitionProduce {
+        index,
+        records: Some(batch),
+    }];
+    ProduceRequest {
+        acks: -1,
+        timeout_ms: 30_000,
+        zstd_allowed: true,
+        by_id: false,
+        topics: vec![TopicProduce {
+            topic: topic_ref(topic),
+            partitions,
+        }],
+        ..Default::default()
+    }
+}
+
+/// Builds a request that fetches each partition from its offset in `next`.
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>, isolation: Isolation) -> Request {
+    let partitions = next.iter().map(|(index, offset)| PartitionFetch {
+        follower: None,
+        index: *index,
+        current_leader_epoch: -1,
+        fetch_offset: *offset,
+        last_fetched_epoch: -1,
+        max_bytes: 4 << 20,
+    });
+    Request::Fetch(FetchRequest {
+        max_wait_ms: 500,
+        min_bytes: 1,
+        max_bytes: 16 << 20,
+        isolation: isolation as i8,
+        session_epoch: -1,
+        topics: vec![TopicFetch {
+            topic,
+            partitions: partitions.collect(),
+        }],
+        ..FetchRequest::default()
+    })
+}

@@ -1,0 +1,294 @@
+//! Requests about topics: metadata, creation, offsets and configs.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::ids::{NodeId, Uuid};
+
+use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::routing::Client;
+
+/// The API key of CreateTopics, and its first version that lets the broker choose the replication factor (KIP-464).
+const CREATE_TOPICS: i16 = 19;
+const CHOOSES_REPLICAS: i16 = 4;
+
+/// The ListOffsets timestamp for the log start offset.
+pub const EARLIEST: i64 = -2;
+/// The ListOffsets timestamp for the high watermark.
+pub const LATEST: i64 = -1;
+
+/// Kafka's `isolation.level`, with its number on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// All records, also those of open and of aborted transactions.
+    ReadUncommitted = 0,
+    /// The log ends at the last stable offset, and lacks the records of aborted transactions.
+    ReadCommitted = 1,
+}
+
+/// Refers to a topic by name.
+pub fn topic_ref(name: &str) -> TopicRef {
+    TopicRef {
+        name: name.to_string(),
+        id: Uuid::ZERO,
+    }
+}
+
+/// Requests the metadata of one topic, or of all. It never creates a topic.
+pub fn metadata(
+    client: &mut Client,
+    topic: Option<&str>,
+) -> Result<Vec<TopicMetadata>, ClientError> {
+    let topics = topic.map(|name| vec![topic_ref(name).into()]);
+    let request = MetadataRequest {
+        topics,
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    match client.call_with_reconnect(&Request::Metadata(request))? {
+        Response::Metadata(response) => Ok(response.topics),
+        other => Err(ClientError::unexpected(&other)),
+    }
+}
+
+/// Requests the metadata of a topic that must exist.
+pub fn describe_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, ClientError> {
+    with_retries(|| {
+        let topic = metadata(client, Some(name))?.into_iter().next();
+        let topic = topic.ok_or_else(|| ClientErrorKind::NoMetadata { topic: name.into() })?;
+        check_code(topic.error, &format!("topic {name}"), None)?;
+        Ok(topic)
+    })
+}
+
+/// Checks that the topic has not been recreated under the same name, because its offsets would then be meaningless.
+/// This protects fetches and commits on brokers without topic ids, and explains an unknown id to the user.
+pub fn check_topic_id(client: &mut Client, topic: &TopicRef) -> Result<(), ClientError> {
+    let name = &topic.name;
+    match describe_topic(client, name)?.id == topic.id {
+        true => Ok(()),
+        false => Err(ClientErrorKind::TopicRecreated {
+            topic: name.clone(),
+        }
+        .into()),
+    }
+}
+
+/// Requests the metadata of a topic that must exist, limited to one partition if that is given.
+pub fn describe_partitions(
+    client: &mut Client,
+    name: &str,
+    partition: Option<i32>,
+) -> Result<TopicMetadata, ClientError> {
+    let mut topic = describe_topic(client, name)?;
+    if let Some(only) = partition {
+        topic.partitions.retain(|partition| partition.index == only);
+        if topic.partitions.is_empty() {
+            return Err(ClientErrorKind::NoSuchPartition {
+                topic: name.into(),
+                index: only,
+            }
+            .into());
+        }
+    }
+    Ok(topic)
+}
+
+/// Creates a topic. Returns its number of partitions.
+pub fn create_topic(
+    client: &mut Client,
+    name: &str,
+    partitions: i32,
+    replication_factor: Option<i16>,
+    configs: Vec<NewConfig>,
+) -> Result<i32, ClientError> {
+    let chooses = client.version_of(CREATE_TOPICS) >= CHOOSES_REPLICAS;
+    let topic = NewTopic {
+        name: name.to_string(),
+        partitions,
+        replication_factor: replication_factor.unwrap_or(if chooses { -1 } else { 1 }),
+        assignments: Vec::new(),
+        configs,
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        validate_only: false,
+    };
+    match client.call(&Request::CreateTopics(request))? {
+        Response::CreateTopics(response) if response.topics.len() == 1 => {
+            let topic = &response.topics[0];
+            check_code(
+                topic.error,
+                &format!("topic {name}"),
+                topic.error_message.as_deref(),
+            )?;
+            Ok(match topic.partitions {
+                // Older brokers do not return the number.
+                ..=0 => partitions,
+                made => made,
+            })
+        }
+        other => Err(ClientError::unexpected(&other)),
+    }
+}
+
+/// Looks up the offset of each partition at a timestamp, or at [`EARLIEST`] or [`LATEST`].
+pub fn offsets(
+    client: &mut Client,
+    topic: &TopicMetadata,
+    timestamp: i64,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    isolated_offsets(client, topic, timestamp, Isolation::ReadUncommitted)
+}
+
+/// [`offsets`] as a reader with this isolation level sees them.
+pub fn isolated_offsets(
+    client: &mut Client,
+    topic: &TopicMetadata,
+    timestamp: i64,
+    isolation: Isolation,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    let name = topic.name();
+    let queries = topic
+        .partitions
+        .iter()
+        .map(|partition| PartitionOffsetQuery {
+            index: partition.index,
+            current_leader_epoch: -1,
+            timestamp,
+        });
+    let request = ListOffsetsRequest {
+        topics: vec![TopicOffsetQuery::new(topic_ref(name), queries.collect())],
+        timeout_ms: 30_000,
+        isolation: isolation as i8,
+    };
+    let request = Request::ListOffsets(request);
+    with_retries(|| match client.call(&request)? {
+        Response::ListOffsets(response) => {
+            let mut offsets = BTreeMap::new();
+            for part in response
+                .topics
+                .into_iter()
+                .flat_map(|topic| topic.partitions)
+            {
+                check_code(
+                    part.error,
+                    &format!("offsets of {name}/{}", part.index),
+                    None,
+                )?;
+                offsets.insert(part.index, part.offset);
+            }
+            Ok(offsets)
+        }
+        other => Err(ClientError::unexpected(&other)),
+    })
+}
+
+/// All configs of a topic, the inherited ones too.
+pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, ClientError> {
+    let request = DescribeConfigsRequest {
+        resources: vec![ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: name.to_string(),
+            keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    };
+    let results = match client.call(&Request::DescribeConfigs(request))? {
+        Response::DescribeConfigs(response) => response.results,
+        other => return Err(ClientError::unexpected(&other)),
+    };
+    let mut configs = Vec::new();
+    for result in results {
+        let what = format!("configs of {name}");
+        check_code(result.error, &what, result.error_message.as_deref())?;
+        configs.extend(result.configs);
+    }
+    Ok(configs)
+}
+
+/// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
+pub fn alter_configs(
+    client: &mut Client,
+    topics: &[Option<&str>],
+    configs: &[ConfigChange],
+) -> Result<(), ClientError> {
+    let resources = topics.iter().map(|topic| ConfigChanges {
+        resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
+        resource_name: topic.unwrap_or_default().into(),
+        configs: configs.to_vec(),
+    });
+    alter_resources(client, resources.collect())
+}
+
+/// Changes one config of one node.
+pub fn alter_node_config(
+    client: &mut Client,
+    node: NodeId,
+    change: ConfigChange,
+) -> Result<(), ClientError> {
+    let resource = ConfigChanges {
+        resource_type: RESOURCE_BROKER,
+        resource_name: node.0.to_string(),
+        configs: vec![change],
+    };
+    alter_resources(client, vec![resource])
+}
+
+fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result<(), ClientError> {
+    let request = IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    };
+    match client.call(&Request::IncrementalAlterConfigs(request))? {
+        Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
+            let what = match it.resource_type {
+                RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
+                _ if it.resource_name.is_empty() => "all brokers",
+                _ => &format!("node {}", it.resource_name),
+            };
+            check_code(it.error, what, it.error_message.as_deref())
+        }),
+        other => Err(ClientError::unexpected(&other)),
+    }
+}
+
+/// Increases the number of partitions of a topic to `total`.
+pub fn create_partitions(
+    client: &mut Client,
+    name: &str,
+    total: i32,
+    validate_only: bool,
+) -> Result<(), ClientError> {
+    let request = CreatePartitionsRequest {
+        topics: vec![TopicGrowth {
+            name: name.to_string(),
+            total,
+            assignments: None,
+        }],
+        timeout_ms: 30_000,
+        validate_only,
+    };
+    match client.call(&Request::CreatePartitions(request))? {
+        Response::CreatePartitions(response) => (response.topics.iter()).try_for_each(|it| {
+            check_code(
+                it.error,
+                &format!("topic {name}"),
+                it.error_message.as_deref(),
+            )
+        }),
+        other => Err(ClientError::unexpected(&other)),
+    }
+}
+
+/// Where a config's value is set.
+pub fn config_source(config: &DescribedConfig) -> &'static str {
+    match config.source {
+        SOURCE_TOPIC => "topic",
+        SOURCE_CLUSTER => "cluster",
+        SOURCE_BROKER | SOURCE_STATIC => "broker",
+        SOURCE_DEFAULT => "default",
+        _ => "unknown",
+    }
+}

@@ -1,0 +1,101 @@
+//! The status of a broker. Its threads write it; the health checks, the metrics and DescribeCluster read it.
+
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use seedlog_client::cluster::DISK_FULL;
+use seedlog_core::api::Response;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, Uuid};
+use tokio::sync::watch;
+
+use crate::metrics::cluster::ClusterMetrics;
+use crate::metrics::security::SecurityMetrics;
+use crate::space::DiskSpace;
+
+/// The links to the other nodes.
+pub trait PeerLinks: Debug + Send + Sync {
+    /// Describes each node that this one cannot reach, and the reason.
+    fn unreachable(&self) -> Vec<String>;
+}
+
+/// The status of one broker.
+#[derive(Debug, Default)]
+pub struct Status {
+    pub node: NodeId,
+    pub cluster_id: Uuid,
+    /// When the broker started, since 1970.
+    pub started_at: Duration,
+    /// Whether all shards have recovered and clients are accepted.
+    pub serves: AtomicBool,
+    /// The broker is shutting down.
+    pub stops: AtomicBool,
+    /// The broker has a metrics port. Only then do its shards count.
+    pub is_scraped: bool,
+    /// The metrics of the cluster, as this node sees it.
+    pub cluster: ClusterMetrics,
+    /// The metrics of certificates, logins and ACLs.
+    pub security: Arc<SecurityMetrics>,
+    /// The size and free space of the data directory's file system.
+    pub space: DiskSpace,
+    /// The number of shards that are out of space.
+    pub full_shards: AtomicUsize,
+    /// `max.connections`, or fewer if file descriptors are short.
+    pub sockets: AtomicUsize,
+    /// While the node has lost its controller: who is missing.
+    pub outage: watch::Sender<Option<String>>,
+    /// The peer links, if the node has a peer port.
+    pub peers: OnceLock<Arc<dyn PeerLinks>>,
+    /// The cluster's feature level is too low for one broker to pass a client's request to another.
+    pub cannot_proxy: AtomicBool,
+}
+
+impl Status {
+    /// Whether a shard cannot write its segments for lack of space, or will not be able to. Some file systems report a
+    /// size of 0.
+    pub fn is_disk_full(&self) -> bool {
+        let is_used_up = self
+            .space
+            .read()
+            .is_some_and(|it| it.total > 0 && it.usable == 0);
+        is_used_up || self.full_shards.load(Relaxed) > 0
+    }
+
+    /// Describes what a node that is not ready yet is waiting for.
+    pub fn describe_wait(&self) -> String {
+        let Some(peers) = self.peers.get() else {
+            return "the broker is recovering or resharding".into();
+        };
+        let me = self.node.0;
+        match peers.unreachable().join(", ").as_str() {
+            "" => format!(
+                "broker {me} can reach all known nodes, and is recovering or waiting to be \
+                 registered. Registration needs a majority of the voters, not counting those with \
+                 empty data directories, and they must be able to reach this broker: see their logs"
+            ),
+            others => format!(
+                "broker {me} waits for {others}: a new cluster needs all voters, and an existing one \
+                 needs a majority"
+            ),
+        }
+    }
+
+    /// Adds to a response what only the driver knows.
+    ///
+    /// A successful DescribeCluster gets this node's problems as its error message, one on each line. Kafka's clients
+    /// ignore a message without an error code, and a broker answers this request without the controller.
+    pub fn fill_in(&self, response: &mut Response) {
+        match response {
+            Response::DescribeCluster(it) if it.error == ErrorCode::None => {
+                let outage = self.outage.borrow().clone();
+                let problems = outage
+                    .into_iter()
+                    .chain(self.is_disk_full().then(|| DISK_FULL.into()));
+                it.error_message = problems.reduce(|first, rest| first + "\n" + &rest);
+            }
+            other => self.space.fill_in(other),
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Makes Kafka requests with the rights of one HTTP client, and retries them while leaders and coordinators move.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedlog_client::topics::{topic_ref, Isolation};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_core::principal::Identity;
+use tokio::time::{sleep, Instant};
+
+use super::brokers::{metadata_request, Brokers};
+use super::error::{check, ApiError};
+
+/// How long a temporary error is retried.
+const RETRY_WINDOW: Duration = Duration::from_secs(10);
+pub const BACKOFF: Duration = Duration::from_millis(50);
+
+/// Unwraps a response of the API `$api`.
+macro_rules! response {
+    ($api:ident, $response:expr) => {
+        match $response {
+            seedlog_core::api::Response::$api(it) => it,
+            _ => {
+                return Err($crate::error::ApiError::new(
+                    500,
+                    "a broker has responded for another API",
+                ))
+            }
+        }
+    };
+}
+pub(super) use response;
+
+/// Repeats `attempt` while it fails with a temporary error.
+pub async fn with_retries<T>(
+    mut attempt: impl AsyncFnMut() -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    let until = Instant::now() + RETRY_WINDOW;
+    loop {
+        match attempt().await {
+            Err(error) if error.code == ApiError::RETRIABLE && Instant::now() < until => {
+                sleep(BACKOFF).await
+            }
+            other => return other,
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct Client {
+    pub brokers: Rc<Brokers>,
+    pub identity: Identity,
+}
+
+impl Client {
+    /// Sends a request to a broker, once.
+    pub async fn call_at(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
+        let response = self.brokers.call(node, &self.identity, request).await;
+        response.map_err(|_| {
+            ApiError::unavailable(format!("broker {} is busy or does not respond", node.0))
+        })
+    }
+
+    /// Sends a request that may be repeated to this broker.
+    pub async fn call(&self, request: Request) -> Result<Response, ApiError> {
+        with_retries(async || {
+            self.call_at(self.brokers.handle().status.node, request.clone())
+                .await
+        })
+        .await
+    }
+
+    /// Describes a topic. With `creates`, the broker's `auto.create.topics.enable` and the ACLs decide as for any client.
+    pub async fn topic(&self, name: &str, creates: bool) -> Result<TopicMetadata, ApiError> {
+        with_retries(async || {
+            let topics = response!(
+                Metadata,
+                self.call(metadata_request(Some(name), creates)).await?
+            )
+            .topics;
+            let topic = topics.into_iter().next().unwrap_or_default();
+            check(topic.error, &format!("topic {name}")).map(|()| topic)
+        })
+        .await
+    }
+
+    /// Describes a partition that must exist.
+    pub async fn partition(&self, topic: &str, index: i32) -> Result<PartitionMetadata, ApiError> {
+        let mut all = self.topic(topic, false).await?.partitions.into_iter();
+        all.find(|it| it.index == index)
+            .ok_or_else(|| ApiError::no_partition(topic, index))
+    }
+
+    /// Looks up the offset of each partition at a timestamp, as a read_committed consumer sees it. After the last
+    /// record, that is -1.
+    async fn list_offsets(
+        &self,
+        topic: &str,
+        indexes: &[i32],
+        timestamp: i64,
+    ) -> Result<BTreeMap<i32, i64>, ApiError> {
+        let subject = format!("offsets of {topic}");
+        let leaders = self.brokers.leaders(topic).await;
+        let leaders = leaders.map_err(|it| ApiError::kafka(it, &subject, None))?;
+        let (mut shares, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        for &index in indexes {
+            shares
+                .entry(leaders.of(index))
+                .or_default()
+                .push(PartitionOffsetQuery {
+                    index,
+                    current_leader_epoch: -1,
+                    timestamp,
+                });
+        }
+        for share in shares.into_values() {
+            let index = share[0].index;
+            let request = Request::ListOffsets(ListOffsetsRequest {
+                topics: vec![TopicOffsetQuery::new(topic_ref(topic), share)],
+                timeout_ms: 5_000,
+                isolation: Isolation::ReadCommitted as i8,
+            });
+            let told = self
+                .brokers
+                .call_leader(topic, index, &self.identity, request)
+                .await;
+            let told = response!(
+                ListOffsets,
+                told.map_err(|it| ApiError::kafka(it, &subject, None))?
+            );
+            for it in told.topics.into_iter().flat_map(|it| it.partitions) {
+                check(it.error, &subject)?;
+                found.insert(it.index, it.offset);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Where a reader of each partition starts for `EARLIEST`, `LATEST` or a timestamp.
+    pub async fn offsets(
+        &self,
+        topic: &str,
+        indexes: &[i32],
+        timestamp: i64,
+    ) -> Result<BTreeMap<i32, i64>, ApiError> {
+        with_retries(async || {
+            // The ends come first, so that no record falls between the two lookups.
+            let mut offsets = match timestamp {
+                0.. => {
+                    self.list_offsets(topic, indexes, seedlog_client::topics::LATEST)
+                        .await?
+                }
+                _ => BTreeMap::new(),
+            };
+            let found = self.list_offsets(topic, indexes, timestamp).await?;
+            offsets.extend(found.into_iter().filter(|it| it.1 >= 0));
+            Ok(offsets)
+        })
+        .await
+    }
+
+    /// The broker that coordinates a group.
+    pub async fn coordinator(&self, group: &str) -> Result<NodeId, ApiError> {
+        let request = Request::FindCoordinator(FindCoordinatorRequest {
+            keys: vec![group.into()],
+            ..FindCoordinatorRequest::default()
+        });
+        let mut found = response!(FindCoordinator, self.call(request).await?).coordinators;
+        let found = found.pop().unwrap_or_default();
+        check(found.error, &format!("group {group}")).map(|()| found.node)
+    }
+
+    /// Sends a request that may be repeated to a group's coordinator, wherever that is.
+    pub async fn call_coordinator(
+        &self,
+        group: &str,
+        request: Request,
+    ) -> Result<Response, ApiError> {
+        with_retries(async || {
+            let response = self
+                .call_at(self.coordinator(group).await?, request.clone())
+                .await?;
+            let mut moved = ErrorCode::None;
+            response.for_each_error(|it| {
+                use ErrorCode::*;
+                if matches!(
+                    it,
+                    NotCoordinator
+                        | CoordinatorNotAvailable
+                        | CoordinatorLoadInProgress
+                        | RequestTimedOut
+                ) {
+                    moved = it;
+                }
+            });
+            check(moved, &format!("group {group}")).map(|()| response)
+        })
+        .await
+    }
+}

@@ -1,0 +1,209 @@
+//! The list of groups, and one group with its members, its lag and what holds up its rebalance.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_client::cluster::{Partitions, TopicPartition};
+use seedlog_client::groups::{committed_in, committed_request, lag, Described, Offsets};
+use seedlog_client::topics::{Isolation, LATEST};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_core::image::OFFSETS_TOPIC;
+use serde_json::{json, Value};
+
+use super::survey::{ask, matches, offset_json, Survey, DESCRIBED_MAX};
+use crate::client::response;
+use crate::error::{check, ApiError};
+
+type Ends = BTreeMap<TopicPartition, i64>;
+
+struct Group {
+    described: Described,
+    coordinator: NodeId,
+    /// `None` if the coordinator has not told them.
+    committed: Option<Offsets>,
+}
+
+impl Group {
+    /// The partitions that have a committed offset or an owner.
+    fn partitions(&self) -> BTreeSet<&(String, i32)> {
+        let owned = self.described.members.iter().flat_map(|it| &it.owned);
+        self.committed
+            .iter()
+            .flat_map(|it| it.keys())
+            .chain(owned)
+            .collect()
+    }
+
+    /// The lag of all partitions with a committed offset, if there are any and all their ends are known.
+    fn lag(&self, ends: &Ends) -> Option<i64> {
+        let committed = self.committed.as_ref().filter(|it| !it.is_empty())?;
+        committed
+            .iter()
+            .try_fold(0i64, |sum, ((topic, index), offset)| {
+                let end = ends.get(&TopicPartition::new(topic, *index))?;
+                Some(sum.saturating_add(lag(*offset, *end)))
+            })
+    }
+
+    fn summary(&self, ends: &Ends) -> Value {
+        json!({
+            "id": self.described.id,
+            "protocol": self.described.protocol,
+            "state": self.described.state,
+            "coordinator": self.coordinator.0,
+            "member_count": self.described.members.len(),
+            "topics": BTreeSet::from_iter(self.partitions().iter().map(|it| &it.0)),
+            "lag": self.lag(ends),
+        })
+    }
+}
+
+/// Describes those of a coordinator's groups that exist. A group that fails is noted.
+async fn describe(
+    survey: &Survey<'_>,
+    node: NodeId,
+    ids: Vec<String>,
+    why: bool,
+) -> Result<Vec<Group>, ApiError> {
+    let succeeds = |error, id: &str| {
+        survey
+            .note("groups", check(error, &format!("group {id}")))
+            .is_some()
+    };
+    let request = ConsumerGroupDescribeRequest {
+        groups: ids,
+        operations: false,
+        why,
+    };
+    let (mut found, mut classic) = (Vec::<Described>::new(), Vec::new());
+    for it in ask!(survey, node, ConsumerGroupDescribe, request).groups {
+        if it.error == ErrorCode::GroupIdNotFound {
+            classic.push(it.group_id);
+        } else if succeeds(it.error, &it.group_id) {
+            found.push(it.into());
+        }
+    }
+    if !classic.is_empty() {
+        let request = DescribeGroupsRequest {
+            groups: classic,
+            why,
+            ..Default::default()
+        };
+        for it in ask!(survey, node, DescribeGroups, request).groups {
+            if it.error != ErrorCode::GroupIdNotFound
+                && succeeds(it.error, &it.group_id)
+                && it.state != "Dead"
+            {
+                found.push(it.into());
+            }
+        }
+    }
+    if found.is_empty() {
+        return Ok(Vec::new());
+    }
+    let ids = Vec::from_iter(found.iter().map(|it| it.id.clone()));
+    let fetched = response!(
+        OffsetFetch,
+        survey.ask(node, committed_request(&ids)).await?
+    )
+    .groups;
+    let fetched = BTreeMap::from_iter(fetched.iter().map(|it| (&it.group_id, it)));
+    let groups = found.into_iter().map(|described| {
+        let committed = fetched
+            .get(&described.id)
+            .map(|it| committed_in(it, &described.id));
+        Group {
+            committed: committed.and_then(|it| survey.note("offsets", it.map_err(ApiError::from))),
+            coordinator: node,
+            described,
+        }
+    });
+    Ok(groups.collect())
+}
+
+/// The end offsets of the groups' partitions. Call it after [`describe`], so that no commit appears past the end.
+async fn ends(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Ends {
+    let used = BTreeSet::from_iter(groups.iter().flat_map(Group::partitions));
+    all.retain(|key, _| used.contains(&(key.topic.clone(), key.index)));
+    survey
+        .offsets(&all, LATEST, Isolation::ReadUncommitted)
+        .await
+}
+
+pub async fn list(survey: &Survey<'_>, filter: &str) -> Result<Value, ApiError> {
+    let of_broker = async |node| {
+        let response = ask!(survey, node, ListGroups, ListGroupsRequest::default());
+        check(response.error, "list of groups")?;
+        Ok(response
+            .groups
+            .into_iter()
+            .map(move |it| (it.group_id, node)))
+    };
+    let each = survey.live_brokers().await?.into_iter().map(of_broker);
+    let listed = survey.gather("groups", each).await.into_iter().flatten();
+    let listed = BTreeMap::from_iter(listed.filter(|it| matches(&it.0, filter)));
+    let left_out = listed.len().saturating_sub(DESCRIBED_MAX);
+    let mut by_coordinator = BTreeMap::<_, Vec<_>>::new();
+    for (id, node) in listed.into_iter().take(DESCRIBED_MAX) {
+        by_coordinator.entry(node).or_default().push(id);
+    }
+    let each = by_coordinator
+        .into_iter()
+        .map(|(node, ids)| describe(survey, node, ids, false));
+    let groups = Vec::from_iter(survey.gather("groups", each).await.into_iter().flatten());
+    let all = survey.partitions(None).await?;
+    let mut offline = all.iter().filter(|it| it.1.leader == NodeId::NONE);
+    if let Some((key, _)) = offline.find(|it| it.0.topic == OFFSETS_TOPIC) {
+        survey.note::<()>(
+            "groups",
+            Err(ApiError::unavailable(format!("{key} has no leader"))),
+        );
+    }
+    let ends = ends(survey, &groups, all).await;
+    let groups = Value::from_iter(groups.iter().map(|it| it.summary(&ends)));
+    Ok(json!({"groups": groups, "left_out": left_out}))
+}
+
+pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
+    // The lookup of a coordinator would create its topic. Without that topic, any broker says whether the id is denied.
+    let offsets_topic = survey.client.brokers.leaders(OFFSETS_TOPIC).await;
+    let has_groups = !matches!(offsets_topic, Err(ErrorCode::UnknownTopicOrPartition));
+    let coordinator = match has_groups {
+        true => survey.client.coordinator(id).await?,
+        false => survey.node(),
+    };
+    let groups = describe(survey, coordinator, vec![id.into()], true).await?;
+    let Some(group) = groups.first() else {
+        let error = survey.error_of("groups");
+        let error = error.filter(|it| has_groups || it.code == ApiError::FORBIDDEN);
+        return Err(
+            error.unwrap_or_else(|| ApiError::new(404, format!("group {id} does not exist")))
+        );
+    };
+    let ends = ends(survey, &groups, survey.partitions(None).await?).await;
+    let members = &group.described.members;
+    let owners = members.iter().enumerate();
+    let owners = BTreeMap::from_iter(
+        owners.flat_map(|(nth, it)| it.owned.iter().map(move |key| (key, nth))),
+    );
+    let partitions = group.partitions().into_iter().map(|key| {
+        let committed = group.committed.as_ref().and_then(|it| it.get(key));
+        let end = ends.get(&TopicPartition::new(&key.0, key.1));
+        json!({
+            "topic": key.0,
+            "index": key.1,
+            "committed": offset_json(committed),
+            "end": offset_json(end),
+            "lag": committed.zip(end).map(|(committed, end)| lag(*committed, *end)),
+            "owner": owners.get(key),
+        })
+    });
+    let members = members.iter().map(|it| {
+        json!({"id": it.id, "client": it.client, "host": it.host, "is_behind": it.is_behind, "why": it.why})
+    });
+    let mut object = group.summary(&ends);
+    object["members"] = members.collect();
+    object["partitions"] = partitions.collect();
+    Ok(object)
+}

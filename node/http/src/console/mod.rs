@@ -1,0 +1,69 @@
+//! The web console: the files in `assets/`, and the routes under `/ui/api/` that give them their data.
+//!
+//! Each route makes Kafka requests with the viewer's rights (`survey.rs`). Only the console's own pages use these
+//! routes, so their JSON may change in any release. Offsets are strings, because JavaScript rounds above 2^53.
+
+mod access;
+mod assets;
+mod cluster;
+mod groups;
+mod map;
+mod partition;
+mod survey;
+mod topics;
+mod transactions;
+
+use tokio::sync::Semaphore;
+
+use super::call::Call;
+use super::error::ApiError;
+use super::reply::Reply;
+use survey::Survey;
+
+pub use assets::asset;
+
+/// The most routes that hold the state of all partitions or groups at the same time. That is outside the pool.
+const SURVEYS_MAX: usize = 8;
+
+pub struct Console {
+    surveys: Semaphore,
+}
+
+impl Default for Console {
+    fn default() -> Console {
+        Console {
+            surveys: Semaphore::new(SURVEYS_MAX),
+        }
+    }
+}
+
+impl Console {
+    /// Serves the path below `/ui/api/`.
+    pub async fn route(&self, call: &Call, path: &[&str]) -> Result<Reply, ApiError> {
+        // The list of brokers is small, and must not wait behind the others.
+        let _turn = match path {
+            ["cluster"] => None,
+            _ => self.surveys.acquire().await.ok(),
+        };
+        let survey = &Survey::new(&call.client);
+        let text = |name| {
+            call.parameter::<String>(name, "text")
+                .map(Option::unwrap_or_default)
+        };
+        let number = |name| call.number(name).map(Option::unwrap_or_default);
+        let mut body = match *path {
+            ["cluster"] => cluster::brokers(survey).await?,
+            ["map"] => map::page(survey, &text("filter")?, number("page")? as usize).await?,
+            ["topics"] => topics::list(survey).await?,
+            ["topic"] => topics::one(survey, &text("name")?).await?,
+            ["partition"] => partition::why(survey, &text("topic")?, number("index")?).await?,
+            ["groups"] => groups::list(survey, &text("filter")?).await?,
+            ["group"] => groups::one(survey, &text("id")?).await?,
+            ["transactions"] => transactions::open(survey, &text("filter")?).await?,
+            ["access"] => access::all(survey).await,
+            _ => return Err(ApiError::new(404, "the console has no such route")),
+        };
+        body["missing"] = survey.missing();
+        call.json(&body)
+    }
+}

@@ -1,0 +1,110 @@
+//! The list of topics, and one topic with its partitions and configs. The browser derives rates from the end offsets.
+
+use std::collections::BTreeMap;
+
+use seedlog_client::cluster::{Disk, TopicPartition};
+use seedlog_client::topics::Isolation::{ReadCommitted, ReadUncommitted};
+use seedlog_client::topics::{config_source, topic_ref, EARLIEST, LATEST};
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use serde_json::{json, Value};
+
+use super::map::{partition_json, troubles};
+use super::survey::{ask, offset_json, Survey};
+use crate::error::{check, ApiError};
+
+/// The size of a partition's largest replica.
+fn size(disks: &BTreeMap<NodeId, Disk>, key: &TopicPartition) -> Option<u64> {
+    disks
+        .values()
+        .filter_map(|it| it.sizes.get(key))
+        .max()
+        .copied()
+}
+
+pub async fn list(survey: &Survey<'_>) -> Result<Value, ApiError> {
+    let all = survey.partitions(None).await?;
+    let (starts, ends, disks) = tokio::join!(
+        survey.offsets(&all, EARLIEST, ReadUncommitted),
+        survey.offsets(&all, LATEST, ReadUncommitted),
+        survey.disks(None),
+    );
+    let all = Vec::from_iter(&all);
+    let topics = all
+        .chunk_by(|a, b| a.0.topic == b.0.topic)
+        .map(|partitions| {
+            // A sum that lacked a partition would show as a wrong rate.
+            let sum = |offsets: &BTreeMap<_, i64>| {
+                let each = partitions
+                    .iter()
+                    .map(|it| offsets.get(it.0).map(|it| i128::from(*it)));
+                each.sum::<Option<i128>>().map(|it| it.to_string())
+            };
+            let count = |applies: fn(&DescribedPartition) -> bool| {
+                partitions.iter().filter(|it| applies(it.1)).count()
+            };
+            let (first, partition) = partitions[0];
+            json!({
+                "name": first.topic,
+                "is_internal": survey.is_internal(&first.topic),
+                "partitions": partitions.len(),
+                "replicas": partition.replicas.len(),
+                "offline": count(|it| it.leader == NodeId::NONE),
+                "out_of_sync": count(|it| it.isr.len() < it.replicas.len()),
+                "start": sum(&starts),
+                "end": sum(&ends),
+                "bytes": partitions.iter().map(|it| size(&disks, it.0)).sum::<Option<u64>>(),
+            })
+        });
+    Ok(json!({"topics": Value::from_iter(topics)}))
+}
+
+async fn configs(survey: &Survey<'_>, topic: &str) -> Result<Value, ApiError> {
+    let request = DescribeConfigsRequest {
+        resources: vec![ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: topic.into(),
+            keys: None,
+        }],
+        ..Default::default()
+    };
+    let result = ask!(survey, DescribeConfigs, request)
+        .results
+        .pop()
+        .unwrap_or_default();
+    check(result.error, &format!("configs of {topic}"))?;
+    let config = |it: &DescribedConfig| json!({"name": it.name, "value": it.value, "source": config_source(it)});
+    Ok(result.configs.iter().map(config).collect())
+}
+
+pub async fn one(survey: &Survey<'_>, name: &str) -> Result<Value, ApiError> {
+    let all = survey.partitions(Some(name)).await?;
+    let sizes = SizeQuery::new(topic_ref(name), all.keys().map(|it| it.index).collect());
+    // The last stable offsets come second, so that one is behind its end only if a transaction is open.
+    let ends_and_stable = async {
+        let ends = survey.offsets(&all, LATEST, ReadUncommitted).await;
+        let mut known = all.clone();
+        known.retain(|key, _| ends.contains_key(key));
+        (ends, survey.offsets(&known, LATEST, ReadCommitted).await)
+    };
+    let (starts, (ends, stable), disks, troubles, configs) = tokio::join!(
+        survey.offsets(&all, EARLIEST, ReadUncommitted),
+        ends_and_stable,
+        survey.disks(Some(vec![sizes])),
+        troubles(survey, &all),
+        configs(survey, name),
+    );
+    let partitions = all.iter().map(|(key, it)| {
+        let mut object = partition_json(it, troubles.get(key).copied());
+        object["start"] = offset_json(starts.get(key));
+        object["stable"] = offset_json(stable.get(key).min(ends.get(key)));
+        object["end"] = offset_json(ends.get(key));
+        object["bytes"] = size(&disks, key).into();
+        object
+    });
+    Ok(json!({
+        "is_internal": survey.is_internal(name),
+        "partitions": Value::from_iter(partitions),
+        "configs": survey.note("configs", configs),
+    }))
+}

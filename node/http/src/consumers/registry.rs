@@ -1,0 +1,346 @@
+//! Keeps the consumer instances, and serves their routes.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use hyper::Method;
+use percent_encoding::{utf8_percent_encode, AsciiSet, NON_ALPHANUMERIC};
+use seedlog_base::random;
+use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_core::principal::Principal;
+use serde_json::{json, Value};
+use tokio::sync::{Mutex, OwnedSemaphorePermit};
+use tokio::task::spawn_local;
+use tokio::time::{sleep, Instant};
+
+use super::bodies::{Creation, Offsets, Partitions, Topics};
+use super::instance::{positions_at, Instance};
+use super::member::Subscription;
+use super::offsets::{self, Committed};
+use crate::call::{Call, Format};
+use crate::client::{with_retries, Client};
+use crate::error::ApiError;
+use crate::json::Object;
+use crate::memory::Charge;
+use crate::reader::{Key, Positions, Reader};
+use crate::reply::{self, Reply};
+use crate::{guard, records};
+
+/// An instance without a request for this long ends.
+const IDLE_MAX: Duration = Duration::from_secs(300);
+/// The interval at which an instance checks whether a heartbeat is due.
+const TICK: Duration = Duration::from_millis(500);
+/// The memory that an instance keeps for a topic or partition that its client has named.
+const ITEM_BYTES: usize = 1 << 10;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// A principal, a group and an instance's name.
+type Address = (Principal, String, String);
+type Table = Rc<RefCell<BTreeMap<Address, Rc<Entry>>>>;
+
+struct Entry {
+    format: Format,
+    instance: Mutex<Instance>,
+    reader: Reader,
+    used_at: Cell<Instant>,
+    /// For its subscription or assignment.
+    charge: Cell<Charge>,
+    _stream: OwnedSemaphorePermit,
+}
+
+#[derive(Default)]
+pub struct Consumers(Table);
+
+/// Sends an instance's heartbeats between its requests, and ends it when it is idle or the broker stops.
+async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Client) {
+    let _unfinished = client.brokers.handle().http_work.subscribe();
+    let is_listed = || {
+        table
+            .borrow()
+            .get(&address)
+            .is_some_and(|it| Rc::ptr_eq(it, &entry))
+    };
+    while is_listed() {
+        if entry.used_at.get().elapsed() >= IDLE_MAX || client.brokers.check_running().is_err() {
+            table.borrow_mut().remove(&address);
+            break;
+        }
+        // The client's next request meets the same error.
+        let _ = entry.instance.lock().await.heartbeat(&client).await;
+        sleep(TICK).await;
+    }
+    entry.instance.lock().await.leave(&client).await;
+}
+
+async fn read_keys(call: &mut Call) -> Result<Vec<Key>, ApiError> {
+    let partitions = call.read_json::<Partitions>().await?.partitions.0;
+    Ok(partitions
+        .into_iter()
+        .map(|Object(it)| (it.topic.0, it.partition))
+        .collect())
+}
+
+impl Consumers {
+    /// Serves a path below `/consumers/GROUP`.
+    pub async fn route(&self, call: Call, group: &str, path: &[&str]) -> Result<Reply, ApiError> {
+        let ["instances", name, rest @ ..] = path else {
+            return self.create(call, group).await;
+        };
+        let address = (
+            call.client.identity.principal.clone(),
+            group.into(),
+            name.to_string(),
+        );
+        let entry = self.0.borrow().get(&address).cloned().ok_or_else(|| {
+            let why = "this broker has no such instance; it ends after 5 idle minutes, and with its broker";
+            ApiError::new(ApiError::NO_INSTANCE, why)
+        })?;
+        entry.used_at.set(Instant::now());
+        if rest == ["records"] {
+            return entry.poll(&call).await;
+        }
+        if rest.is_empty() {
+            self.0.borrow_mut().remove(&address);
+            return entry.unsubscribe(&call).await;
+        }
+        let (method, mut call) = (call.head.method.clone(), call);
+        match (method, rest) {
+            (Method::POST, ["subscription"]) => entry.subscribe(&mut call).await,
+            (Method::DELETE, _) => entry.unsubscribe(&call).await,
+            (_, ["subscription"]) => entry.subscription(&call).await,
+            (Method::POST, ["assignments"]) => entry.assign(&mut call).await,
+            (_, ["assignments"]) => entry.assignment(&call).await,
+            (Method::POST, ["offsets"]) => entry.commit(&mut call).await,
+            (_, ["offsets"]) => entry.committed(&mut call).await,
+            (_, [_, "beginning"]) => entry.seek_to(&mut call, EARLIEST).await,
+            (_, [_, "end"]) => entry.seek_to(&mut call, LATEST).await,
+            _ => entry.seek(&mut call).await,
+        }
+    }
+
+    async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
+        let body: Creation = call.read_json().await?;
+        let name = match body.name {
+            Some(name) if [".", ".."].contains(&&name.0[..]) => {
+                return Err(ApiError::invalid("a path cannot hold this name"))
+            }
+            Some(name) => name.0,
+            None => random::uuid()
+                .map_err(|it| ApiError::unavailable(it.to_string()))?
+                .to_base64(),
+        };
+        // Without this check of the group's ACLs, anybody could use up the instances.
+        with_retries(async || call.client.coordinator(group).await).await?;
+        let address = (
+            call.client.identity.principal.clone(),
+            group.to_string(),
+            name.clone(),
+        );
+        if self.0.borrow().contains_key(&address) {
+            return Err(ApiError::new(
+                ApiError::NAME_TAKEN,
+                "an instance with this name exists in the group",
+            ));
+        }
+        let auto_commit = body.auto_commit.is_none_or(|it| it.0);
+        let entry = Rc::new(Entry {
+            format: body.format.unwrap_or(Format::Binary),
+            instance: Mutex::new(Instance::new(
+                group,
+                body.reset.unwrap_or_default(),
+                auto_commit,
+            )),
+            reader: Reader::new(call.limits.clone()),
+            used_at: Cell::new(Instant::now()),
+            charge: Cell::default(),
+            _stream: call.limits.open_stream()?,
+        });
+        self.0.borrow_mut().insert(address.clone(), entry.clone());
+        spawn_local(maintain(
+            self.0.clone(),
+            address,
+            entry,
+            call.client.clone(),
+        ));
+        let [in_group, named] = [group, &name].map(|it| utf8_percent_encode(it, ESCAPED));
+        let base_uri = format!("{}/consumers/{in_group}/instances/{named}", call.base_url);
+        call.json(&json!({"instance_id": name, "base_uri": base_uri}))
+    }
+}
+
+impl Entry {
+    fn reserve(call: &Call, items: usize) -> Result<Charge, ApiError> {
+        let mut charge = Charge::default();
+        call.limits
+            .pool
+            .take(&mut charge, items * ITEM_BYTES)
+            .map(|()| charge)
+    }
+
+    async fn subscribe(&self, call: &mut Call) -> Result<Reply, ApiError> {
+        let body: Topics = call.read_json().await?;
+        let (items, subscription) = match (body.topics, body.topic_pattern) {
+            (Some(names), None) if names.0.is_empty() => return self.unsubscribe(call).await,
+            (Some(names), None) => (
+                names.0.len(),
+                Subscription::Topics(names.0.into_iter().map(|it| it.0).collect()),
+            ),
+            (None, Some(pattern)) => (1, Subscription::Pattern(pattern.0)),
+            (Some(_), Some(_)) => {
+                return Err(ApiError::new(
+                    ApiError::WRONG_STATE,
+                    "give topics or topic_pattern, not both",
+                ))
+            }
+            (None, None) => return Err(ApiError::invalid("give topics or topic_pattern")),
+        };
+        let (charge, mut instance) = (Entry::reserve(call, items)?, self.instance.lock().await);
+        instance.commit_automatically(&call.client).await?;
+        instance.subscribe(&call.client, subscription).await?;
+        self.charge.set(charge);
+        // With auto.offset.reset=latest, a record that is produced after this response must not be skipped. The next
+        // poll reports an error.
+        let _ = instance.look_up_positions(&call.client).await;
+        Ok(reply::no_content())
+    }
+
+    async fn unsubscribe(&self, call: &Call) -> Result<Reply, ApiError> {
+        let mut instance = self.instance.lock().await;
+        let committed = instance.commit_automatically(&call.client).await;
+        instance.leave(&call.client).await;
+        self.charge.take();
+        committed.map(|()| reply::no_content())
+    }
+
+    async fn subscription(&self, call: &Call) -> Result<Reply, ApiError> {
+        let instance = self.instance.lock().await;
+        let topics = match instance.subscription() {
+            Some(Subscription::Topics(names)) => names.iter().cloned().collect(),
+            Some(Subscription::Pattern(_)) => {
+                instance.assignment().into_iter().map(|it| it.0).collect()
+            }
+            None => BTreeSet::new(),
+        };
+        call.json(&json!({"topics": topics}))
+    }
+
+    async fn assign(&self, call: &mut Call) -> Result<Reply, ApiError> {
+        let keys = BTreeSet::from_iter(read_keys(call).await?);
+        for topic in BTreeSet::from_iter(keys.iter().map(|it| &it.0)) {
+            let count = call.client.topic(topic, false).await?.partitions.len() as i32;
+            if let Some((_, index)) = keys
+                .iter()
+                .find(|it| it.0 == *topic && !(0..count).contains(&it.1))
+            {
+                return Err(ApiError::no_partition(topic, *index));
+            }
+        }
+        let (charge, mut instance) = (
+            Entry::reserve(call, keys.len())?,
+            self.instance.lock().await,
+        );
+        instance.assign(&call.client, keys).await?;
+        self.charge.set(charge);
+        let _ = instance.look_up_positions(&call.client).await;
+        Ok(reply::no_content())
+    }
+
+    async fn assignment(&self, call: &Call) -> Result<Reply, ApiError> {
+        let keys = self.instance.lock().await.assignment().into_iter();
+        let partitions = keys.map(|(topic, index)| json!({"topic": topic, "partition": index}));
+        call.json(&json!({"partitions": Value::from_iter(partitions)}))
+    }
+
+    /// The client names the last offset that it has processed, and Kafka stores the next one to read.
+    async fn commit(&self, call: &mut Call) -> Result<Reply, ApiError> {
+        let body: Offsets = call.read_json().await?;
+        let mut instance = self.instance.lock().await;
+        if let Some(given) = body.offsets {
+            let mut offsets = Committed::new();
+            for Object(it) in given.0 {
+                let next = it.checked()? + 1;
+                offsets.insert((it.topic.0, it.partition), (next, it.metadata));
+            }
+            instance.commit(&call.client, offsets).await?;
+        } else {
+            instance.commit_delivered(&call.client).await?;
+        }
+        call.json(&json!([]))
+    }
+
+    async fn committed(&self, call: &mut Call) -> Result<Reply, ApiError> {
+        let (keys, group) = (
+            read_keys(call).await?,
+            self.instance.lock().await.group().to_string(),
+        );
+        let found = offsets::fetch(&call.client, &group, &keys)
+            .await?
+            .into_iter();
+        let offsets = found.map(|((topic, index), (offset, metadata))| {
+            json!({"topic": topic, "partition": index, "offset": offset, "metadata": metadata.unwrap_or_default()})
+        });
+        call.json(&json!({"offsets": Value::from_iter(offsets)}))
+    }
+
+    async fn seek(&self, call: &mut Call) -> Result<Reply, ApiError> {
+        let given = call
+            .read_json::<Offsets>()
+            .await?
+            .offsets
+            .ok_or_else(|| ApiError::invalid("offsets is missing"))?;
+        let mut positions = Positions::new();
+        for Object(it) in given.0 {
+            let offset = it.checked()?;
+            positions.insert((it.topic.0, it.partition), offset);
+        }
+        let mut instance = self.instance.lock().await;
+        instance.check_assigned(&Vec::from_iter(positions.keys().cloned()))?;
+        instance.seek(positions);
+        Ok(reply::no_content())
+    }
+
+    async fn seek_to(&self, call: &mut Call, time: i64) -> Result<Reply, ApiError> {
+        let (keys, mut instance) = (read_keys(call).await?, self.instance.lock().await);
+        instance.check_assigned(&keys)?;
+        instance.seek(positions_at(&call.client, &keys, time).await?);
+        Ok(reply::no_content())
+    }
+
+    /// It does not hold the instance while it waits, so heartbeats and other requests go on.
+    async fn poll(&self, call: &Call) -> Result<Reply, ApiError> {
+        guard::check_deliberate(&call.head)?;
+        if call.accepted_format()?.is_some_and(|it| it != self.format) {
+            return Err(ApiError::new(
+                ApiError::WRONG_FORMAT,
+                "Accept names another format than the instance has",
+            ));
+        }
+        let (client, deadline, mut page) = (
+            &call.client,
+            records::deadline(call)?,
+            records::page(call, self.format)?,
+        );
+        self.instance
+            .lock()
+            .await
+            .commit_automatically(client)
+            .await?;
+        loop {
+            let mut instance = self.instance.lock().await;
+            let after = instance.read(client, &self.reader, &mut page).await?;
+            let left = deadline.checked_duration_since(Instant::now());
+            let Some(left) = left.filter(|_| page.is_empty()) else {
+                return call
+                    .encoded(page.finish())
+                    .inspect(|_| instance.seek(after));
+            };
+            instance.seek(after);
+            let positions = instance.positions().clone();
+            drop(instance);
+            self.reader.wait(client, &positions, left).await;
+            call.session.identity().await?;
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Keeps foreign web pages out: checks `Host` and `Origin`, and answers for CORS.
+
+use std::net::IpAddr;
+
+use hyper::header::*;
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::Method;
+use seedlog_base::config::http::HttpOptions;
+use seedlog_base::config::listeners::Listener;
+
+use super::call::header;
+use super::error::ApiError;
+
+const ALLOWED_HEADERS: &str =
+    "Accept, Authorization, Content-Encoding, Content-Type, Idempotency-Key, Last-Event-ID, Seedlog-Producer, Seedlog-Sequence";
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+/// Returns the host and port that the client has named.
+///
+/// A page can make its own name resolve to this broker, and then counts as the same origin. So a listener without a
+/// password or token takes only the names that its operator has given.
+pub fn check_host<'a>(
+    listener: &Listener,
+    options: &HttpOptions,
+    head: &'a Parts,
+) -> Result<&'a str, ApiError> {
+    let text = header(&head.headers, HOST).unwrap_or_default();
+    let authority = text
+        .parse::<Authority>()
+        .ok()
+        .filter(|_| !text.contains('@'));
+    let authority =
+        authority.ok_or_else(|| ApiError::new(400, "the header Host is missing or malformed"))?;
+    let host = authority
+        .host()
+        .trim_matches(['[', ']'])
+        .to_ascii_lowercase();
+    let own = [
+        &listener.listen.host[..],
+        &listener.advertised().host,
+        "localhost",
+    ];
+    let is_known = host.parse::<IpAddr>().is_ok()
+        || own.iter().any(|it| it.eq_ignore_ascii_case(&host))
+        || options.hosts.contains(&host)
+        || (options.hosts.is_empty() && !listener.mechanisms.is_empty());
+    match is_known {
+        true => Ok(text),
+        false => Err(ApiError::new(
+            421,
+            format!("the listener's option hosts does not list {host}"),
+        )),
+    }
+}
+
+/// The request's `Origin`, if the listener lists it.
+pub fn listed_origin(options: &HttpOptions, head: &Parts) -> Option<HeaderValue> {
+    let origin = head.headers.get(ORIGIN)?;
+    let is_listed = options.origins.iter().any(|it| it == "*" || origin == it);
+    is_listed.then(|| origin.clone())
+}
+
+/// Refuses a request that a page on another origin has caused. `host` is from [`check_host`].
+pub fn check_origin(host: &str, head: &Parts) -> Result<(), ApiError> {
+    let is_own = match header(&head.headers, ORIGIN) {
+        // A load balancer may end TLS, so the scheme does not count.
+        Some(origin) => origin
+            .split_once("://")
+            .is_some_and(|it| it.1.eq_ignore_ascii_case(host)),
+        None => true,
+    };
+    let is_link = head.method == Method::GET && ["/", "/ui", "/ui/"].contains(&head.uri.path());
+    let site = header(&head.headers, "sec-fetch-site");
+    match is_own && (is_link || matches!(site, None | Some("same-origin" | "none"))) {
+        true => Ok(()),
+        false => Err(ApiError::new(
+            ApiError::FORBIDDEN,
+            "the listener's option origins does not list this page's origin",
+        )),
+    }
+}
+
+/// Refuses a GET with an effect if an image or a link on any page could have caused it. A browser tells the origin of
+/// those only to HTTPS and loopback addresses. They cannot have a JSON `Content-Type`.
+pub fn check_deliberate(head: &Parts) -> Result<(), ApiError> {
+    let is_browser = header(&head.headers, USER_AGENT).is_some_and(|it| it.starts_with("Mozilla/"));
+    let is_json = header(&head.headers, CONTENT_TYPE)
+        .is_some_and(|it| it.ends_with("json") && !it.contains(';'));
+    let tells = ["origin", "sec-fetch-site", "authorization"]
+        .iter()
+        .any(|it| head.headers.contains_key(*it));
+    match is_browser && !is_json && !tells {
+        true => Err(ApiError::new(
+            ApiError::FORBIDDEN,
+            "a browser must send this poll with Content-Type: application/json",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Adds the headers that every response has, and those of CORS for a listed origin.
+pub fn add_headers(headers: &mut HeaderMap, origin: Option<HeaderValue>, is_preflight: bool) {
+    let is_page = header(headers, CONTENT_TYPE)
+        .is_some_and(|it| it.starts_with("text/html") || it.starts_with("image/"));
+    let mut set =
+        |name: HeaderName, value| drop(headers.insert(name, HeaderValue::from_static(value)));
+    set(X_CONTENT_TYPE_OPTIONS, "nosniff");
+    set(CACHE_CONTROL, "no-store");
+    if is_page {
+        set(CONTENT_SECURITY_POLICY, POLICY);
+    }
+    let Some(origin) = origin else {
+        return;
+    };
+    set(VARY, "Origin");
+    set(ACCESS_CONTROL_EXPOSE_HEADERS, "Retry-After");
+    if is_preflight {
+        set(ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, DELETE");
+        set(ACCESS_CONTROL_ALLOW_HEADERS, ALLOWED_HEADERS);
+        set(ACCESS_CONTROL_MAX_AGE, "600");
+    }
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+}

@@ -1,0 +1,31 @@
+//! Internal to the `seedlog` binary: this crate offers no API.
+//!
+//! The broker's two HTTP servers: the metrics port (`metrics.rs`), and the HTTP API with its console.
+//!
+//! The API is a Kafka client inside the broker, on one thread. `server.rs` serves the connections, and `routes.rs` admits
+//! each request and finds its handler. Handlers make Kafka requests under the client's identity (`client.rs`), which a
+//! shard runs or passes to another broker. So the core decides every right, quota and acknowledgement.
+#![allow(missing_docs, reason = "the crate offers no API")]
+
+mod body;
+mod brokers;
+mod call;
+mod client;
+mod console;
+mod consumers;
+mod error;
+mod guard;
+mod json;
+mod login;
+mod memory;
+pub mod metrics;
+mod page;
+mod produce;
+mod reader;
+mod records;
+mod reply;
+mod routes;
+pub mod server;
+mod socket;
+mod tail;
+mod topics;

@@ -1,0 +1,210 @@
+//! Finds out who a client is. The core checks `Basic` as SASL PLAIN, and `Bearer` as OAUTHBEARER.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use base64::prelude::{Engine, BASE64_STANDARD};
+use bytes::Bytes;
+use hmac::{Hmac, KeyInit, Mac};
+use seedlog_core::contract::Origin;
+use seedlog_core::principal::{Identity, Principal};
+use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
+use seedlog_core::secret::Secret;
+use seedlog_handle::event::{Event, HttpLogin};
+use sha2::Sha256;
+use tokio::sync::{oneshot, OnceCell};
+use tokio::time::Instant;
+
+use super::brokers::Brokers;
+use super::error::ApiError;
+
+/// A check of a password takes milliseconds, so a success is remembered for this long.
+const REMEMBERED_FOR: Duration = Duration::from_secs(10);
+const REMEMBERED_MAX: usize = 10_000;
+
+/// A principal, and until when it may be believed.
+type Verdict = Result<(Principal, Instant), ApiError>;
+
+/// The recent logins. It keeps keyed hashes, and no secret.
+pub struct Logins {
+    brokers: Rc<Brokers>,
+    hash: Hmac<Sha256>,
+    recent: RefCell<BTreeMap<[u8; 32], Rc<OnceCell<Verdict>>>>,
+}
+
+/// What a client has shown, so that a long response can check it again.
+#[derive(Clone)]
+pub struct Session {
+    logins: Rc<Logins>,
+    origin: Origin,
+    sasl: Option<(Mechanism, Bytes)>,
+}
+
+fn unauthenticated(why: &str) -> ApiError {
+    ApiError::new(ApiError::UNAUTHENTICATED, why)
+}
+
+/// Turns the header `Authorization` into the message of a mechanism that the listener offers.
+fn sasl_message(
+    offered: &[Mechanism],
+    authorization: Option<&str>,
+) -> Result<(Mechanism, Bytes), ApiError> {
+    let (scheme, rest) = authorization
+        .and_then(|it| it.split_once(' '))
+        .unwrap_or_default();
+    let (mechanism, user, secret) = match &scheme.to_ascii_lowercase()[..] {
+        "basic" if offered.contains(&Mechanism::Plain) => {
+            let text = BASE64_STANDARD
+                .decode(rest.trim())
+                .ok()
+                .and_then(|it| String::from_utf8(it).ok());
+            let (user, password) = text
+                .as_ref()
+                .and_then(|it| it.split_once(':'))
+                .ok_or_else(|| unauthenticated("Basic needs USER:PASSWORD in base64"))?;
+            (
+                Mechanism::Plain,
+                user.into(),
+                Secret::new(password.as_bytes()),
+            )
+        }
+        "bearer" if offered.contains(&Mechanism::OAuthBearer) => (
+            Mechanism::OAuthBearer,
+            String::new(),
+            Secret::new(rest.trim().as_bytes()),
+        ),
+        _ => {
+            return Err(unauthenticated(&format!(
+                "this listener needs Authorization: {}",
+                schemes(offered).join(" or ")
+            )))
+        }
+    };
+    let login = ClientLogin {
+        mechanism,
+        user,
+        secret,
+        authorization_id: None,
+    };
+    // Only SCRAM uses the nonce.
+    Ok((mechanism, SaslClient::start(login, [0; 24]).1))
+}
+
+/// The schemes of `Authorization` that stand for these mechanisms.
+pub fn schemes(offered: &[Mechanism]) -> Vec<&'static str> {
+    offered
+        .iter()
+        .map(|it| {
+            if *it == Mechanism::Plain {
+                "Basic"
+            } else {
+                "Bearer"
+            }
+        })
+        .collect()
+}
+
+impl Logins {
+    pub fn new(brokers: Rc<Brokers>, key: &[u8]) -> Logins {
+        Logins {
+            brokers,
+            hash: Hmac::new_from_slice(key).expect("a key may have any length"),
+            recent: RefCell::default(),
+        }
+    }
+
+    /// Has the core admit a connection, which charges the address's `connection_creation_rate`.
+    pub async fn ask_core(&self, origin: Origin, sasl: Option<(Mechanism, Bytes)>) -> Verdict {
+        let ((verdict, received), began) = (oneshot::channel(), Instant::now());
+        self.brokers.send(Event::HttpLogin(Box::new(HttpLogin {
+            origin,
+            sasl,
+            verdict,
+        })));
+        let busy = |_| {
+            ApiError::unavailable(
+                "the broker gets too many connections or logins from this address",
+            )
+        };
+        let (principal, lifetime_ms) = received
+            .await
+            .map_err(busy)?
+            .map_err(|why| unauthenticated(&why))?;
+        let lifetime = (lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms.unsigned_abs()));
+        Ok((
+            principal,
+            began + lifetime.map_or(REMEMBERED_FOR, |it| it.min(REMEMBERED_FOR)),
+        ))
+    }
+
+    async fn check(
+        &self,
+        origin: &Origin,
+        sasl: &(Mechanism, Bytes),
+    ) -> Result<Principal, ApiError> {
+        let place = format!(
+            "{} {:?} {}\n",
+            origin.listener,
+            origin.identity.address,
+            sasl.0.name()
+        );
+        let key = self
+            .hash
+            .clone()
+            .chain_update(place)
+            .chain_update(&sasl.1)
+            .finalize()
+            .into_bytes()
+            .into();
+        let login = {
+            let (mut recent, now) = (self.recent.borrow_mut(), Instant::now());
+            if recent.len() >= REMEMBERED_MAX {
+                recent.pop_first();
+            }
+            let login = recent.entry(key).or_default();
+            if login
+                .get()
+                .is_some_and(|it| !it.as_ref().is_ok_and(|it| now < it.1))
+            {
+                *login = Rc::default();
+            }
+            login.clone()
+        };
+        // Requests with the same credentials share one check.
+        let verdict = login
+            .get_or_init(|| self.ask_core(origin.clone(), Some(sasl.clone())))
+            .await;
+        if verdict.is_err() {
+            self.recent.borrow_mut().remove(&key);
+        }
+        verdict.clone().map(|it| it.0)
+    }
+}
+
+impl Session {
+    /// A listener without mechanisms ignores `Authorization`, which may be meant for a proxy in front of it.
+    pub fn new(
+        logins: Rc<Logins>,
+        origin: Origin,
+        offered: &[Mechanism],
+        authorization: Option<&str>,
+    ) -> Result<Session, ApiError> {
+        let sasl = (!offered.is_empty()).then(|| sasl_message(offered, authorization));
+        Ok(Session {
+            logins,
+            origin,
+            sasl: sasl.transpose()?,
+        })
+    }
+
+    /// Who the client is. It fails once the password has changed or the token has expired.
+    pub async fn identity(&self) -> Result<Identity, ApiError> {
+        let mut identity = self.origin.identity.clone();
+        if let Some(sasl) = &self.sasl {
+            identity.principal = self.logins.check(&self.origin, sasl).await?;
+        }
+        Ok(identity)
+    }
+}

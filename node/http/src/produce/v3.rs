@@ -1,0 +1,427 @@
+//! `POST /v3/clusters/CLUSTER/topics/TOPIC/records` and `records:batch`.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::{Bytes, BytesMut};
+use hyper::body::Body;
+use hyper::StatusCode;
+use seedlog_core::image::QuotaKind;
+use seedlog_net::records::Record;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{json, Value};
+use tokio::sync::mpsc::Sender;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout, timeout_at, Instant};
+
+use super::producer::Producer;
+use super::request::{self, Destination, Draft, Headers, RECORDS_MAX};
+use crate::body;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::json::{self, List, Object, Scanner};
+use crate::reply::{self, Reply};
+use crate::topics::cluster_id;
+
+/// The memory of one record's result, until it is sent.
+const RESULT_BYTES: usize = 1 << 10;
+/// A stream's response waits this long for the first bytes.
+const FIRST_READ: Duration = Duration::from_millis(5);
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+#[serde(rename_all = "UPPERCASE")]
+enum Kind {
+    Json,
+    String,
+    Binary,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Data<'a> {
+    #[serde(rename = "type")]
+    kind: Kind,
+    #[serde(borrow)]
+    data: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry<'a> {
+    id: Option<String>,
+    partition_id: Option<i32>,
+    #[serde(borrow)]
+    headers: Headers<'a>,
+    key: Option<Object<Data<'a>>>,
+    value: Option<Object<Data<'a>>>,
+    timestamp: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch<'a> {
+    #[serde(borrow)]
+    entries: List<Object<Entry<'a>>, RECORDS_MAX>,
+}
+
+/// The type and size of a key or value.
+#[derive(Serialize)]
+struct Size {
+    #[serde(rename = "type")]
+    kind: Kind,
+    size: usize,
+}
+
+/// The result of a record that is acknowledged.
+#[derive(Serialize)]
+struct Success {
+    error_code: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    offset: i64,
+    timestamp: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<Size>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Size>,
+}
+
+struct Parsed {
+    draft: Draft,
+    key: Option<Size>,
+    value: Option<Size>,
+}
+
+fn field(
+    body: &Bytes,
+    data: Option<Object<Data>>,
+) -> Result<(Option<Bytes>, Option<Size>), ApiError> {
+    let Some(Object(Data {
+        kind,
+        data: Some(raw),
+    })) = data
+    else {
+        return Ok((None, None));
+    };
+    let bytes = match kind {
+        Kind::Json => json::stored(body, raw.get())?,
+        Kind::String => json::string(raw, "data of type STRING")?
+            .into_owned()
+            .into(),
+        Kind::Binary => json::base64(
+            &json::string(raw, "data of type BINARY")?,
+            "data of type BINARY",
+        )?,
+    };
+    let size = bytes.len();
+    Ok((Some(bytes), Some(Size { kind, size })))
+}
+
+fn parse(body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
+    let time = |text: String| {
+        let time = humantime::parse_rfc3339(&text)
+            .ok()
+            .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        time.ok_or_else(|| {
+            ApiError::invalid("timestamp must be a time in UTC, such as 2024-05-01T12:00:00Z")
+        })
+    };
+    let ((key, key_size), (value, value_size)) =
+        (field(body, entry.key)?, field(body, entry.value)?);
+    let record = Record {
+        offset: 0,
+        timestamp: entry
+            .timestamp
+            .map(time)
+            .transpose()?
+            .map_or_else(request::now_ms, |it| it.as_millis() as i64),
+        key,
+        value,
+        headers: request::decode_headers(entry.headers)?,
+    };
+    Ok(Parsed {
+        draft: (entry.partition_id, record),
+        key: key_size,
+        value: value_size,
+    })
+}
+
+/// One request, which may bring its records in several groups.
+struct Upload {
+    producer: Producer,
+    call: Call,
+    topic: String,
+    idempotency_key: Option<String>,
+    /// The records so far.
+    count: usize,
+    /// See [`Destination::turn`].
+    turn: u32,
+}
+
+impl Upload {
+    fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
+        call.content_format()?;
+        request::own_producer(&call, false)?;
+        request::check_quota(&call)?;
+        Ok(Upload {
+            producer: producer.clone(),
+            idempotency_key: request::idempotency_key(&call)?,
+            turn: call.client.brokers.next_turn(),
+            call,
+            topic: topic.into(),
+            count: 0,
+        })
+    }
+
+    /// Writes the valid records, and returns a result for each entry.
+    async fn write(
+        &mut self,
+        entries: Vec<Result<Parsed, ApiError>>,
+    ) -> Result<Vec<Result<Success, ApiError>>, ApiError> {
+        let (call, topic) = (&mut self.call, &self.topic[..]);
+        call.limits
+            .pool
+            .take(&mut call.charge, entries.len() * RESULT_BYTES)?;
+        request::charge(
+            call,
+            entries.iter().flatten().map(|it| &it.draft.1),
+            self.idempotency_key.as_deref(),
+        )?;
+        let numbers = self.count..;
+        self.count += entries.len();
+        if entries.iter().all(Result::is_err) {
+            return Ok(entries
+                .into_iter()
+                .filter_map(|it| it.err().map(Err))
+                .collect());
+        }
+        let named = Vec::from_iter(
+            entries
+                .iter()
+                .flatten()
+                .map(|it| (it.draft.0, Record::default())),
+        );
+        let (leaders, mut drafts) = (request::leaders(call, topic, &named).await?, Vec::new());
+        let entries = Vec::from_iter(entries.into_iter().zip(numbers).map(|(entry, nth)| {
+            let Parsed {
+                mut draft,
+                key,
+                value,
+            } = entry?;
+            if let Some(index) = draft.0.filter(|it| !leaders.has(*it)) {
+                return Err(ApiError::no_partition(topic, index));
+            }
+            request::add_idempotency_key(&mut draft.1, self.idempotency_key.as_deref(), nth);
+            let timestamp = draft.1.timestamp;
+            drafts.push(draft);
+            Ok((timestamp, key, value))
+        }));
+        let destination = Destination {
+            topic,
+            leaders: &leaders,
+            turn: self.turn,
+        };
+        let mut deliveries = request::deliver(&self.producer, call, destination, drafts, None)
+            .await
+            .into_iter();
+        let cluster_id = cluster_id(call);
+        let results = entries.into_iter().map(|entry| {
+            let (timestamp, key, value) = entry?;
+            let (partition_id, written) = deliveries.next().expect("each draft has a delivery");
+            let written = written?;
+            let time =
+                Duration::from_millis(written.append_time_ms.unwrap_or(timestamp).unsigned_abs());
+            Ok(Success {
+                error_code: 200,
+                id: None,
+                cluster_id: cluster_id.clone(),
+                topic_name: topic.into(),
+                partition_id,
+                offset: written.offset,
+                timestamp: humantime::format_rfc3339_millis(UNIX_EPOCH + time).to_string(),
+                key,
+                value,
+            })
+        });
+        Ok(results.collect())
+    }
+
+    fn respond(&mut self, bytes: Vec<u8>) -> Bytes {
+        std::mem::take(&mut self.call.charge).attach(bytes)
+    }
+
+    /// Answers each record of a stream as soon as it is acknowledged.
+    async fn stream(
+        &mut self,
+        mut first: Option<Bytes>,
+        sender: &Sender<Bytes>,
+    ) -> Result<(), ApiError> {
+        let (mut objects, mut deadline) = (Splitter::default(), Instant::now() + body::TIMEOUT);
+        loop {
+            let chunk = match first.take() {
+                Some(chunk) => Ok(Ok(Some(chunk))),
+                None => timeout_at(deadline, body::next_chunk(&mut self.call.body)).await,
+            };
+            let Some(chunk) = chunk.map_err(|_| body::too_slow())?? else {
+                return objects.finish();
+            };
+            self.call
+                .limits
+                .pool
+                .take(&mut self.call.charge, body::COPIES * chunk.len())?;
+            let entries = objects.take(&chunk)?;
+            if entries.is_empty() {
+                continue;
+            }
+            let (client, is_broken) = (&self.call.client, entries.last().is_some_and(is_malformed));
+            if let Some(pause) = client
+                .brokers
+                .pause(QuotaKind::Produce, &client.identity.principal)
+            {
+                sleep(pause).await;
+            }
+            client.brokers.check_running()?;
+            self.call.session.identity().await?;
+            let results = lines(&self.write(entries).await?);
+            if sender.send(self.respond(results)).await.is_err() || is_broken {
+                return Ok(());
+            }
+            deadline = Instant::now() + body::TIMEOUT;
+        }
+    }
+}
+
+fn is_malformed(entry: &Result<Parsed, ApiError>) -> bool {
+    entry.as_ref().is_err_and(|it| it.code == 400)
+}
+
+/// Cuts a stream of bytes into objects.
+#[derive(Default)]
+struct Splitter {
+    scanner: Scanner,
+    partial: BytesMut,
+}
+
+impl Splitter {
+    /// Parses the objects that end in this chunk. It stops after one that is not JSON, whose end is unknown.
+    fn take(&mut self, mut chunk: &[u8]) -> Result<Vec<Result<Parsed, ApiError>>, ApiError> {
+        let mut entries = Vec::new();
+        while let Some(end) = self.scanner.end_of_object(chunk) {
+            if entries.len() == RECORDS_MAX {
+                return Err(ApiError::invalid(format!(
+                    "the body has more than {RECORDS_MAX} records"
+                )));
+            }
+            self.partial.extend_from_slice(&chunk[..end]);
+            let object = std::mem::take(&mut self.partial).freeze();
+            entries.push(json::parse(&object).and_then(|it| parse(&object, it)));
+            if entries.last().is_some_and(is_malformed) {
+                return Ok(entries);
+            }
+            chunk = &chunk[end..];
+        }
+        self.partial.extend_from_slice(chunk);
+        match self.partial.len() > body::BYTES_MAX {
+            true => Err(body::too_large()),
+            false => Ok(entries),
+        }
+    }
+
+    fn finish(&self) -> Result<(), ApiError> {
+        match self.partial.trim_ascii().is_empty() {
+            true => Ok(()),
+            false => Err(ApiError::new(400, "the body ends inside an object")),
+        }
+    }
+}
+
+fn lines(results: &[Result<Success, ApiError>]) -> Vec<u8> {
+    let each = results.iter().map(|result| match result {
+        Ok(success) => format!("{}\r\n", json!(success)),
+        Err(error) => format!("{}\r\n", error.to_json()),
+    });
+    String::from_iter(each).into_bytes()
+}
+
+/// A body of a known length is one request. A chunked one is a stream, whose status is 200 whatever its records meet.
+pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Reply, ApiError> {
+    let mut upload = Upload::new(producer, call, topic)?;
+    if upload.call.body.size_hint().exact().is_none() && !upload.call.is_gzip()? {
+        let (stream, (sender, reply)) = (
+            upload.call.limits.open_stream()?,
+            reply::stream(reply::JSON),
+        );
+        // A client that expects 100 Continue gets it only if the body is read before the response begins.
+        let first = timeout(FIRST_READ, body::next_chunk(&mut upload.call.body))
+            .await
+            .unwrap_or(Ok(None))?;
+        spawn_local(async move {
+            if let Err(error) = upload.stream(first, &sender).await {
+                let _ = sender.send(lines(&[Err(error)]).into()).await;
+            }
+            drop(stream);
+        });
+        return Ok(reply);
+    }
+    let mut objects = Splitter::default();
+    let entries = objects.take(&upload.call.read_body().await?)?;
+    match entries.last() {
+        Some(last @ Err(error)) if is_malformed(last) => return Err(error.clone()),
+        Some(_) => objects.finish()?,
+        None => return Err(ApiError::new(400, "the body has no whole object")),
+    }
+    request::check_quota(&upload.call)?;
+    let results = upload.write(entries).await?;
+    request::require_success(results.iter().map(|it| it.as_ref().err()))?;
+    Ok(reply::whole(
+        StatusCode::OK,
+        reply::JSON,
+        upload.respond(lines(&results)),
+    ))
+}
+
+pub async fn produce_batch(
+    producer: &Producer,
+    call: Call,
+    topic: &str,
+) -> Result<Reply, ApiError> {
+    let mut upload = Upload::new(producer, call, topic)?;
+    let body = upload.call.read_body().await?;
+    request::check_quota(&upload.call)?;
+    let mut entries = json::parse::<Batch>(&body)?.entries.0;
+    let ids = Vec::from_iter(entries.iter_mut().filter_map(|it| it.0.id.take()));
+    if entries.is_empty() || BTreeSet::from_iter(&ids).len() < entries.len() {
+        return Err(ApiError::invalid(
+            "entries must not be empty, and each needs an id of its own",
+        ));
+    }
+    let results = upload
+        .write(entries.into_iter().map(|it| parse(&body, it.0)).collect())
+        .await?;
+    let (mut successes, mut failures) = (Vec::new(), Vec::<Value>::new());
+    for (id, result) in ids.into_iter().zip(results) {
+        match result {
+            Ok(success) => successes.push(Success {
+                id: Some(id),
+                ..success
+            }),
+            Err(error) => {
+                failures.push(json!({"id": id, "error_code": error.code, "message": error.message}))
+            }
+        }
+    }
+    let bytes = format!(
+        "{}\n",
+        json!({"successes": successes, "failures": failures})
+    )
+    .into_bytes();
+    Ok(reply::whole(
+        StatusCode::MULTI_STATUS,
+        reply::JSON,
+        upload.respond(bytes),
+    ))
+}

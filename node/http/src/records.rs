@@ -1,0 +1,89 @@
+//! The route that reads one partition without a consumer instance, and the parameters that it shares with a poll.
+
+use std::time::Duration;
+
+use seedlog_client::topics::{EARLIEST, LATEST};
+use tokio::time::Instant;
+
+use super::call::{Call, Format};
+use super::error::ApiError;
+use super::page::{self, Framing, Page};
+use super::reader::{Positions, Reader};
+use super::reply::Reply;
+
+/// The default and the limit of `timeout`, in ms.
+const TIMEOUT_MS: (i64, i64) = (1_000, 30_000);
+
+/// Until when a poll may wait for its first record.
+pub fn deadline(call: &Call) -> Result<Instant, ApiError> {
+    let millis = call
+        .number("timeout")?
+        .unwrap_or(TIMEOUT_MS.0)
+        .min(TIMEOUT_MS.1);
+    Ok(Instant::now() + Duration::from_millis(millis.unsigned_abs()))
+}
+
+/// An empty page with the limits of this poll.
+pub fn page(call: &Call, format: Format) -> Result<Page, ApiError> {
+    let max_bytes = call
+        .number("max_bytes")?
+        .map_or(page::BYTES, |it| it as usize);
+    let max_records = call
+        .number("max_records")?
+        .map_or(usize::MAX, |it| it as usize);
+    Ok(Page::new(format, Framing::Array, max_bytes, max_records))
+}
+
+pub async fn read(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    let (client, deadline, mut page) = (&call.client, deadline(call)?, page(call, call.format()?)?);
+    let (offset, timestamp) = (call.number("offset")?, call.number("timestamp")?);
+    client.partition(topic, index).await?;
+    let at = async |time| {
+        Ok::<_, ApiError>(
+            client
+                .offsets(topic, &[index], time)
+                .await?
+                .remove(&index)
+                .unwrap_or(0),
+        )
+    };
+    let offset = match (offset, timestamp) {
+        (Some(_), Some(_)) => return Err(ApiError::invalid("give offset or timestamp, not both")),
+        (Some(offset), None) => offset,
+        (None, time) => at(time.unwrap_or(EARLIEST)).await?,
+    };
+    let (reader, mut positions) = (
+        Reader::new(call.limits.clone()),
+        Positions::from([((topic.into(), index), offset)]),
+    );
+    let mut stream = None;
+    loop {
+        let before = positions.clone();
+        let obstacles = reader.read(client, &mut positions, &mut page).await?;
+        if !page.is_empty() {
+            return call.encoded(page.finish());
+        }
+        if !obstacles.out_of_range.is_empty() {
+            let (start, end) = (at(EARLIEST).await?, at(LATEST).await?);
+            return Err(ApiError::invalid(format!(
+                "offset {offset} is outside {topic}/{index}, which is at {start} to {end}"
+            )));
+        }
+        obstacles.lasting.map_or(Ok(()), Err)?;
+        // An empty answer must mean the end of the log, and not a stretch of aborted records.
+        if positions != before {
+            continue;
+        }
+        let Some(left) = deadline.checked_duration_since(Instant::now()) else {
+            return obstacles
+                .passing
+                .map_or_else(|| call.encoded(page.finish()), Err);
+        };
+        if stream.is_none() {
+            stream = Some(call.limits.open_stream()?);
+        }
+        reader.wait(client, &positions, left).await;
+        client.brokers.check_running()?;
+        call.session.identity().await?;
+    }
+}

@@ -1,0 +1,280 @@
+//! The live tail: a topic's records as server-sent events.
+//!
+//! An event's id holds the topic's id and the next offset of each partition. The broker keeps nothing else, so a client
+//! can resume at any broker.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::header::HeaderValue;
+use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_core::ids::Uuid;
+use seedlog_core::image::QuotaKind;
+use serde_json::json;
+use tokio::sync::mpsc::Sender;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, Instant};
+
+use super::call::{Call, Format, Limits};
+use super::client::Client;
+use super::error::ApiError;
+use super::login::Session;
+use super::page::{self, Framing, Page};
+use super::reader::{Key, Positions, Reader};
+use super::reply::{self, Reply};
+
+const PARTITIONS_MAX: usize = 64;
+/// A silent stream gets a comment after this time, so that proxies keep it open.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// The wait after an error that may pass.
+const RETRY: Duration = Duration::from_millis(250);
+
+struct Tail {
+    client: Client,
+    session: Session,
+    limits: Rc<Limits>,
+    reader: Reader,
+    topic: String,
+    topic_id: Uuid,
+    /// The client has named no partitions, so it also gets those that are added.
+    has_all: bool,
+    format: Format,
+    positions: Positions,
+}
+
+fn too_many() -> ApiError {
+    ApiError::invalid(format!(
+        "a tail follows at most {PARTITIONS_MAX} partitions; name some with partitions=0,1,2"
+    ))
+}
+
+fn recreated(topic: &str) -> ApiError {
+    ApiError::new(
+        ApiError::WRONG_STATE,
+        format!("the event id is not of topic {topic}, or the topic was deleted and recreated"),
+    )
+}
+
+/// Parses `TOPIC_ID:INDEX=OFFSET,INDEX=OFFSET`.
+fn parse_id(text: &str) -> Option<(&str, Vec<(i32, i64)>)> {
+    let (topic_id, rest) = text.split_once(':')?;
+    let pair = |it: &str| {
+        let (index, offset) = it.split_once('=')?;
+        Some((
+            index.parse().ok()?,
+            offset.parse().ok().filter(|it| *it >= 0)?,
+        ))
+    };
+    Some((topic_id, rest.split(',').map(pair).collect::<Option<_>>()?))
+}
+
+fn named_partitions(call: &Call) -> Result<Option<BTreeSet<i32>>, ApiError> {
+    const EXPECTED: &str = "numbers with commas between them";
+    let list = call.parameter::<String>("partitions", EXPECTED)?;
+    let indexes = list
+        .map(|it| it.split(',').map(str::parse).collect())
+        .transpose();
+    indexes.map_err(|_| ApiError::invalid(format!("partitions must be {EXPECTED}")))
+}
+
+fn start_time(call: &Call) -> Result<i64, ApiError> {
+    match call.parameter::<String>("from", "")?.as_deref() {
+        None | Some("end") => Ok(LATEST),
+        Some("start") => Ok(EARLIEST),
+        Some(time) => time.parse().ok().filter(|it| *it >= 0).ok_or_else(|| {
+            ApiError::invalid("from must be end, start, or a time in ms since 1970")
+        }),
+    }
+}
+
+pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
+    let (format, named, mut time) = (call.format()?, named_partitions(&call)?, start_time(&call)?);
+    let metadata = call.client.topic(topic, false).await?;
+    let count = metadata.partitions.len() as i32;
+    let indexes = named.clone().unwrap_or_else(|| (0..count).collect());
+    if let Some(index) = indexes.iter().find(|it| !(0..count).contains(it)) {
+        return Err(ApiError::no_partition(topic, *index));
+    }
+    if indexes.len() > PARTITIONS_MAX {
+        return Err(too_many());
+    }
+    let mut offsets = Vec::new();
+    if let Some(id) = call.header("last-event-id").filter(|it| !it.is_empty()) {
+        let (topic_id, resumed) = parse_id(id)
+            .ok_or_else(|| ApiError::invalid("Last-Event-ID is not the id of an event"))?;
+        if topic_id != metadata.id.to_base64() {
+            return Err(recreated(topic));
+        }
+        // A partition that the id lacks is newer than the id.
+        (offsets, time) = (resumed, EARLIEST);
+        offsets.retain(|it| indexes.contains(&it.0));
+    }
+    let others = Vec::from_iter(
+        indexes
+            .into_iter()
+            .filter(|index| offsets.iter().all(|it| it.0 != *index)),
+    );
+    offsets.extend(call.client.offsets(topic, &others, time).await?);
+    let stream = call.limits.open_stream()?;
+
+    let mut tail = Tail {
+        reader: Reader::new(call.limits.clone()),
+        positions: offsets
+            .into_iter()
+            .map(|(index, offset)| ((topic.into(), index), offset))
+            .collect(),
+        client: call.client,
+        session: call.session,
+        limits: call.limits,
+        topic: topic.into(),
+        topic_id: metadata.id,
+        has_all: named.is_none(),
+        format,
+    };
+    // The first read comes before the status, so that a client without the right to read gets 403.
+    let opening = format!("retry: 1000\n{}", tail.id_line());
+    let first = match tail.read().await {
+        // An EventSource gives up at any other status than 200.
+        Err(error) if error.retry_after.is_some() => None,
+        other => other?,
+    };
+    let (sender, mut reply) = reply::stream("text/event-stream");
+    reply
+        .headers_mut()
+        .insert("x-accel-buffering", HeaderValue::from_static("no"));
+    spawn_local(async move {
+        for chunk in [opening.into()].into_iter().chain(first) {
+            let _ = sender.send(chunk).await;
+        }
+        if let Err(error) = tail.run(&sender).await {
+            let _ = sender
+                .send(format!("event: failure\ndata: {}\n\n", error.to_json()).into())
+                .await;
+        }
+        drop(stream);
+    });
+    Ok(reply)
+}
+
+impl Tail {
+    /// The line that ends an event with the current positions.
+    fn id_line(&self) -> String {
+        let pairs = Vec::from_iter(
+            self.positions
+                .iter()
+                .map(|((_, index), offset)| format!("{index}={offset}")),
+        );
+        format!("id: {}:{}\n\n", self.topic_id.to_base64(), pairs.join(","))
+    }
+
+    /// Moves a position that has left its log to the nearer end. Returns the event that tells the client.
+    async fn skip_gap(&mut self, key: Key) -> Result<String, ApiError> {
+        let at = async |time| {
+            Ok::<_, ApiError>(
+                self.client
+                    .offsets(&key.0, &[key.1], time)
+                    .await?
+                    .remove(&key.1),
+            )
+        };
+        let (from, start, end) = (self.positions[&key], at(EARLIEST).await?, at(LATEST).await?);
+        let to = from.min(end.unwrap_or(from)).max(start.unwrap_or(0));
+        let gap = json!({"topic": key.0, "partition": key.1, "from": from, "to": to});
+        self.positions.insert(key, to);
+        Ok(format!("event: gap\ndata: {gap}\n\n"))
+    }
+
+    async fn follow_topic(&mut self) -> Result<(), ApiError> {
+        let Ok(leaders) = self.client.brokers.leaders(&self.topic).await else {
+            // The read reports it.
+            return Ok(());
+        };
+        if leaders.topic_id != self.topic_id {
+            return Err(recreated(&self.topic));
+        }
+        if self.has_all && leaders.nodes.len() > PARTITIONS_MAX {
+            return Err(too_many());
+        }
+        for index in (self.positions.len()..leaders.nodes.len()).filter(|_| self.has_all) {
+            self.positions.insert((self.topic.clone(), index as i32), 0);
+        }
+        Ok(())
+    }
+
+    /// The events for what is there now, or `None` if the tail has caught up. After an error it has not moved.
+    async fn read(&mut self) -> Result<Option<Bytes>, ApiError> {
+        self.follow_topic().await?;
+        let before = self.positions.clone();
+        let events = self.read_events(&before).await;
+        events.inspect_err(|_| self.positions = before)
+    }
+
+    async fn read_events(&mut self, before: &Positions) -> Result<Option<Bytes>, ApiError> {
+        let mut page = Page::new(self.format, Framing::Events, page::BYTES, usize::MAX);
+        let obstacles = self
+            .reader
+            .read(&self.client, &mut self.positions, &mut page)
+            .await?;
+        obstacles.lasting.map_or(Ok(()), Err)?;
+        let mut gaps = String::new();
+        for key in obstacles.out_of_range {
+            gaps += &self.skip_gap(key).await?;
+        }
+        if self.positions == *before {
+            return Ok(None);
+        }
+        let events = [gaps.as_bytes(), &page.finish(), self.id_line().as_bytes()].concat();
+        self.limits.pool.hold(events).map(Some)
+    }
+
+    /// Sends events until the client leaves. It reads only when the connection has taken the last ones.
+    async fn run(&mut self, sender: &Sender<Bytes>) -> Result<(), ApiError> {
+        let (mut sent_at, mut read_at) = (Instant::now(), Instant::now());
+        while let (Ok(room), Ok(())) = (sender.reserve().await, self.client.brokers.check_running())
+        {
+            let read = match self.session.identity().await {
+                Ok(_) => self.read().await,
+                Err(error) => Err(error),
+            };
+            let (events, is_held_up) = match read {
+                Ok(events) => (events, false),
+                Err(error) if read_at.elapsed() < patience(&error) => (None, true),
+                Err(error) => return Err(error),
+            };
+            let is_paused = self
+                .client
+                .brokers
+                .pause(QuotaKind::Fetch, &self.client.identity.principal)
+                .is_some();
+            if !is_held_up || is_paused {
+                read_at = Instant::now();
+            }
+            let comment = (sent_at.elapsed() >= KEEP_ALIVE).then_some(Bytes::from_static(b":\n\n"));
+            if let Some(chunk) = events.or(comment) {
+                room.send(chunk);
+                sent_at = Instant::now();
+            } else if is_held_up {
+                sleep(RETRY).await;
+            } else {
+                self.reader
+                    .wait(&self.client, &self.positions, KEEP_ALIVE)
+                    .await;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// For how long after its last good read a tail outlasts this error.
+fn patience(error: &ApiError) -> Duration {
+    match error.code {
+        429 => Duration::MAX,
+        // A full pool may have to wait until stalled clients are closed.
+        ApiError::RETRIABLE => Duration::from_secs(40),
+        // The leader of a new partition may not know it yet.
+        ApiError::NO_TOPIC => Duration::from_secs(3),
+        _ => Duration::ZERO,
+    }
+}

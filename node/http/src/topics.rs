@@ -1,0 +1,131 @@
+//! The routes that describe the cluster, its topics and their partitions.
+
+use std::collections::BTreeMap;
+
+use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use serde_json::{json, Value};
+
+use super::brokers::metadata_request;
+use super::call::Call;
+use super::client::response;
+use super::error::{check, ApiError};
+use super::reply::Reply;
+
+pub async fn brokers(call: &Call) -> Result<Reply, ApiError> {
+    let request = Request::Metadata(MetadataRequest {
+        topics: Some(Vec::new()),
+        ..MetadataRequest::default()
+    });
+    let brokers = response!(Metadata, call.client.call(request).await?).brokers;
+    call.json(&json!({"brokers": Vec::from_iter(brokers.iter().map(|it| it.node.0))}))
+}
+
+pub fn cluster_id(call: &Call) -> String {
+    call.client.brokers.handle().status.cluster_id.to_base64()
+}
+
+pub fn check_cluster(call: &Call, id: &str) -> Result<(), ApiError> {
+    match id == cluster_id(call) {
+        true => Ok(()),
+        false => Err(ApiError::new(
+            404,
+            format!("this is the cluster {}", cluster_id(call)),
+        )),
+    }
+}
+
+/// The list of the one cluster, or the cluster with this id.
+pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
+    let (url, id) = (format!("{}/v3/clusters", call.base_url), cluster_id(call));
+    let metadata =
+        json!({"self": format!("{url}/{id}"), "resource_name": format!("crn:///kafka={id}")});
+    let cluster = json!({"kind": "KafkaCluster", "metadata": metadata, "cluster_id": id});
+    match only {
+        Some(id) => check_cluster(call, id).and_then(|()| call.json(&cluster)),
+        None => call.json(&json!({"kind": "KafkaClusterList", "metadata": {"self": url, "next": null}, "data": [cluster]})),
+    }
+}
+
+pub async fn names(call: &Call) -> Result<Reply, ApiError> {
+    let topics = response!(
+        Metadata,
+        call.client.call(metadata_request(None, false)).await?
+    )
+    .topics;
+    call.json(
+        &topics
+            .iter()
+            .filter(|it| !it.is_internal)
+            .map(|it| it.name())
+            .collect(),
+    )
+}
+
+fn partition_json(partition: &PartitionMetadata) -> Value {
+    let replicas = partition.replicas.iter().map(|it| {
+        json!({"broker": it.0, "leader": *it == partition.leader, "in_sync": partition.isr.contains(it)})
+    });
+    json!({"partition": partition.index, "leader": partition.leader.0, "replicas": Value::from_iter(replicas)})
+}
+
+/// A topic's configs. A client that may only describe the topic gets none.
+pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+    let request = Request::DescribeConfigs(DescribeConfigsRequest {
+        resources: vec![ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: topic.into(),
+            keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    });
+    let mut results = response!(DescribeConfigs, call.client.call(request).await?).results;
+    let result = results
+        .pop()
+        .filter(|it| it.error != ErrorCode::TopicAuthorizationFailed)
+        .unwrap_or_default();
+    check(result.error, &format!("configs of {topic}")).map(|()| result.configs)
+}
+
+pub async fn topic(call: &Call, name: &str) -> Result<Reply, ApiError> {
+    let partitions = Value::from_iter(
+        call.client
+            .topic(name, false)
+            .await?
+            .partitions
+            .iter()
+            .map(partition_json),
+    );
+    let configs = BTreeMap::from_iter(
+        configs(call, name)
+            .await?
+            .into_iter()
+            .map(|it| (it.name, it.value)),
+    );
+    call.json(&json!({"name": name, "configs": configs, "partitions": partitions}))
+}
+
+pub async fn partitions(call: &Call, topic: &str) -> Result<Reply, ApiError> {
+    call.json(
+        &call
+            .client
+            .topic(topic, false)
+            .await?
+            .partitions
+            .iter()
+            .map(partition_json)
+            .collect(),
+    )
+}
+
+pub async fn partition(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    call.json(&partition_json(&call.client.partition(topic, index).await?))
+}
+
+pub async fn offsets(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {
+    call.client.partition(topic, index).await?;
+    let start = call.client.offsets(topic, &[index], EARLIEST).await?;
+    let end = call.client.offsets(topic, &[index], LATEST).await?;
+    call.json(&json!({"beginning_offset": start.get(&index), "end_offset": end.get(&index)}))
+}

@@ -1,0 +1,159 @@
+//! Logs a broker's start and stop, and records in its data directory how the run has ended.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use seedlog_base::logging::line::Line;
+use seedlog_base::logging::quorum::WARN_INTERVAL;
+use seedlog_base::logging::rate_limit::LogOnce;
+use seedlog_client::routing::join_host_port;
+use seedlog_core::config::ClientListener;
+use seedlog_disk::data_dir::DataDir;
+use seedlog_disk::last_run::RunState;
+use tracing::Level;
+
+use crate::error::ServerError;
+use crate::exposure;
+use crate::options::Options;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// One run of a broker, from the moment that it has its ports.
+pub struct Run<'a> {
+    options: &'a Options,
+    data_dir: &'a DataDir,
+    began: Instant,
+    waits: LogOnce,
+    warned_at: Instant,
+}
+
+impl<'a> Run<'a> {
+    /// Logs the start.
+    pub fn begin(
+        options: &'a Options,
+        data_dir: &'a DataDir,
+        listeners: &[ClientListener],
+        shards: u16,
+    ) -> Run<'a> {
+        let (level, last_run, story) = match data_dir.last_run() {
+            None => (Level::INFO, "unknown", "no earlier run is on record".into()),
+            Some(RunState::Stopped) => {
+                (Level::INFO, "clean", "the last run stopped cleanly".into())
+            }
+            Some(RunState::Running) => (
+                Level::WARN,
+                "killed",
+                "the last run was killed, crashed or lost power".into(),
+            ),
+            Some(RunState::Failed(reason)) => (
+                Level::WARN,
+                "failed",
+                format!("the last run failed: {reason}"),
+            ),
+        };
+        let address = |(host, port): &(String, u16)| join_host_port(host, (*port).into());
+        let node = data_dir.stamp.node.0;
+        let listeners = Vec::from_iter(listeners.iter().filter(|it| !it.is_http));
+        Line::event(
+            level,
+            "starting",
+            format!("seedlog {VERSION} starts as node {node}; {story}"),
+        )
+        .with("version", VERSION)
+        .with("node", node)
+        .with("cluster_id", data_dir.stamp.cluster.to_base64())
+        .with("pid", std::process::id())
+        .with("data", data_dir.path.display().to_string())
+        .with("shards", shards)
+        .with(
+            "listen",
+            Vec::from_iter(listeners.iter().map(|it| address(&it.bound))),
+        )
+        .with(
+            "advertise",
+            Vec::from_iter(listeners.iter().map(|it| address(&it.advertised))),
+        )
+        .with(
+            "peer_address",
+            options.with_peers().map(|it| it.me.address.as_str()),
+        )
+        .with("last_run", last_run)
+        .of(options.label())
+        .log();
+        exposure::warn_of_flags(options);
+        let began = Instant::now();
+        Run {
+            options,
+            data_dir,
+            began,
+            waits: LogOnce::default(),
+            warned_at: began,
+        }
+    }
+
+    /// Logs what a node with peers waits for: once for each cause, and then as a warning that repeats.
+    pub fn waits(&mut self, description: String) {
+        if self.warned_at.elapsed() < WARN_INTERVAL {
+            return self.waits.log(Level::INFO, description);
+        }
+        self.warned_at = Instant::now();
+        let line = Line::event(Level::WARN, "waiting", description);
+        line.with("seconds", self.began.elapsed().as_secs()).log();
+    }
+
+    /// Logs that the broker serves clients.
+    pub fn ready(&self, address: SocketAddr) {
+        let node = self.data_dir.stamp.node.0;
+        Line::event(
+            Level::INFO,
+            "ready",
+            format!("node {node} serves clients on {address}"),
+        )
+        .with("node", node)
+        .with("after_ms", self.began.elapsed().as_millis() as u64)
+        .of(self.options.label())
+        .log();
+    }
+
+    /// Logs that the broker serves the HTTP API.
+    pub fn http_ready(&self, url: &str) {
+        Line::event(
+            Level::INFO,
+            "http_ready",
+            format!("the HTTP API is at {url}"),
+        )
+        .with("url", url)
+        .of(self.options.label())
+        .log();
+    }
+
+    /// Logs that a signal has begun a clean stop.
+    pub fn stopping(&self) {
+        let text = "stopping; send the signal again to exit immediately";
+        Line::event(Level::INFO, "stopping", text)
+            .of(self.options.label())
+            .log();
+    }
+
+    /// Records the outcome for the next start. The caller logs an error.
+    pub fn end(self, outcome: &Result<(), ServerError>) {
+        if let Err(error) = outcome {
+            // Later sentences give advice, which may be wrong by the next start.
+            let cause = error.to_string().split(". ").take(1).collect();
+            return self.data_dir.record_run(&RunState::Failed(cause));
+        }
+        self.data_dir.record_run(&RunState::Stopped);
+        let (node, seconds) = (self.data_dir.stamp.node.0, self.began.elapsed().as_secs());
+        let uptime = humantime::format_duration(Duration::from_secs(seconds));
+        Line::event(
+            Level::INFO,
+            "stopped",
+            format!("seedlog {VERSION} has stopped cleanly as node {node}, after {uptime}"),
+        )
+        .with("version", VERSION)
+        .with("node", node)
+        .with("seconds", seconds)
+        .of(self.options.label())
+        .log();
+    }
+}
