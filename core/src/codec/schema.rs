@@ -41,13 +41,14 @@
 /// ```
 #[macro_export]
 macro_rules! schema {
-    // Lines are sorted, one at a time, into the members of the struct and the fields that have bytes.
+    // Lines are sorted, one at a time, into the members of the struct and the fields that have bytes. Hygiene makes each
+    // step's `field` a variable of its own, which `@wire` binds to that field's description.
     (@sort $head:tt $members:tt [$($fields:tt)*]
         unused $name:ident: $type:ty $(= $default:expr)? $(, $option:ident($value:expr))*;
         $($rest:tt)*
     ) => {
         $crate::schema!(@sort $head $members
-            [$($fields)* { $name [] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
+            [$($fields)* { field $name [] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
     };
     (@sort $head:tt [$($members:tt)*] $fields:tt
         $(#[$doc:meta])* local $name:ident: $type:ty; $($rest:tt)*
@@ -59,16 +60,23 @@ macro_rules! schema {
         $($rest:tt)*
     ) => {
         $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $name $type, [$($default)?] }]
-            [$($fields)* { $name [$name] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
+            [$($fields)* { field $name [$name] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
     };
-    (@sort $head:tt [$($members:tt)*] [$($fields:tt)*]
-        $(#[$doc:meta])* $outer:ident: $whole:ty {
-            $($name:ident: $type:ty $(, $option:ident($value:expr))*;)*
-        }
-        $($rest:tt)*
+    (@sort $head:tt [$($members:tt)*] $fields:tt
+        $(#[$doc:meta])* $outer:ident: $whole:ty { $($lines:tt)* } $($rest:tt)*
     ) => {
-        $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $outer $whole, [] }]
-            [$($fields)* $({ $name [$outer $name] $type, [] [$($option($value))*] })*] $($rest)*);
+        $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $outer $whole, [] }] $fields
+            @in $outer { $($lines)* } $($rest)*);
+    };
+    (@sort $head:tt $members:tt [$($fields:tt)*]
+        @in $outer:ident { $name:ident: $type:ty $(, $option:ident($value:expr))*; $($lines:tt)* } $($rest:tt)*
+    ) => {
+        $crate::schema!(@sort $head $members
+            [$($fields)* { field $name [$outer $name] $type, [] [$($option($value))*] }]
+            @in $outer { $($lines)* } $($rest)*);
+    };
+    (@sort $head:tt $members:tt $fields:tt @in $outer:ident {} $($rest:tt)*) => {
+        $crate::schema!(@sort $head $members $fields $($rest)*);
     };
     (@sort [$(#[$meta:meta])* $vis:vis struct $struct:ident]
         [$({ $(#[$doc:meta])* $name:ident $type:ty, $default:tt })*] [$($field:tt)*]
@@ -90,30 +98,42 @@ macro_rules! schema {
             }
         }
 
-        $crate::schema!(@wire $struct $(($crate::schema!(@describe $field)) $field)*);
+        const _: () = { $crate::schema!(@wire $struct $($field)*); };
     };
-    (@wire $struct:ident
-        $(($field:expr) { $name:ident $path:tt $type:ty, $default:tt $options:tt })*
-    ) => {
-        const _: () = assert!($crate::codec::Field::tags_rise(&[$($field),*]), "tags must rise");
+    (@wire $struct:ident $({
+        $field:ident $name:ident [$($path:ident)*] $type:ty, $default:tt [$($option:ident $value:tt)*]
+    })*) => {
+        const SCHEMA_FIELDS: &[$crate::codec::Field; 0 $(+ $crate::schema!(@one $name))*] = &[$(
+            $crate::codec::Field::new(
+                stringify!($name), &[$(stringify!($path)),*], <$type as $crate::codec::Wire>::TYPE,
+            )$(.$option $value)*
+        ),*];
+        // A constant condition keeps the compiler from generating code for tags in a struct that has none.
+        const SCHEMA_HAS_TAGS: bool = {
+            assert!($crate::codec::Field::tags_rise(SCHEMA_FIELDS), "tags must rise");
+            let [$($field),*] = SCHEMA_FIELDS;
+            false $(|| $field.is_tagged())*
+        };
 
         impl $crate::codec::Element for $struct {}
         impl $crate::codec::Nullable for $struct {}
         impl $crate::codec::Wire for $struct {
-            const TYPE: $crate::codec::Type = $crate::codec::Type::Struct(&[$($field),*]);
+            const TYPE: $crate::codec::Type = $crate::codec::Type::Struct(SCHEMA_FIELDS);
 
             fn read(reader: &mut $crate::codec::Reader) -> Result<Self, $crate::codec::Malformed> {
+                let [$($field),*] = SCHEMA_FIELDS;
                 let mut message = Self::default();
                 $(if let Some(value) = $field.read_untagged::<$type>(reader)? {
-                    $crate::schema!(@set message $path value);
+                    $crate::schema!(@set message [$($path)*] value);
                 })*
-                // `const` keeps the compiler from generating code for the tags that a struct does not have.
-                if const { false $(|| $field.is_tagged())* } {
-                    reader.tagged(|reader, tag| {
-                        $(if const { $field.is_tagged() } && $field.tag_in(reader.version()) == Some(tag) {
-                            let value = $field.read::<$type>(reader)?;
-                            $crate::schema!(@set message $path value);
-                        })*
+                if SCHEMA_HAS_TAGS {
+                    reader.tagged(|_reader, _tag| {
+                        $($crate::schema!(@if_tagged [$($option)*] {
+                            if $field.tag_in(_reader.version()) == Some(_tag) {
+                                let value = $field.read::<$type>(_reader)?;
+                                $crate::schema!(@set message [$($path)*] value);
+                            }
+                        });)*
                         Ok(())
                     })?;
                 } else {
@@ -123,33 +143,35 @@ macro_rules! schema {
             }
 
             fn write(&self, writer: &mut $crate::codec::Writer) {
-                let mut tagged = Vec::new();
-                $(
-                    let value: &$type = &$crate::schema!(@get self $path $type, $default);
-                    if const { $field.is_tagged() } {
+                let [$($field),*] = SCHEMA_FIELDS;
+                $(if $field.is_in_line(writer.version()) {
+                    $field.write::<$type>(&$crate::schema!(@get self [$($path)*] $type, $default), writer);
+                })*
+                if SCHEMA_HAS_TAGS {
+                    let tagged = &mut Vec::new();
+                    $($crate::schema!(@if_tagged [$($option)*] {
+                        let value: &$type = &$crate::schema!(@get self [$($path)*] $type, $default);
                         let default: $type = $crate::schema!(@default $type, $default);
                         if let Some(tag) = $field.tag_in(writer.version()).filter(|_| *value != default) {
                             tagged.push((tag, writer.apart(|writer| $field.write(value, writer))));
                         }
-                    } else if $field.is_in_line(writer.version()) {
-                        $field.write(value, writer);
-                    }
-                )*
-                writer.tagged(&tagged);
+                    });)*
+                    writer.tagged(tagged);
+                } else {
+                    writer.tagged(&[]);
+                }
             }
 
             fn heap_bytes(&self) -> u64 {
-                0 $(+ $crate::schema!(@heap self $path))*
+                0 $(+ $crate::schema!(@heap self [$($path)*]))*
             }
         }
     };
-    (@describe { $name:ident [$($path:ident)*] $type:ty, $default:tt [$($option:ident $value:tt)*] }) => {
-        const {
-            let of = <$type as $crate::codec::Wire>::TYPE;
-            $crate::codec::Field::new(stringify!($name), &[$(stringify!($path)),*], of)$(.$option $value)*
-        }
-    };
-    (@row { $name:ident $path:tt $type:ty, [$($default:expr)?] [$($option:ident $value:tt)*] }) => {
+    (@if_tagged [] $block:block) => {};
+    (@if_tagged [tag $($options:ident)*] $block:block) => { $block };
+    (@if_tagged [$other:ident $($options:ident)*] $block:block) => { $crate::schema!(@if_tagged [$($options)*] $block) };
+    (@one $name:ident) => { 1 };
+    (@row { $field:ident $name:ident $path:tt $type:ty, [$($default:expr)?] [$($option:ident $value:tt)*] }) => {
         concat!(" | `", stringify!($name), "` | `", stringify!($type), "` | ", $(stringify!($default),)? " | ",
             $("`", stringify!($option $value), "` ",)* "|")
     };
