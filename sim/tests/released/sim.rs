@@ -12,9 +12,9 @@ items! {
     seedlog_sim::check::troubles { Troubles }
     seedlog_sim::check::wall_clock { WallClock }
     seedlog_sim::check::watch { Watch }
-    seedlog_sim::cluster { Findings Options Plan TRACE_KINDS judge_history run run_inside_madsim shrink_failure too_few
-        }
-    seedlog_sim::cluster::planted { all is_known search }
+    seedlog_sim::cluster { Explanation Findings Options Plan TRACE_KINDS explain format_scenario judge_history run
+        run_inside_madsim shrink_failure shrink_while too_few }
+    seedlog_sim::cluster::planted { all is_known search seeds }
     seedlog_sim::disk { Decayed FileSystem SECTOR SimDisk concerns is_compacted path_of }
     seedlog_sim::draws { Draws number_of }
     seedlog_sim::load { Role }
@@ -30,13 +30,14 @@ items! {
     seedlog_sim::load::script { KEYED Next OFFSETS Scene Script read_after_cut settings waits_us }
     seedlog_sim::load::shared { Use change judge used }
     seedlog_sim::load::steps { Flaw Step }
+    seedlog_sim::load::token { PREFIX issue read }
     seedlog_sim::plan { Choices Clock Ending Expectation Fault FaultKind Feature Kept Plan TextError Topic VERSION
         Verdict unmet }
     seedlog_sim::planted { Finding Planted all by_name search }
     seedlog_sim::replicas { run }
     seedlog_sim::report { Records Report }
     seedlog_sim::run { Mode Run Watch inside_madsim on_a_thread plainly }
-    seedlog_sim::scenario { check format plan_of read_text }
+    seedlog_sim::scenario { check cluster_plan format plan_of read_text }
     seedlog_sim::shrink { FAULTS_MAX Shrunk Signature shrink }
     seedlog_sim::tasks { Lives as_tasks }
     seedlog_sim::trace { Actor CHECKPOINT_EVERY Checkpoint Event Kind Rolling Trace short }
@@ -62,11 +63,12 @@ methods! {
     seedlog_sim::check::keyed::Keyed { judge next_producer_head }
     seedlog_sim::check::shared::Shared { begin done ends_at trimmed_to whys }
     seedlog_sim::check::troubles::Troubles { bad_read busy_us close damage damage_open damage_rows forget heal held_up
-        idle_us is_damaged new no_writes open process_starts reads_since stands_still waited_us works_long writes_since
-        }
+        idle_us is_damaged new no_writes open process_starts reads_since stands_still waited_us works_long
+        writes_since }
     seedlog_sim::check::wall_clock::WallClock { ahead_ms may_show misled_ms set starts was_set }
+    seedlog_sim::cluster::Explanation { card columns focus html lines }
     seedlog_sim::cluster::Findings { rule }
-    seedlog_sim::cluster::Plan { fault_lines of_seed }
+    seedlog_sim::cluster::Plan { fault_lines has_expectations of_seed to_scenario unmet with_seed }
     seedlog_sim::disk::SimDisk { abandon arm bytes change has heal list lose lose_one patch paths peek power_loss put
         rot run some_folder spare_compaction spoil spoil_sector }
     seedlog_sim::draws::Draws { new of }
