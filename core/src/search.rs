@@ -13,6 +13,11 @@ use crate::image::Image;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
 
+/// Whether the variable `FULL_SEARCH` asks for the largest bounds.
+pub fn is_full() -> bool {
+    std::env::var_os("FULL_SEARCH").is_some()
+}
+
 /// A protocol, within bounds.
 pub trait Model {
     type State: Hash;

@@ -20,6 +20,9 @@ pub mod replicas;
 pub mod report;
 pub mod run;
 pub mod scenario;
+#[cfg(test)]
+#[path = "../tests/seed_count.rs"]
+mod seed_count;
 pub mod shrink;
 pub mod tasks;
 pub mod trace;

@@ -10,11 +10,20 @@ use seedlog_sim::trace::diff::{describe, first_difference};
 use seedlog_sim::trace::stray::Stray;
 use seedlog_sim::trace::{Actor, Kind};
 
+use crate::seed_count::seed_count;
+
 #[test]
 fn a_plan_has_one_hash() {
     let as_tasks = (0..8).filter(|seed| Plan::of(*seed).tasks).count();
     assert!((1..4).contains(&as_tasks), "both ways are tried");
-    for seed in 0..8 {
+    // Each seed runs four times.
+    let each_way = seed_count() as usize / 8;
+    let seeds = |tasks| {
+        (0..)
+            .filter(move |it| Plan::of(*it).tasks == tasks)
+            .take(each_way)
+    };
+    for seed in seeds(true).chain(seeds(false)) {
         // The schedule of one that runs as tasks is madsim's own: stepped plainly it is another run.
         let plainly = match Plan::of(seed).tasks {
             true => Mode::Madsim,

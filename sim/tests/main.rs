@@ -5,4 +5,5 @@ mod determinism;
 mod nodes;
 mod released;
 mod scenario_files;
+mod seed_count;
 mod seeds;

@@ -7,12 +7,15 @@ use seedlog_sim::campaign::{run_all, Summary};
 use seedlog_sim::plan::Plan;
 use seedlog_sim::run::{on_a_thread, Mode, Watch};
 
+use crate::seed_count::seed_count;
+
+/// From 200 seeds on, the summary also demands that they have reached the rare states.
 #[test]
-fn two_hundred_seeds_hold_and_see_enough() {
-    let seeds: Vec<u64> = (0..200).collect();
+fn seeds_hold_and_see_enough() {
+    let seeds: Vec<u64> = (0..seed_count()).collect();
     let reports = run_all(&seeds, 2, Mode::Madsim, &|_| {});
     let summary = Summary::of(&reports, Instant::now(), None);
-    assert_eq!(summary.seeds, 200);
+    assert_eq!(summary.seeds, seed_count());
     assert_eq!(summary.exit_code(), 0, "{summary}");
 }
 

@@ -15,7 +15,7 @@ use crate::contract::peer::{Address, Status, VoterSet, QUORUM_SHARD};
 use crate::ids::NodeId;
 use crate::partition::{CommitRule, Leadership};
 use crate::replication::small_logs::SmallLogs;
-use crate::search::{explore, in_turn, Model};
+use crate::search::{explore, in_turn, is_full, Model};
 use crate::seed::{Key, Seed, Stream};
 use crate::time::Instant;
 use crate::turn::{Turn, NO_IMAGE};
@@ -345,13 +345,15 @@ fn explored(epochs: i32, changes: u8, bug: u16) -> Result<usize, String> {
 }
 
 #[test]
-fn no_state_of_three_epochs_breaks_a_rule() {
-    assert!(explored(3, 0, 0).expect("none") > 50_000);
+fn no_state_of_several_epochs_breaks_a_rule() {
+    let (epochs, least) = if is_full() { (3, 50_000) } else { (2, 1_000) };
+    assert!(explored(epochs, 0, 0).expect("none") > least);
 }
 
 #[test]
-fn no_state_of_two_epochs_with_a_change_breaks_a_rule() {
-    assert!(explored(2, 1, 0).expect("none") > 50_000);
+fn no_state_with_a_change_of_voters_breaks_a_rule() {
+    let (epochs, least) = if is_full() { (2, 50_000) } else { (1, 100) };
+    assert!(explored(epochs, 1, 0).expect("none") > least);
 }
 
 #[test]

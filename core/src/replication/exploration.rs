@@ -18,7 +18,7 @@ use crate::image::{
 };
 use crate::metadata::brokers;
 use crate::partition::{Leadership, Replica};
-use crate::search::{explore, in_turn, Model};
+use crate::search::{explore, in_turn, is_full, Model};
 
 const ID: PartitionId = PartitionId {
     topic: Uuid([1; 16]),
@@ -332,7 +332,8 @@ fn explored(records: usize, changes: i32, bug: u16) -> Result<usize, String> {
 
 #[test]
 fn nothing_committed_is_lost_in_any_state() {
-    assert!(explored(2, 4, 0).expect("no rule is broken") > 10_000);
+    let changes = if is_full() { 4 } else { 3 };
+    assert!(explored(2, changes, 0).expect("no rule is broken") > 10_000);
 }
 
 #[test]

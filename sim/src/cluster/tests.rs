@@ -18,6 +18,7 @@ use super::shape::{http_seeds, transaction_seeds};
 use super::workload::{PLAIN, TRIMMED};
 use super::world::{Options, World};
 use super::wounds::{Harm, Wound};
+use crate::seed_count::seed_count;
 use crate::shrink::smallest;
 
 fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
@@ -253,41 +254,49 @@ fn holds(plan: &Plan) -> Findings {
     found
 }
 
+/// Runs the seeds, and adds up their counters.
+fn all_hold(seeds: impl Iterator<Item = u64>) -> BTreeMap<&'static str, u64> {
+    let (mut counters, mut acknowledged) = (BTreeMap::new(), 0);
+    for found in seeds.map(|seed| holds(&Plan::of_seed(seed))) {
+        acknowledged += found.records.acknowledged;
+        for (name, count) in found.counters {
+            *counters.entry(name).or_default() += count;
+        }
+    }
+    assert!(acknowledged > 0);
+    counters
+}
+
 #[test]
 fn seeds_hold_and_are_not_vacuous() {
-    let mut counters = BTreeMap::new();
-    assert!(!too_few(&counters, 40).is_empty());
-    for (name, count) in (0..48).flat_map(|seed| holds(&Plan::of_seed(seed)).counters) {
-        *counters.entry(name).or_default() += count;
+    assert!(!too_few(&BTreeMap::new(), 40).is_empty());
+    let counters = all_hold(0..seed_count());
+    // Fewer seeds miss some kinds of faults by chance.
+    if seed_count() >= 48 {
+        assert_eq!(too_few(&counters, seed_count()), [""; 0]);
     }
-    assert_eq!(too_few(&counters, 48), [""; 0]);
 }
 
 #[test]
 fn seeds_with_transactions_hold_and_are_not_vacuous() {
-    let mut counters = BTreeMap::from([("with-transactions", 40)]);
-    assert!(!too_few_transactions(&counters).is_empty());
-    counters.clear();
-    // Some floors apply only from 120 seeds on.
-    for seed in transaction_seeds().take(20) {
-        for (name, count) in holds(&Plan::of_seed(seed)).counters {
-            *counters.entry(name).or_default() += 6 * count;
-        }
+    assert!(!too_few_transactions(&BTreeMap::from([("with-transactions", 40)])).is_empty());
+    // Their floors need 20 seeds, and some apply only from 120 on.
+    let (judged, weight) = (seed_count().min(20), 6);
+    let mut seeds = transaction_seeds().take(seed_count() as usize);
+    let mut counters = all_hold(seeds.by_ref().take(judged as usize));
+    assert_eq!(counters["with-transactions"], judged);
+    if judged == 20 {
+        counters.values_mut().for_each(|count| *count *= weight);
+        assert_eq!(too_few_transactions(&counters), [""; 0]);
     }
-    assert_eq!(counters["with-transactions"], 120);
-    assert_eq!(too_few_transactions(&counters), [""; 0]);
+    seeds.for_each(|seed| drop(holds(&Plan::of_seed(seed))));
 }
 
 #[test]
 fn seeds_with_http_hold_and_are_not_vacuous() {
     assert!(!too_few_http(&BTreeMap::from([("with-http", 8)])).is_empty());
-    let mut counters = BTreeMap::new();
-    for seed in http_seeds().take(8) {
-        for (name, count) in holds(&Plan::of_seed(seed)).counters {
-            *counters.entry(name).or_default() += count;
-        }
-    }
-    assert_eq!(counters["with-http"], 8);
+    let counters = all_hold(http_seeds().take(seed_count() as usize));
+    assert_eq!(counters["with-http"], seed_count());
     assert_eq!(too_few_http(&counters), [""; 0]);
 }
 

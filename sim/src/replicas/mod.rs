@@ -280,12 +280,18 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::seed_count::seed_count;
+
+    /// These seeds are short, so the tests run more of them.
+    fn seeds() -> std::ops::Range<u64> {
+        0..5 * seed_count()
+    }
 
     #[test]
     fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
         // A truncation and a carry once waited for room in the ring, and kept the block that would have made it. With
         // the last seed a block that one start had cut off as torn was whole at the next.
-        for seed in (0..300).chain([10219701923504, 921347668660, 612271408617]) {
+        for seed in seeds().chain([10219701923504, 921347668660, 612271408617]) {
             assert_eq!(run(seed, Knobs::default(), 0).err(), None, "seed {seed}");
         }
         assert_eq!(run(7, Knobs::default(), 0), run(7, Knobs::default(), 0));
@@ -294,13 +300,13 @@ mod tests {
     #[test]
     fn they_hold_where_batches_are_written_through() {
         let mut count = 0;
-        for seed in 0..200 {
+        for seed in seeds() {
             let marks = run(seed, Knobs::default(), 1 + seed % 2 * 300);
             assert_eq!(marks.as_ref().err(), None, "seed {seed}");
             count += marks.map_or(0, |it| {
                 it.get("replica-written-through").copied().unwrap_or(0)
             });
         }
-        assert!(count > 2_000, "{count}");
+        assert!(count > 10 * seeds().end, "{count}");
     }
 }
