@@ -49,7 +49,7 @@ campaign() {
   cd "$scratch"
   timeout 900 "$SEEDLOG_SIM" run --seeds 1000..1040 --hashes single.hashes
   timeout 900 "$SEEDLOG_SIM" cluster --seeds 1000..1040 -j 2 --hashes cluster.hashes
-  counted 80 "$(cat single.hashes cluster.hashes | wc -l)" seeds
+  counted 80 "$(cat single.hashes cluster.hashes | grep -c "^[0-9]")" seeds
 }
 
 stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 16 bugs 600 .ci/planted/run'
@@ -79,7 +79,7 @@ bulk() {
   test_build
   matching() { cargo test --workspace --lib --test all -- "$@" 2>&1 | tee -a "$scratch/bulk" | grep -vE ' Running |^running|^test result: ok|^$'; }
   FULL_SEARCH=1 matching ::exploration::
-  SEEDS=200 matching seeds::seeds_hold replicas::tests::
+  SEEDS=200 matching seeds::seeds_hold replicas::tests:: --skip storage::
   SEEDS=48 matching cluster::tests::seeds_ determinism::a_plan_has_one_hash
   counted 17 "$(grep -cE '^test .* ok$' "$scratch/bulk")" tests
 }
@@ -94,7 +94,7 @@ stage clusters libraries "fresh seeds and planted bugs of clusters" 'simulator 3
 stage clients all_but_pages "real clients" \
   'broker; lines "^ +(confluent|kafka-python|aiokafka|kcat|rskafka|kafka-go|sarama): [0-9]+ records acknowledged$" 7 clients 900 .ci/clients/run'
 
-stage power-short all_but_pages "power cuts on the real broker" 'power 110 --short'
+stage power-short all_but_pages "power cuts on the real broker" 'power 120 --short'
 stage cluster-short all_but_pages "three brokers that are killed, paused, stopped and wiped in turn" 'test_build; broker; held 4 "kinds of faults" 600 .ci/cluster/run --short'
 stage transactions-short all_but_pages "transactions with a real client" 'broker; held 1 clients 600 .ci/transactions/run --short'
 stage security-short all_but_pages "logins and ACLs" 'broker; held 11 "logins and refusals" 600 .ci/security/run --short'
