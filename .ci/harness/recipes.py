@@ -1,4 +1,4 @@
-"""Takes the files of the recipes from the manual, so that the stages run what a reader copies. Asks Connect."""
+"""Takes the files of the recipes from the manual, so that the stages run what a reader copies. Calls Connect."""
 
 import json
 import re
@@ -24,7 +24,7 @@ def recipe(name: str, replacements: dict[str, str]) -> str:
 
 
 def ask(worker: str, path: str, body: str | None = None) -> Any:
-    """A Connect worker's answer, or None while it starts or rebalances."""
+    """A Connect worker's response, or None while it starts or rebalances."""
     request = Request(f"http://{worker}{path}", body.encode() if body else None, {"Content-Type": "application/json"})
     try:
         with urlopen(request, timeout=60) as response:

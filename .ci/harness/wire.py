@@ -19,8 +19,7 @@ METADATA, FIND_COORDINATOR, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3,
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 
-class Answer(NamedTuple):
-    """Of a SaslAuthenticate request."""
+class SaslResponse(NamedTuple):
     error: int
     text: str = ""
     message: bytes = b""
@@ -81,7 +80,7 @@ class Connection(Client):
         assert error == 0, f"creating {topic} gets error {error}"
 
     def coordinator(self, group: str) -> int | None:
-        """The first question makes the broker create __consumer_offsets."""
+        """The first request makes the broker create __consumer_offsets."""
         error, node = self.call((FIND_COORDINATOR, 0, text(group))).take("hi")
         return None if error else int(node)
 
@@ -98,29 +97,29 @@ class Connection(Client):
         response = self.exchange(header(SASL_HANDSHAKE, 1) + text(mechanism))
         assert response and response[:2] == bytes(2), f"{mechanism}: {response!r}"
 
-    def authenticate(self, message: str) -> Answer:
+    def authenticate(self, message: str) -> SaslResponse:
         response = self.exchange(header(SASL_AUTHENTICATE, 1) + framed(message.encode()))
         assert response, "the broker has closed the connection without an error code"
         error, length = struct.unpack_from(">hh", response)
         end = 4 + max(length, 0)
-        return Answer(error, response[4:end].decode(), response[end + 4:-8])
+        return SaslResponse(error, response[4:end].decode(), response[end + 4:-8])
 
-    def log_in(self, mechanism: str, user: str, secret: str) -> Answer:
-        """Returns the broker's last answer."""
+    def log_in(self, mechanism: str, user: str, secret: str) -> SaslResponse:
+        """Returns the broker's last response."""
         self.handshake(mechanism)
         if mechanism == "PLAIN":
             return self.authenticate(f"\0{user}\0{secret}")
         if mechanism == "OAUTHBEARER":
-            answer = self.authenticate(f"n,,\1auth=Bearer {secret}\1\1")
+            response = self.authenticate(f"n,,\1auth=Bearer {secret}\1\1")
             # In RFC 7628 a refusal is a challenge, and the error follows the client's acknowledgement.
-            return self.authenticate("\1") if answer.message else answer
+            return self.authenticate("\1") if response.message else response
         return self.scram(f"sha{mechanism[-3:]}", user, secret)
 
-    def scram(self, digest: str, user: str, password: str) -> Answer:
+    def scram(self, digest: str, user: str, password: str) -> SaslResponse:
         first = f"n={user},r=the-nonce-of-this-stage"
-        answer = self.authenticate(f"n,,{first}")
-        assert answer.error == 0, f"the first answer shows whether the user exists: {answer}"
-        challenge = answer.message.decode()
+        response = self.authenticate(f"n,,{first}")
+        assert response.error == 0, f"the first response shows whether the user exists: {response}"
+        challenge = response.message.decode()
         nonce, salt, iterations = (it[2:] for it in challenge.split(","))
         salted = hashlib.pbkdf2_hmac(digest, password.encode(), base64.b64decode(salt), int(iterations))
         key, final = hmac.digest(salted, b"Client Key", digest), f"c=biws,r={nonce}"

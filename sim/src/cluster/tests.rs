@@ -280,16 +280,16 @@ fn seeds_hold_and_are_not_vacuous() {
 #[test]
 fn seeds_with_transactions_hold_and_are_not_vacuous() {
     assert!(!too_few_transactions(&BTreeMap::from([("with-transactions", 40)])).is_empty());
-    // Their floors need 20 seeds, and some apply only from 120 on.
-    let (judged, weight) = (seed_count().min(20), 6);
-    let mut seeds = transaction_seeds().take(seed_count() as usize);
-    let mut counters = all_hold(seeds.by_ref().take(judged as usize));
-    assert_eq!(counters["with-transactions"], judged);
-    if judged == 20 {
-        counters.values_mut().for_each(|count| *count *= weight);
-        assert_eq!(too_few_transactions(&counters), [""; 0]);
+    let seeds: Vec<u64> = transaction_seeds().take(seed_count() as usize).collect();
+    for (index, chunk) in seeds.chunks(20).enumerate() {
+        let mut counters = all_hold(chunk.iter().copied());
+        assert_eq!(counters["with-transactions"], chunk.len() as u64);
+        // The first 20 seeds reach even the floors that apply only from 120 seeds on.
+        if index == 0 && chunk.len() == 20 {
+            counters.values_mut().for_each(|count| *count *= 6);
+            assert_eq!(too_few_transactions(&counters), [""; 0]);
+        }
     }
-    seeds.for_each(|seed| drop(holds(&Plan::of_seed(seed))));
 }
 
 #[test]
