@@ -117,7 +117,6 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
             .filter(|index| offsets.iter().all(|it| it.0 != *index)),
     );
     offsets.extend(call.client.offsets(topic, &others, time).await?);
-    let stream = call.limits.open_stream()?;
 
     let mut tail = Tail {
         reader: Reader::new(call.limits.clone()),
@@ -140,6 +139,7 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
         Err(error) if error.retry_after.is_some() => None,
         other => other?,
     };
+    let stream = tail.limits.open_stream()?;
     let (sender, mut reply) = reply::stream("text/event-stream");
     reply
         .headers_mut()

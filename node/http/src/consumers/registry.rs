@@ -121,6 +121,8 @@ impl Consumers {
     }
 
     async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
+        // Without this check of the group's ACLs, anybody could use up the instances or the pool.
+        with_retries(async || call.client.coordinator(group).await).await?;
         let body: Creation = call.read_json().await?;
         let name = match body.name {
             Some(name) if [".", ".."].contains(&&name.0[..]) => {
@@ -131,8 +133,6 @@ impl Consumers {
                 .map_err(|it| ApiError::unavailable(it.to_string()))?
                 .to_base64(),
         };
-        // Without this check of the group's ACLs, anybody could use up the instances.
-        with_retries(async || call.client.coordinator(group).await).await?;
         let address = (
             call.client.identity.principal.clone(),
             group.to_string(),

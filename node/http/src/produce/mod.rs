@@ -4,6 +4,7 @@ mod producer;
 mod request;
 pub mod v2;
 pub mod v3;
+mod writers;
 
 pub use producer::Producer;
 pub use request::new_producer;

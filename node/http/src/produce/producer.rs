@@ -14,6 +14,7 @@ use tokio::sync::{oneshot, Notify};
 use tokio::task::spawn_local;
 use tokio::time::{timeout_at, Instant};
 
+use super::writers::Writers;
 use crate::brokers::Brokers;
 use crate::memory::Charge;
 
@@ -24,6 +25,7 @@ struct Inner {
     waiting: RefCell<BTreeMap<Ticket, (oneshot::Sender<(Vec<Outcome>, Charge)>, Charge)>>,
     changed: Notify,
     started: Instant,
+    writers: Writers,
 }
 
 #[derive(Clone)]
@@ -38,9 +40,14 @@ impl Producer {
             waiting: RefCell::default(),
             changed: Notify::new(),
             started: Instant::now(),
+            writers: Writers::default(),
         });
         spawn_local(inner.clone().run());
         Producer(inner)
+    }
+
+    pub fn writers(&self) -> &Writers {
+        &self.0.writers
     }
 
     /// Returns each record's outcome, and the charge.

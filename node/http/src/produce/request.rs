@@ -122,8 +122,7 @@ pub fn add_idempotency_key(record: &mut Record, key: Option<&str>, nth: usize) {
     record.headers.extend(header);
 }
 
-/// Finds or creates the topic. The leaders check the client's right to write. Only if the topic or a partition is
-/// missing does this check the client's rights, so that the error tells a stranger nothing.
+/// Finds or creates the topic. It uses the broker's rights, so the caller must have checked that the client may write.
 pub async fn leaders(call: &Call, topic: &str, drafts: &[Draft]) -> Result<Rc<Leaders>, ApiError> {
     match call.client.brokers.leaders(topic).await {
         Ok(leaders)

@@ -134,6 +134,7 @@ pub async fn produce(
     );
     let key = request::idempotency_key(&call)?;
     request::check_quota(&call)?;
+    producer.writers().check(&call.client, topic).await?;
     let mut drafts = parse(&call.read_body().await?, format, partition)?;
     request::check_quota(&call)?;
     request::charge(&mut call, drafts.iter().map(|it| &it.1), key.as_deref())?;

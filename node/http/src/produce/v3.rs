@@ -163,10 +163,11 @@ struct Upload {
 }
 
 impl Upload {
-    fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
+    async fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
         call.content_format()?;
         request::own_producer(&call, false)?;
         request::check_quota(&call)?;
+        producer.writers().check(&call.client, topic).await?;
         Ok(Upload {
             producer: producer.clone(),
             idempotency_key: request::idempotency_key(&call)?,
@@ -286,6 +287,7 @@ impl Upload {
             }
             client.brokers.check_running()?;
             self.call.session.identity().await?;
+            self.producer.writers().check(client, &self.topic).await?;
             let results = lines(&self.write(entries).await?);
             if sender.send(self.respond(results)).await.is_err() || is_broken {
                 return Ok(());
@@ -349,7 +351,7 @@ fn lines(results: &[Result<Success, ApiError>]) -> Vec<u8> {
 
 /// A body of a known length is one request. A chunked one is a stream, whose status is 200 whatever its records meet.
 pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Reply, ApiError> {
-    let mut upload = Upload::new(producer, call, topic)?;
+    let mut upload = Upload::new(producer, call, topic).await?;
     if upload.call.body.size_hint().exact().is_none() && !upload.call.is_gzip()? {
         let (stream, (sender, reply)) = (
             upload.call.limits.open_stream()?,
@@ -389,7 +391,7 @@ pub async fn produce_batch(
     call: Call,
     topic: &str,
 ) -> Result<Reply, ApiError> {
-    let mut upload = Upload::new(producer, call, topic)?;
+    let mut upload = Upload::new(producer, call, topic).await?;
     let body = upload.call.read_body().await?;
     request::check_quota(&upload.call)?;
     let mut entries = json::parse::<Batch>(&body)?.entries.0;

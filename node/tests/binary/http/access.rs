@@ -1,5 +1,7 @@
 //! Tests of who may use the API: hosts, origins, logins, ACLs and quotas.
 
+use std::io::{BufRead, BufReader, Write};
+
 use base64::prelude::{Engine, BASE64_STANDARD};
 use serde_json::{json, Value};
 
@@ -67,7 +69,7 @@ fn a_foreign_host_or_origin_is_refused_before_anything_happens() {
 /// Starts three brokers that enforce ACLs. Returns a way to run commands as their superuser, and their HTTP listeners.
 fn secured(site: &Site) -> (impl Fn(&str) -> String, Vec<Web>) {
     let listeners =
-        "--listener http://127.0.0.1:0?sasl=PLAIN --listener admin://127.0.0.1:0?sasl=PLAIN";
+        "--listener http://127.0.0.1:0?sasl=PLAIN&console --listener admin://127.0.0.1:0?sasl=PLAIN";
     let (mut broker, webs) = brokers(site, 3, &format!("{listeners} {BOOTSTRAP}"));
     let log = site.logged(&["event=starting"]);
     let mut ports = log
@@ -140,6 +142,100 @@ fn users_have_their_rights_and_quotas_at_every_broker() {
             |it| it.contains(" 429 ") && it.contains("retry-after"),
         );
     }
+}
+
+/// Creates a user who may only create consumer instances in the group `own`.
+fn stranger(site: &Site, run: impl Fn(&str) -> String, web: &Web) -> Web {
+    let password = site.0.join("password");
+    run(&format!(
+        "user set eve --password-file {}",
+        password.display()
+    ));
+    run("acl add --allow eve --group own --operation read");
+    let eve = as_user(web, "eve", PASSWORD);
+    until(
+        || {
+            eve.post("/consumers/own", json!({"name": "e"}))
+                .status
+                .to_string()
+        },
+        |it| it == "200",
+    );
+    eve
+}
+
+#[test]
+fn every_route_treats_a_hidden_topic_like_an_absent_one() {
+    let site = Site::new("http-hidden");
+    let (run, webs) = secured(&site);
+    run("topic create hidden --partitions 2");
+    let eve = stranger(&site, &run, &webs[0]);
+    let v3 = eve.v3_path("TOPIC");
+    let partitions = r#"{"partitions": [{"topic": "TOPIC", "partition": 1}]}"#;
+    let offsets = r#"{"offsets": [{"topic": "TOPIC", "partition": 1, "offset": 0}]}"#;
+    for (line, body) in [
+        ("POST /topics/TOPIC", r#"{"records": [{}]}"#),
+        ("POST /topics/TOPIC/partitions/1", r#"{"records": [{}]}"#),
+        ("POST /topics/TOPIC/partitions/2", r#"{"records": [{}]}"#),
+        (&format!("POST {v3}"), "{}"),
+        (&format!("POST {v3}:batch"), r#"{"entries": [{"id": "a"}]}"#),
+        ("GET /topics/TOPIC", ""),
+        ("GET /topics/TOPIC/events", ""),
+        ("GET /topics/TOPIC/partitions", ""),
+        ("GET /topics/TOPIC/partitions/1", ""),
+        ("GET /topics/TOPIC/partitions/1/offsets", ""),
+        ("GET /topics/TOPIC/partitions/1/records", ""),
+        ("GET /ui/api/topic?name=TOPIC", ""),
+        ("GET /ui/api/partition?topic=TOPIC&index=1", ""),
+        ("POST /consumers/own/instances/e/assignments", partitions),
+        ("GET /consumers/own/instances/e/offsets", partitions),
+        ("POST /consumers/own/instances/e/offsets", offsets),
+        (
+            "POST /consumers/own/instances/e/subscription",
+            r#"{"topics": ["TOPIC"]}"#,
+        ),
+    ] {
+        let [hidden, absent] = ["hidden", "absent"].map(|topic| {
+            let response = eve.send(
+                &line.replace("TOPIC", topic),
+                body.replace("TOPIC", topic).as_bytes(),
+            );
+            format!("{} {}", response.status, response.body).replace(topic, "TOPIC")
+        });
+        assert_eq!(hidden, absent, "{line}");
+        assert!(hidden.starts_with("403"), "{line}: {hidden}");
+    }
+}
+
+#[test]
+fn a_user_without_the_right_holds_no_stream_and_no_body() {
+    let site = Site::new("http-held");
+    let (run, webs) = secured(&site);
+    run("topic create t");
+    run("acl add --allow eve --topic t --operation describe");
+    let eve = stranger(&site, &run, &webs[0]);
+    let v3 = eve.v3_path("t");
+    for path in [&v3, &format!("{v3}:batch"), "/topics/t", "/consumers/g"] {
+        let (status, head) = read_head(&mut BufReader::new(eve.begin_chunked(path)));
+        assert_eq!(status, 403, "{path}: {head}");
+    }
+
+    run("acl add --allow eve --topic t --operation write");
+    until(
+        || eve.post(&v3, json!({})).status.to_string(),
+        |it| it == "200",
+    );
+    let stream = eve.begin_chunked(&v3);
+    let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+    // No leader sees an invalid record, so none can deny it.
+    let mut send_invalid = || {
+        (&stream).write_all(b"7\r\n{\"a\":1}\r\n").expect("sent");
+        lines.find(|it| it.starts_with('{')).expect("a result")
+    };
+    assert!(send_invalid().contains("42206"));
+    run("acl rm --allow eve --topic t --operation write");
+    until(send_invalid, |it| it.contains("40301"));
+    assert_eq!(lines.find(|it| !it.is_empty()).as_deref(), Some("0"));
 }
 
 #[test]

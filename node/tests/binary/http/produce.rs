@@ -173,14 +173,8 @@ fn a_refusal_names_its_cause_and_writes_nothing() {
 fn a_stream_answers_each_record_before_the_next_arrives() {
     let site = Site::new("http-stream");
     let (_broker, webs) = brokers(&site, 1, "");
-    let cluster = webs[0].get("/v3/clusters").ok()["data"][0]["cluster_id"].clone();
-    let path = format!(
-        "/v3/clusters/{}/topics/t/records",
-        cluster.as_str().expect("an id")
-    );
-    let mut stream = webs[0].connect();
-    let headers = "Host: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked";
-    write!(stream, "POST {path} HTTP/1.1\r\n{headers}\r\n\r\n").expect("sent");
+    let path = webs[0].v3_path("t");
+    let mut stream = webs[0].begin_chunked(&path);
     let mut lines = BufReader::new(stream.try_clone().expect("cloned"))
         .lines()
         .map_while(Result::ok);

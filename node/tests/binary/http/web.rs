@@ -134,6 +134,27 @@ impl Web {
         .expect("sent");
     }
 
+    /// Sends the head of a POST whose chunks the caller writes.
+    pub fn begin_chunked(&self, path: &str) -> TcpStream {
+        let mut stream = self.connect();
+        let headers =
+            "Host: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked";
+        write!(
+            stream,
+            "POST {path} HTTP/1.1\r\n{}{headers}\r\n\r\n",
+            self.headers
+        )
+        .expect("sent");
+        stream
+    }
+
+    /// The path of the v3 route that writes this topic.
+    pub fn v3_path(&self, topic: &str) -> String {
+        let clusters = self.get("/v3/clusters").ok();
+        let cluster = clusters["data"][0]["cluster_id"].as_str().expect("an id");
+        format!("/v3/clusters/{cluster}/topics/{topic}/records")
+    }
+
     pub fn send_on(&self, mut stream: impl Read + Write, line: &str, body: &[u8]) -> Answer {
         self.begin(&mut stream, line, body.len());
         stream
