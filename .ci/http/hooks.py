@@ -22,6 +22,10 @@ RULES_IN_WORDS = re.compile("|".join([
     "Seedlog-Producer and Seedlog-Sequence must both be",
     "each needs an id of its own",
     "a name must have 1 to 249 bytes",
+    "so it takes no schema",
+    "timestamp must be a time",
+    r"expected an integer of \d+ bits",
+    r"-\d+ is not an offset",
     "INVALID_TIMESTAMP",
     "INVALID_REGULAR_EXPRESSION",
 ]))
@@ -42,7 +46,7 @@ def existing(value: Any, name: str = "") -> Any:
     if isinstance(value, list):
         return [existing(it, name) for it in value]
     if name in ("partition", "partition_id", "offset") and isinstance(value, float) and value.is_integer():
-        # JSON Schema counts 1.0 as an integer. The API does not, which the document can say only in words.
+        # JSON Schema counts 1e16 as an integer. The API does not, which the document can say only in words.
         value = int(value)
     if name in ("topic", "topics") and isinstance(value, str) and 0 < len(value) < 250 and mostly(value):
         return TOPIC
@@ -93,6 +97,9 @@ def before_call(context: HookContext, case: Case, kwargs: dict[str, Any]) -> Non
     case.path_parameters = path
     if isinstance(case.body, dict):
         case.body = existing(case.body)
+    if operation == "checkLiveness":
+        # Otherwise the broker redirects to the console.
+        case.headers["Accept"] = "application/json"
     wait = str(case.query.get("timeout", 1000))
     if operation in ("poll", "readPartition") and re.fullmatch("[0-9]+", wait) and 10 < int(wait) < 2**63:
         case.query["timeout"] = 10

@@ -57,7 +57,7 @@ def receive(client: socket.socket) -> Answer:
     with HTTPResponse(client) as response:
         response.begin()
         assert response.status != 503 or response.getheader("Retry-After"), "a 503 has no Retry-After"
-        is_tail = response.getheader("Content-Type") == "text/event-stream"
+        is_tail = response.getheader("Content-Type") == "text/event-stream" and not response.getheader("Retry-After")
         return Answer(response.status, "" if is_tail else response.read().decode())
 
 
@@ -142,7 +142,8 @@ def stalled_tails(clients: Clients) -> Counter[int]:
     # They must leave memory to producers.
     succeed(clients.address, "POST", PRODUCE, {"records": [{"value": "x" * 900_000}] * 5})
     wait_until("the end of the stalled tails", lambda: not clients.held_by_broker(), PATIENCE_SECONDS)
-    return expect(answers, (200, ""), POOL_IS_FULL)
+    assert not any(it.text for it in answers), "a tail was refused"
+    return expect(answers, (200, ""))
 
 
 def huge_head(clients: Clients) -> Counter[int]:
@@ -216,14 +217,16 @@ def too_many_records(clients: Clients) -> Counter[int]:
 def too_many_tails(clients: Clients) -> Counter[int]:
     tails = [clients.open(head("GET", f"{TAIL}?partitions=2")) for _ in range(STREAMS_MAX)]
     opened = expect(map(receive, tails), (200, ""))
-    others = [receive(clients.open(head("GET", it))) for it in (TAIL, f"{PRODUCE}/partitions/1/records?timeout=9000")]
+    refused_tail = receive(clients.open(head("GET", TAIL)))
+    others = [receive(clients.open(head("GET", f"{PRODUCE}/partitions/1/records?timeout=9000")))]
     others += [clients.post("/consumers/g", b"{}"), receive(clients.open(head("POST", clients.v3, CHUNKED)))]
     # All tails fetch this record at the same time.
     succeed(clients.address, "POST", f"{PRODUCE}/partitions/2", {"records": [{"value": "x" * 100_000}]})
     for it in tails:
         with it.makefile("rb") as lines:
             assert any(b"x" * 100_000 in line for line in islice(lines, 50)), "a tail has not got the record"
-    return opened + expect(others, (503, f"{STREAMS_MAX} consumers, tails and long polls"))
+    words = f"{STREAMS_MAX} consumers, tails and long polls"
+    return opened + expect([refused_tail], (200, words)) + expect(others, (503, words))
 
 
 def too_many_connections(clients: Clients) -> Counter[int]:

@@ -27,8 +27,8 @@ class Tail:
         query = "" if self.last_id else "?from=start"
         connection.request("GET", f"/topics/{TOPIC}/events{query}", headers={"Last-Event-ID": self.last_id})
         response, until = connection.getresponse(), time.monotonic() + STAY_SECONDS
-        assert response.status in (200, 503), response.read()
-        self.resumptions += response.status == 200 and bool(self.last_id)
+        assert response.status == 200, response.read()
+        self.resumptions += not response.getheader("Retry-After") and bool(self.last_id)
         for event in events(response):
             if "event" in event:
                 assert json.loads(event["data"]).get("error_code") == 50003, event

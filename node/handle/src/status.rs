@@ -26,6 +26,8 @@ pub trait PeerLinks: Debug + Send + Sync {
 pub struct Status {
     pub node: NodeId,
     pub cluster_id: Uuid,
+    /// The host and port that the first listener advertises.
+    pub advertised: (String, u16),
     /// When the broker started, since 1970.
     pub started_at: Duration,
     /// Whether all shards have recovered and clients are accepted.

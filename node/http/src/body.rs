@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use hyper::body::{Body, Incoming};
+use seedlog_base::config::encoding::{self, Encoding};
 use tokio::time::timeout;
 
 use super::error::ApiError;
@@ -43,7 +44,7 @@ pub async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ApiError> 
     Ok(None)
 }
 
-/// Reads a whole body. It is charged as it arrives, so announcing a large one holds no memory.
+/// Reads a whole body, and follows its byte order mark. It is charged as it arrives, so announcing a large one holds no memory.
 pub async fn read(
     body: &mut Incoming,
     is_gzip: bool,
@@ -76,7 +77,21 @@ pub async fn read(
             return Err(too_large());
         }
         pool.take(charge, COPIES * plain.len().saturating_sub(bytes.len()))?;
-        return Ok(plain.into());
+        bytes = plain;
+    } else if bytes.starts_with(encoding::GZIP_MAGIC) {
+        return Err(ApiError::new(
+            400,
+            "the body is compressed; send it with Content-Encoding: gzip",
+        ));
     }
-    Ok(bytes.into())
+    match Encoding::marked(&bytes) {
+        None => Ok(bytes.into()),
+        Some((Encoding::Utf8, mark)) => Ok(Bytes::from(bytes).slice(mark..)),
+        Some(_) => {
+            // UTF-8 takes up to half more than UTF-16.
+            pool.take(charge, COPIES * bytes.len() / 2)?;
+            let text = encoding::decode(&bytes).map(Bytes::from);
+            text.map_err(|it| ApiError::new(400, format!("the body's {it}")))
+        }
+    }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{AsHeaderName, HeaderMap, ACCEPT, CONTENT_ENCODING, CONTENT_TYPE};
+use hyper::header::{
+    AsHeaderName, HeaderMap, ACCEPT, CONTENT_ENCODING, CONTENT_TYPE, ORIGIN, USER_AGENT,
+};
 use hyper::http::request::Parts;
 use hyper::StatusCode;
 use serde::de::DeserializeOwned;
@@ -55,33 +57,48 @@ impl Limits {
 
 /// How keys and values appear in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(try_from = "String")]
 pub enum Format {
-    #[serde(alias = "JSON")]
     Json,
-    #[serde(alias = "BINARY")]
     Binary,
+    Text,
 }
 
 impl FromStr for Format {
-    type Err = ();
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Format, ()> {
+    fn from_str(text: &str) -> Result<Format, Self::Err> {
         match text {
             "json" => Ok(Format::Json),
             "binary" => Ok(Format::Binary),
-            _ => Err(()),
+            "text" => Ok(Format::Text),
+            _ => Err("format must be json, binary or text"),
         }
+    }
+}
+
+impl TryFrom<String> for Format {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Format, Self::Error> {
+        text.to_ascii_lowercase().parse()
     }
 }
 
 pub const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
 pub const BINARY_V2: &str = "application/vnd.kafka.binary.v2+json";
+pub const TEXT_V2: &str = "application/vnd.kafka.text.v2+json";
 pub const V2: &str = "application/vnd.kafka.v2+json";
 
 /// A header's value. One that is not ASCII counts as a question mark, which no check accepts.
 pub fn header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     headers.get(name).map(|it| it.to_str().unwrap_or("?"))
+}
+
+/// PowerShell's user agent begins like a browser's. A page cannot choose the one of an image, a link or a form.
+pub fn is_browser(head: &Parts) -> bool {
+    header(&head.headers, USER_AGENT)
+        .is_some_and(|it| it.starts_with("Mozilla/") && !it.contains("PowerShell/"))
 }
 
 pub struct Call {
@@ -94,6 +111,8 @@ pub struct Call {
     pub charge: Charge,
     /// The scheme, host and port at which the client reaches this broker.
     pub base_url: String,
+    /// The listener's option `verbatim-keys`.
+    pub has_verbatim_keys: bool,
 }
 
 impl Call {
@@ -122,12 +141,18 @@ impl Call {
         }
     }
 
+    /// A parameter for which a negative number stands for the default.
+    pub fn limit(&self, name: &str) -> Result<Option<i64>, ApiError> {
+        Ok(self.parameter(name, "a number")?.filter(|it| *it >= 0))
+    }
+
     /// The format that `Accept` asks for, if it names one.
     pub fn accepted_format(&self) -> Result<Option<Format>, ApiError> {
         let accept = self.header(ACCEPT).unwrap_or_default();
         match (accept.contains(JSON_V2), accept.contains(BINARY_V2)) {
             (true, false) => Ok(Some(Format::Json)),
             (false, true) => Ok(Some(Format::Binary)),
+            (false, false) if accept.contains(TEXT_V2) => Ok(Some(Format::Text)),
             (false, false)
                 if ["avro", "protobuf", "jsonschema"]
                     .iter()
@@ -135,7 +160,7 @@ impl Call {
             {
                 Err(ApiError::new(
                     ApiError::WRONG_FORMAT,
-                    "Seedlog has no schema registry; use the format json or binary",
+                    "Seedlog has no schema registry; use the format json, binary or text",
                 ))
             }
             _ => Ok(None),
@@ -144,30 +169,45 @@ impl Call {
 
     /// The format of a reader without a consumer instance.
     pub fn format(&self) -> Result<Format, ApiError> {
-        let named = self.parameter("format", "json or binary")?;
+        let named = self.parameter("format", "json, binary or text")?;
         Ok(named.or(self.accepted_format()?).unwrap_or(Format::Json))
+    }
+
+    /// `Content-Type` in lower case, without its parameters.
+    pub fn media_type(&self) -> String {
+        let kind = self.header(CONTENT_TYPE).unwrap_or_default();
+        kind.split(';')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_ascii_lowercase()
     }
 
     /// The format of the body. A form cannot send any of these types, so a foreign page must ask first.
     pub fn content_format(&self) -> Result<Format, ApiError> {
-        let kind = self.header(CONTENT_TYPE).unwrap_or_default();
-        match &kind
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_ascii_lowercase()[..]
+        let advice = match &self.media_type()[..] {
+            reply::JSON | JSON_V2 => return Ok(Format::Json),
+            BINARY_V2 | V2 | "application/vnd.kafka+json" => return Ok(Format::Binary),
+            TEXT_V2 => return Ok(Format::Text),
+            "application/x-ndjson" | "application/jsonl" => json::SEVERAL_OBJECTS,
+            _ => "the body is JSON in each of them",
+        };
+        let types = format!("{}, {JSON_V2}, {BINARY_V2} or {TEXT_V2}", reply::JSON);
+        Err(ApiError::new(
+            415,
+            format!("Content-Type must be {types}; {advice}"),
+        ))
+    }
+
+    /// For a route whose body has one format. Only a browser must name it.
+    pub fn check_content_type(&self) -> Result<(), ApiError> {
+        if self.header(CONTENT_TYPE).is_none()
+            && self.header(ORIGIN).is_none()
+            && !is_browser(&self.head)
         {
-            reply::JSON | JSON_V2 => Ok(Format::Json),
-            BINARY_V2 | V2 | "application/vnd.kafka+json" => Ok(Format::Binary),
-            _ => Err(ApiError::new(
-                415,
-                format!(
-                    "Content-Type must be {}, {JSON_V2} or {BINARY_V2}",
-                    reply::JSON
-                ),
-            )),
+            return Ok(());
         }
+        self.content_format().map(drop)
     }
 
     pub fn is_gzip(&self) -> Result<bool, ApiError> {
@@ -186,14 +226,28 @@ impl Call {
         body::read(&mut self.body, is_gzip, &self.limits.pool, &mut self.charge).await
     }
 
-    /// Reads and parses the body. An empty one counts as `{}`.
-    pub async fn read_json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+    /// Reads and parses a body that may be empty or `null`.
+    pub async fn read_optional_json<T: DeserializeOwned>(&mut self) -> Result<Option<T>, ApiError> {
         let body = self.read_body().await?;
-        if body.is_empty() {
-            return json::parse(b"{}");
+        if matches!(body.trim_ascii(), b"" | b"null") {
+            return Ok(None);
         }
-        self.content_format()?;
-        json::parse(&body)
+        self.check_content_type()?;
+        json::parse(&body).map(Some)
+    }
+
+    pub async fn read_json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+        let body = self.read_optional_json().await?;
+        body.ok_or_else(|| ApiError::invalid("this route needs a JSON object as its body"))
+    }
+
+    /// The bytes to store for a key in JSON.
+    pub fn json_key(&self, compact: Bytes) -> Bytes {
+        if self.has_verbatim_keys {
+            compact
+        } else {
+            json::with_fewest_escapes(compact)
+        }
     }
 
     /// Responds with 200 and JSON that is already encoded.

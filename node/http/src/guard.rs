@@ -6,10 +6,10 @@ use hyper::header::*;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::Method;
-use seedlog_base::config::http::HttpOptions;
+use seedlog_base::config::http::{is_origin, HttpOptions};
 use seedlog_base::config::listeners::Listener;
 
-use super::call::header;
+use super::call::{header, is_browser};
 use super::error::ApiError;
 
 const ALLOWED_HEADERS: &str =
@@ -63,7 +63,7 @@ pub fn listed_origin(options: &HttpOptions, head: &Parts) -> Option<HeaderValue>
 }
 
 /// Refuses a request that a page on another origin has caused. `host` is from [`check_host`].
-pub fn check_origin(host: &str, head: &Parts) -> Result<(), ApiError> {
+pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(), ApiError> {
     let is_own = match header(&head.headers, ORIGIN) {
         // A load balancer may end TLS, so the scheme does not count.
         Some(origin) => origin
@@ -77,21 +77,39 @@ pub fn check_origin(host: &str, head: &Parts) -> Result<(), ApiError> {
         true => Ok(()),
         false => Err(ApiError::new(
             ApiError::FORBIDDEN,
-            "the listener's option origins does not list this page's origin",
+            format!(
+                "the listener's option origins does not list this page's origin{}",
+                origin_advice(listener, head)
+            ),
         )),
+    }
+}
+
+/// Says how to admit the request's origin. A whole flag would drop the other options of a secured listener.
+fn origin_advice(listener: &Listener, head: &Parts) -> String {
+    match header(&head.headers, ORIGIN).filter(|it| is_origin(it)) {
+        None => String::new(),
+        Some(origin)
+            if listener.has_tls || listener.has_login() || !listener.listen.is_loopback() =>
+        {
+            format!("; add &origins={origin} to its --listener")
+        }
+        Some(origin) => format!(
+            "; start the broker with --listener 'http://{}?console&origins={origin}'",
+            listener.listen
+        ),
     }
 }
 
 /// Refuses a GET with an effect if an image or a link on any page could have caused it. A browser tells the origin of
 /// those only to HTTPS and loopback addresses. They cannot have a JSON `Content-Type`.
 pub fn check_deliberate(head: &Parts) -> Result<(), ApiError> {
-    let is_browser = header(&head.headers, USER_AGENT).is_some_and(|it| it.starts_with("Mozilla/"));
     let is_json = header(&head.headers, CONTENT_TYPE)
         .is_some_and(|it| it.ends_with("json") && !it.contains(';'));
     let tells = ["origin", "sec-fetch-site", "authorization"]
         .iter()
         .any(|it| head.headers.contains_key(*it));
-    match is_browser && !is_json && !tells {
+    match is_browser(head) && !is_json && !tells {
         true => Err(ApiError::new(
             ApiError::FORBIDDEN,
             "a browser must send this poll with Content-Type: application/json",

@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{alphabet, Engine};
 use bytes::Bytes;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -14,16 +15,52 @@ use serde_json::value::RawValue;
 use super::error::ApiError;
 
 const DEPTH_MAX: usize = 64;
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// The advice for a body with several objects.
+pub const SEVERAL_OBJECTS: &str =
+    "only /v3/clusters/CLUSTER/topics/TOPIC/records takes several objects in a row";
 
 /// Parses a body, which must be an object.
 pub fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
     let text = std::str::from_utf8(body)
         .map_err(|it| ApiError::new(400, format!("the body is not UTF-8: {it}")))?;
-    match serde_json::from_str(text) {
-        Ok(Object(value)) => Ok(value),
-        Err(error) if error.is_data() => Err(ApiError::invalid(error.to_string())),
-        Err(error) => Err(ApiError::new(400, format!("the body is not JSON: {error}"))),
-    }
+    let mut parser = serde_json::Deserializer::from_str(text);
+    let Object(value) = Object::deserialize(&mut parser).map_err(|error| {
+        if error.is_data() {
+            ApiError::invalid(in_json_terms(&error.to_string()))
+        } else {
+            ApiError::new(400, format!("the body is not JSON: {error}"))
+        }
+    })?;
+    parser.end().map_err(|it| {
+        ApiError::new(
+            400,
+            format!(
+                "the body goes on after its object, at line {} column {}; {SEVERAL_OBJECTS}",
+                it.line(),
+                it.column()
+            ),
+        )
+    })?;
+    Ok(value)
+}
+
+/// Replaces the words of serde's data model at the start of its message.
+fn in_json_terms(message: &str) -> String {
+    let terms = [
+        ("invalid type: sequence", "found an array"),
+        ("invalid type: map", "found an object"),
+        ("invalid type:", "found"),
+        ("unknown variant", "unknown value"),
+    ];
+    let replaced = terms
+        .iter()
+        .find_map(|(theirs, ours)| Some(format!("{ours}{}", message.strip_prefix(theirs)?)));
+    replaced.unwrap_or_else(|| message.into())
 }
 
 /// A struct in the form of an object. serde would also take an array of its fields.
@@ -93,9 +130,9 @@ pub fn string<'a>(raw: &'a RawValue, what: &str) -> Result<Cow<'a, str>, ApiErro
     text.map_err(|_| ApiError::invalid(format!("{what} must be a string")))
 }
 
-/// Decodes standard base64. `what` names the field in an error.
+/// Decodes standard base64, with or without padding. `what` names the field in an error.
 pub fn base64(text: &str, what: &str) -> Result<Bytes, ApiError> {
-    let decoded = BASE64_STANDARD.decode(text).map(Bytes::from);
+    let decoded = BASE64.decode(text).map(Bytes::from);
     decoded.map_err(|it| ApiError::invalid(format!("{what} is not base64: {it}")))
 }
 
@@ -176,6 +213,31 @@ pub fn stored(body: &Bytes, text: &str) -> Result<Bytes, ApiError> {
     }
 }
 
+/// Rewrites the strings of valid JSON with only the escapes that JSON requires. Encoders differ in the others, and equal
+/// keys must reach one partition.
+pub fn with_fewest_escapes(json: Bytes) -> Bytes {
+    if !json.contains(&b'\\') {
+        return json;
+    }
+    let mut out = Vec::with_capacity(json.len());
+    let mut scanner = Scanner::default();
+    // Each piece is a whole string, or one byte outside the strings.
+    for piece in json.split_inclusive(|it| {
+        scanner.take(*it);
+        !scanner.is_in_string
+    }) {
+        // A string with half a surrogate pair has no other spelling in UTF-8, and stays as it is.
+        match piece
+            .contains(&b'\\')
+            .then(|| serde_json::from_slice::<String>(piece))
+        {
+            Some(Ok(text)) => serde_json::to_writer(&mut out, &text).expect("it writes to memory"),
+            _ => out.extend_from_slice(piece),
+        }
+    }
+    out.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -194,6 +256,20 @@ mod tests {
         for string in [r#""\\""#, r#""\"""#, r#""\n""#, r#""a\\\"b""#, r#""""#] {
             let (text, wanted) = (format!("[{string}, 1]"), format!("[{string},1]"));
             assert_eq!(compact(&text).as_deref(), Some(wanted.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn only_the_escapes_of_strings_change() {
+        for (sent, stored) in [
+            (r#""Zo\u00EB \u0026 \/ \ud83e\udd80""#, r#""Zoë & / 🦀""#),
+            (
+                r#"{"\u007a":1.50,"a":["\\",1E3,"\u0022\u000a\u001F"]}"#,
+                r#"{"z":1.50,"a":["\\",1E3,"\"\n\u001f"]}"#,
+            ),
+            (r#"["\\u00eb","\ud83e",""]"#, r#"["\\u00eb","\ud83e",""]"#),
+        ] {
+            assert_eq!(with_fewest_escapes(sent.into()), stored);
         }
     }
 

@@ -25,6 +25,7 @@ mod reader;
 mod records;
 mod reply;
 mod routes;
+mod scalars;
 pub mod server;
 mod socket;
 mod tail;

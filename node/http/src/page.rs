@@ -85,14 +85,16 @@ impl Page {
         }
     }
 
-    /// In the format json, bytes that are not JSON come with a field that names their encoding.
-    fn put_field(&mut self, name: &str, bytes: Option<&[u8]>) {
+    /// Except in the format binary, bytes that do not appear as JSON come with a field that names their encoding.
+    fn put_field(&mut self, name: &str, format: Format, bytes: Option<&[u8]>) {
         [",\"", name, "\":"].iter().for_each(|it| self.put(it));
-        let (Format::Json, Some(bytes)) = (self.format, bytes) else {
+        let (Format::Json | Format::Text, Some(bytes)) = (format, bytes) else {
             return self.put_base64(bytes);
         };
         let text = std::str::from_utf8(bytes).ok();
-        let raw = text.and_then(|it| serde_json::from_str::<&RawValue>(it).ok());
+        let raw = text
+            .filter(|_| format == Format::Json)
+            .and_then(|it| serde_json::from_str::<&RawValue>(it).ok());
         let encoding = match (raw.and_then(|it| json::compact(it.get())), text) {
             (Some(json), _) => return self.out.extend_from_slice(&json),
             // An escaped control character takes six bytes.
@@ -137,8 +139,12 @@ impl Page {
             self.put(name);
             self.put(itoa::Buffer::new().format(number));
         }
-        self.put_field("key", record.key);
-        self.put_field("value", record.value);
+        self.put_field("key", self.format, record.key);
+        self.put_field("value", self.format, record.value);
+        let header_format = match self.format {
+            Format::Text => Format::Text,
+            Format::Json | Format::Binary => Format::Binary,
+        };
         for (nth, (name, value)) in record.headers.iter().enumerate() {
             self.put(if nth == 0 {
                 ",\"headers\":[{\"name\":"
@@ -146,8 +152,7 @@ impl Page {
                 "},{\"name\":"
             });
             self.put_string(&String::from_utf8_lossy(name));
-            self.put(",\"value\":");
-            self.put_base64(*value);
+            self.put_field("value", header_format, *value);
         }
         self.put(if record.headers.is_empty() {
             "}"

@@ -17,7 +17,7 @@ const TIMEOUT_MS: (i64, i64) = (1_000, 30_000);
 /// Until when a poll may wait for its first record.
 pub fn deadline(call: &Call) -> Result<Instant, ApiError> {
     let millis = call
-        .number("timeout")?
+        .limit("timeout")?
         .unwrap_or(TIMEOUT_MS.0)
         .min(TIMEOUT_MS.1);
     Ok(Instant::now() + Duration::from_millis(millis.unsigned_abs()))
@@ -26,7 +26,7 @@ pub fn deadline(call: &Call) -> Result<Instant, ApiError> {
 /// An empty page with the limits of this poll.
 pub fn page(call: &Call, format: Format) -> Result<Page, ApiError> {
     let max_bytes = call
-        .number("max_bytes")?
+        .limit("max_bytes")?
         .map_or(page::BYTES, |it| it as usize);
     let max_records = call
         .number("max_records")?

@@ -20,7 +20,7 @@ use seedlog_handle::permit::ConnectionPermit;
 use seedlog_handle::Handle;
 
 use super::brokers::Brokers;
-use super::call::{header, Call, Limits, BINARY_V2, JSON_V2, V2};
+use super::call::{header, Call, Limits, BINARY_V2, JSON_V2, TEXT_V2, V2};
 use super::client::Client;
 use super::console::{self, Console};
 use super::consumers::Consumers;
@@ -64,18 +64,19 @@ pub struct Router {
 fn methods(path: &[&str]) -> &'static [&'static str] {
     match path {
         ["brokers" | "topics" | "openapi.json"] | ["v3", "clusters"] | ["v3", "clusters", _] => {
-            &["GET"]
+            &["GET", "HEAD"]
         }
-        ["topics", _] | ["topics", _, "partitions", _] => &["GET", "POST"],
+        [] | ["topics", _] | ["topics", _, "partitions", _] => &["GET", "HEAD", "POST"],
         ["topics", _, "partitions" | "events"]
-        | ["topics", _, "partitions", _, "offsets" | "records"] => &["GET"],
+        | ["topics", _, "partitions", _, "offsets" | "records"] => &["GET", "HEAD"],
         ["producers"]
         | ["consumers", _]
         | ["v3", "clusters", _, "topics", _, "records" | "records:batch"] => &["POST"],
         ["consumers", _, "instances", _, rest @ ..] => match rest {
             [] => &["DELETE"],
-            ["subscription"] => &["GET", "POST", "DELETE"],
-            ["assignments" | "offsets"] => &["GET", "POST"],
+            ["subscription"] => &["GET", "HEAD", "POST", "DELETE"],
+            ["assignments" | "offsets"] => &["GET", "HEAD", "POST"],
+            // A poll moves the positions, so a HEAD would skip records.
             ["records"] => &["GET"],
             ["positions"] | ["positions", "beginning" | "end"] => &["POST"],
             _ => &[],
@@ -118,6 +119,33 @@ fn no_route(allowed: &[&str]) -> Reply {
         .headers_mut()
         .extend(list.parse().ok().map(|it| (ALLOW, it)));
     reply
+}
+
+/// Whether a request for `/` wants the console, and not the liveness check of Confluent's proxy.
+fn opens_console(head: &Parts) -> bool {
+    head.method != Method::POST
+        && !header(&head.headers, ACCEPT).is_some_and(|it| it.contains("json"))
+}
+
+fn is_tail(head: &Parts) -> bool {
+    let in_topics = head
+        .uri
+        .path()
+        .trim_end_matches('/')
+        .strip_prefix("/topics/");
+    in_topics
+        .and_then(|it| it.split_once('/'))
+        .is_some_and(|(_, rest)| rest == "events")
+}
+
+/// See [`Call::base_url`]. `host` is the request's.
+fn base_url(listener: &Listener, options: &HttpOptions, host: &str) -> String {
+    let own_scheme = if listener.has_tls { "https" } else { "http" };
+    let scheme = options.advertised_scheme.unwrap_or(own_scheme);
+    match &listener.advertise {
+        Some(address) => format!("{scheme}://{address}"),
+        None => format!("{scheme}://{host}"),
+    }
 }
 
 fn partition_index(text: &str) -> Result<i32, ApiError> {
@@ -170,14 +198,19 @@ impl Router {
             head.method == Method::OPTIONS,
         );
         let accept = header(&head.headers, ACCEPT).unwrap_or_default();
-        let media_type = [JSON_V2, BINARY_V2, V2]
+        let media_type = [JSON_V2, BINARY_V2, TEXT_V2, V2]
             .into_iter()
             .find(|it| accept.contains(it));
         // A browser would ask for a password, and then send it with the requests of any page.
         let is_from_browser =
             head.headers.contains_key("sec-fetch-mode") || head.uri.path().starts_with("/ui/");
+        let refusal = if is_tail(&head) {
+            tail::refusal
+        } else {
+            reply::error
+        };
         let served = self.serve(peer, options, head, body).await;
-        let mut reply = served.unwrap_or_else(|error| reply::error(&error));
+        let mut reply = served.unwrap_or_else(|error| refusal(&error));
         let (status, headers) = (reply.status(), reply.headers_mut());
         if let Some(kind) =
             media_type.filter(|_| header(headers, CONTENT_TYPE) == Some(reply::JSON))
@@ -211,16 +244,20 @@ impl Router {
         match guard::listed_origin(options, &head) {
             Some(_) if head.method == Method::OPTIONS => return Ok(reply::no_content()),
             Some(_) => {}
-            None => guard::check_origin(host, &head)?,
+            None => guard::check_origin(listener, host, &head)?,
         }
         let segments = segments(&head)?;
         let path = Vec::from_iter(segments.iter().map(String::as_str));
         let allowed = match path[..] {
-            [] | ["ui", ..] if options.has_console => &["GET"],
+            ["ui", ..] if options.has_console => &["GET", "HEAD"],
             _ => methods(&path),
         };
         if !allowed.contains(&head.method.as_str()) {
             return Ok(no_route(allowed));
+        }
+        if path.is_empty() && !(options.has_console && opens_console(&head)) {
+            self.brokers.check_running()?;
+            return Ok(reply::whole(StatusCode::OK, reply::JSON, "{}\n".into()));
         }
         if let Some(reply) = console::asset(head.uri.path()) {
             return Ok(reply);
@@ -240,11 +277,6 @@ impl Router {
             peer.permit.admitted.set_authenticated();
         }
         self.check_health()?;
-        let scheme = if listener.has_tls { "https" } else { "http" };
-        let host = listener
-            .advertise
-            .as_ref()
-            .map_or(host.into(), ToString::to_string);
         let call = Call {
             client: Client {
                 brokers: self.brokers.clone(),
@@ -252,7 +284,8 @@ impl Router {
             },
             limits: self.limits.clone(),
             session,
-            base_url: format!("{scheme}://{host}"),
+            base_url: base_url(listener, options, host),
+            has_verbatim_keys: options.has_verbatim_keys,
             head,
             body,
             charge: Charge::default(),

@@ -8,7 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::HeaderValue;
+use hyper::header::{HeaderValue, RETRY_AFTER};
+use hyper::StatusCode;
 use seedlog_client::topics::{EARLIEST, LATEST};
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
@@ -30,6 +31,9 @@ const PARTITIONS_MAX: usize = 64;
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// The wait after an error that may pass.
 const RETRY: Duration = Duration::from_millis(250);
+/// Tells an EventSource when to connect again, in ms.
+const RETRY_LINE: &str = "retry: 1000\n";
+const EVENT_STREAM: &str = "text/event-stream";
 
 struct Tail {
     client: Client,
@@ -89,6 +93,21 @@ fn start_time(call: &Call) -> Result<i64, ApiError> {
     }
 }
 
+fn failure_event(error: &ApiError) -> String {
+    format!("event: failure\ndata: {}\n\n", error.to_json())
+}
+
+/// The response to a tail that cannot be opened. An EventSource gives up for good at any status but 200.
+pub fn refusal(error: &ApiError) -> Reply {
+    let Some(seconds) = error.retry_after else {
+        return reply::error(error);
+    };
+    let events = format!("{RETRY_LINE}{}", failure_event(error));
+    let mut reply = reply::whole(StatusCode::OK, EVENT_STREAM, events.into());
+    reply.headers_mut().insert(RETRY_AFTER, seconds.into());
+    reply
+}
+
 pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
     let (format, named, mut time) = (call.format()?, named_partitions(&call)?, start_time(&call)?);
     let metadata = call.client.topic(topic, false).await?;
@@ -133,14 +152,13 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
         format,
     };
     // The first read comes before the status, so that a client without the right to read gets 403.
-    let opening = format!("retry: 1000\n{}", tail.id_line());
+    let opening = format!("{RETRY_LINE}{}", tail.id_line());
     let first = match tail.read().await {
-        // An EventSource gives up at any other status than 200.
         Err(error) if error.retry_after.is_some() => None,
         other => other?,
     };
     let stream = tail.limits.open_stream()?;
-    let (sender, mut reply) = reply::stream("text/event-stream");
+    let (sender, mut reply) = reply::stream(EVENT_STREAM);
     reply
         .headers_mut()
         .insert("x-accel-buffering", HeaderValue::from_static("no"));
@@ -149,9 +167,7 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
             let _ = sender.send(chunk).await;
         }
         if let Err(error) = tail.run(&sender).await {
-            let _ = sender
-                .send(format!("event: failure\ndata: {}\n\n", error.to_json()).into())
-                .await;
+            let _ = sender.send(failure_event(&error).into()).await;
         }
         drop(stream);
     });

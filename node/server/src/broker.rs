@@ -131,10 +131,19 @@ pub fn default_shards(cores: usize, memory: u64) -> u16 {
 }
 
 /// Creates a broker's handle, and starts the thread of the metrics port if it has one.
-fn start_monitoring(options: &Options, data_dir: &DataDir) -> Result<Arc<Handle>, ServerError> {
+fn start_monitoring(
+    options: &Options,
+    data_dir: &DataDir,
+    acceptor: &Acceptor,
+) -> Result<Arc<Handle>, ServerError> {
     let handle = Arc::new(Handle::new(Status {
         node: data_dir.stamp.node,
         cluster_id: data_dir.stamp.cluster,
+        advertised: acceptor
+            .listeners()
+            .first()
+            .map(|it| it.advertised.clone())
+            .unwrap_or_default(),
         started_at: UNIX_EPOCH.elapsed().unwrap_or_default(),
         is_scraped: options.metrics.is_some(),
         ..Status::default()
@@ -174,7 +183,7 @@ async fn serve(
     };
     let mut acceptor = Acceptor::bind(&options.listeners, options.settings.core())?;
     survive_file_size_limit().map_err(ServerError::cannot("install signal handlers"))?;
-    let handle = start_monitoring(options, data_dir)?;
+    let handle = start_monitoring(options, data_dir, &acceptor)?;
     let http = start_http(options, &handle)?;
     let peers = options.cluster.as_ref().and_then(|it| {
         let config = shard_config(data_dir, 0, wanted, wanted, options.journal_bytes);

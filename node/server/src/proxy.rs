@@ -119,8 +119,10 @@ impl Proxy {
     fn run(&mut self, turn: &mut Turn, sender: Address, proxied: Proxied) {
         let identity = proxied.identity();
         let address = identity.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        let mut codec = Connection::new(String::new(), 0, turn.shard.config().limits)
-            .with_peer(&address.to_string());
+        // A broker without peers has no address in the metadata, so the codec fills this one in.
+        let (host, port) = self.handle.status.advertised.clone();
+        let mut codec =
+            Connection::new(host, port, turn.shard.config().limits).with_peer(&address.to_string());
         // A socket's request waits unread while its pool is full. This one cannot, so its sender tries again.
         let waiting = codec
             .arrived(&proxied.frame)

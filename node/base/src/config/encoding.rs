@@ -29,6 +29,9 @@ const MARKS: [(&[u8], Encoding); 5] = [
 /// The byte order mark in UTF-8.
 pub const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
+/// The first bytes of gzip.
+pub const GZIP_MAGIC: &[u8] = b"\x1f\x8b\x08";
+
 impl fmt::Display for Encoding {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {

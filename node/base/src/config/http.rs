@@ -1,5 +1,7 @@
 //! The options of a listener that serves the HTTP API.
 
+use std::net::Ipv6Addr;
+
 /// What an HTTP listener serves, and to which web pages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpOptions {
@@ -9,6 +11,10 @@ pub struct HttpOptions {
     pub origins: Vec<String>,
     /// Further names under which clients may reach it, in lower case.
     pub hosts: Vec<String>,
+    /// The scheme that `advertise` names. It differs from the listener's behind a load balancer that ends TLS.
+    pub advertised_scheme: Option<&'static str>,
+    /// Whether JSON keys keep the escapes that their client has chosen.
+    pub has_verbatim_keys: bool,
 }
 
 fn is_host(text: &str) -> bool {
@@ -17,7 +23,7 @@ fn is_host(text: &str) -> bool {
 }
 
 /// Whether a browser could send this text as `Origin`. It leaves out a default port.
-fn is_origin(text: &str) -> bool {
+pub fn is_origin(text: &str) -> bool {
     let Some((scheme, authority)) = text.split_once("://") else {
         return false;
     };
@@ -25,7 +31,10 @@ fn is_origin(text: &str) -> bool {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (authority, None),
     };
-    let is_ipv6 = host.starts_with('[') && host.ends_with(']');
+    let is_ipv6 = host
+        .strip_prefix('[')
+        .and_then(|it| it.strip_suffix(']'))
+        .is_some_and(|it| it.parse::<Ipv6Addr>().is_ok());
     is_host(scheme)
         && (is_host(host) || is_ipv6)
         && port.is_none_or(|it| it.parse::<u16>().is_ok())
@@ -41,6 +50,7 @@ impl HttpOptions {
         let list = Vec::from_iter(value.split('+').map(str::to_ascii_lowercase));
         match (name, value) {
             ("http", "") => {}
+            ("verbatim-keys", "") => self.has_verbatim_keys = true,
             ("console", "") => self.has_console = true,
             ("origins", _) if list.iter().all(|it| it == "*" || is_origin(it)) => self.origins.extend(list),
             ("origins", _) => {

@@ -15,7 +15,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 const OPTIONS: &str =
-    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
+    "advertise=HOST:PORT, max=N, sasl=MECHANISM+MECHANISM, tls, mtls, cert=FILE, key=FILE, client-ca=FILE, insecure, http, console, verbatim-keys, origins=ORIGIN+ORIGIN and hosts=NAME+NAME";
 
 /// An address cannot be resolved, or a broker's listeners do not fit together.
 #[derive(Debug, thiserror::Error)]
@@ -215,7 +215,7 @@ impl Listener {
             listener.set(option)?;
         }
         if listener.http.is_some() && !is_http {
-            return Err("console, origins and hosts need the option http".into());
+            return Err("console, origins, hosts, verbatim-keys and a scheme in advertise need the option http".into());
         }
         let is_insecure = options.split('&').any(|it| it == "insecure");
         listener.check_http()?;
@@ -228,10 +228,9 @@ impl Listener {
             ("advertise", _) if self.advertise.is_some() => {
                 return Err("advertise is given twice".into())
             }
-            ("advertise", address) => {
-                self.advertise =
-                    Some(HostPort::parse(address).map_err(|why| format!("advertise: {why}"))?)
-            }
+            ("advertise", address) => self
+                .set_advertise(address)
+                .map_err(|why| format!("advertise: {why}"))?,
             ("max", count) => {
                 self.connections_max = count
                     .parse()
@@ -255,6 +254,27 @@ impl Listener {
                 ))
             }
         }
+        Ok(())
+    }
+
+    /// Takes `HOST:PORT`, or a URL whose port may be its scheme's.
+    fn set_advertise(&mut self, text: &str) -> Result<(), &'static str> {
+        let (scheme, port, address) = match text.trim_end_matches('/').split_once("://") {
+            Some(("http", address)) => ("http", 80, address),
+            Some(("https", address)) => ("https", 443, address),
+            _ => {
+                self.advertise = Some(HostPort::parse(text)?);
+                return Ok(());
+            }
+        };
+        let has_port = address.contains(':') && !address.ends_with(']');
+        let address = if has_port {
+            address.into()
+        } else {
+            format!("{address}:{port}")
+        };
+        self.advertise = Some(HostPort::parse(&address)?);
+        self.http.get_or_insert_default().advertised_scheme = Some(scheme);
         Ok(())
     }
 
@@ -365,6 +385,8 @@ mod tests {
             ("a://h:1?tls=false", "options are"),
             ("a://h:1?console", "need the option http"),
             ("https://h:1", "implies TLS"),
+            ("a://h:1?advertise=https://x", "need the option http"),
+            ("http://h:1?advertise=https://x/path", "host name"),
             ("http://h:1?origins=*", "needs the option sasl"),
             ("http://h:1?origins=https://a.example/", "final slash"),
             ("http://h:1?origins=https://a.example:443", "default port"),

@@ -1,10 +1,12 @@
 //! The bodies of the consumer routes.
 
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::call::Format;
 use crate::error::ApiError;
 use crate::json::{List, Object};
+use crate::scalars::{timestamp_ms, unquoted, Integer};
 
 /// The most topics or partitions in one body.
 const ITEMS_MAX: usize = 1_000;
@@ -43,15 +45,15 @@ pub enum Reset {
 
 /// Clients send a flag as a boolean or as a string.
 #[derive(Deserialize)]
-#[serde(try_from = "Box<serde_json::value::RawValue>")]
+#[serde(try_from = "Box<RawValue>")]
 pub struct Flag(pub bool);
 
-impl TryFrom<Box<serde_json::value::RawValue>> for Flag {
+impl TryFrom<Box<RawValue>> for Flag {
     type Error = &'static str;
 
-    fn try_from(raw: Box<serde_json::value::RawValue>) -> Result<Flag, Self::Error> {
-        raw.get()
-            .trim_matches('"')
+    fn try_from(raw: Box<RawValue>) -> Result<Flag, Self::Error> {
+        unquoted(&raw)
+            .to_ascii_lowercase()
             .parse()
             .map(Flag)
             .or(Err("expected true or false"))
@@ -59,9 +61,10 @@ impl TryFrom<Box<serde_json::value::RawValue>> for Flag {
 }
 
 /// Other settings are ignored, because tools send those of their own proxy.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct Creation {
-    #[serde(alias = "id")]
+    /// An older field, which wins over `name`.
+    pub id: Option<Name>,
     pub name: Option<Name>,
     pub format: Option<Format>,
     #[serde(rename = "auto.offset.reset")]
@@ -81,7 +84,7 @@ pub struct Topics {
 #[serde(deny_unknown_fields)]
 pub struct Partition {
     pub topic: Name,
-    pub partition: i32,
+    pub partition: Integer<i32>,
 }
 
 #[derive(Deserialize)]
@@ -94,20 +97,17 @@ pub struct Partitions {
 #[serde(deny_unknown_fields)]
 pub struct Offset {
     pub topic: Name,
-    pub partition: i32,
-    pub offset: i64,
+    pub partition: Integer<i32>,
+    pub offset: Integer<i64>,
     pub metadata: Option<String>,
 }
 
 impl Offset {
-    /// The offset after this one exists too.
-    pub fn checked(&self) -> Result<i64, ApiError> {
-        match (0..i64::MAX).contains(&self.offset) {
-            true => Ok(self.offset),
-            false => Err(ApiError::invalid(format!(
-                "{} is not an offset",
-                self.offset
-            ))),
+    /// The offset, which must not be below `least`. The one after it exists too.
+    pub fn checked(&self, least: i64) -> Result<i64, ApiError> {
+        match self.offset {
+            Integer(offset) if (least..i64::MAX).contains(&offset) => Ok(offset),
+            Integer(other) => Err(ApiError::invalid(format!("{other} is not an offset"))),
         }
     }
 }
@@ -116,4 +116,27 @@ impl Offset {
 #[serde(deny_unknown_fields)]
 pub struct Offsets {
     pub offsets: Option<Items<Offset>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Timestamp {
+    pub topic: Name,
+    pub partition: Integer<i32>,
+    timestamp: Box<RawValue>,
+    #[serde(rename = "metadata")]
+    _metadata: Option<String>,
+}
+
+impl Timestamp {
+    pub fn ms(&self) -> Result<i64, ApiError> {
+        timestamp_ms(&self.timestamp).map_err(ApiError::invalid)
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Seek {
+    pub offsets: Option<Items<Offset>>,
+    pub timestamps: Option<Items<Timestamp>>,
 }

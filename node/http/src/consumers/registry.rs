@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
-use super::bodies::{Creation, Offsets, Partitions, Topics};
+use super::bodies::{Creation, Offsets, Partitions, Seek, Topics};
 use super::instance::{positions_at, Instance};
 use super::member::Subscription;
 use super::offsets::{self, Committed};
@@ -78,7 +78,7 @@ async fn read_keys(call: &mut Call) -> Result<Vec<Key>, ApiError> {
     let partitions = call.read_json::<Partitions>().await?.partitions.0;
     Ok(partitions
         .into_iter()
-        .map(|Object(it)| (it.topic.0, it.partition))
+        .map(|Object(it)| (it.topic.0, it.partition.0))
         .collect())
 }
 
@@ -123,8 +123,8 @@ impl Consumers {
     async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
         // Without this check of the group's ACLs, anybody could use up the instances or the pool.
         with_retries(async || call.client.coordinator(group).await).await?;
-        let body: Creation = call.read_json().await?;
-        let name = match body.name {
+        let body: Creation = call.read_optional_json().await?.unwrap_or_default();
+        let name = match body.id.or(body.name) {
             Some(name) if [".", ".."].contains(&&name.0[..]) => {
                 return Err(ApiError::invalid("a path cannot hold this name"))
             }
@@ -182,19 +182,13 @@ impl Entry {
     async fn subscribe(&self, call: &mut Call) -> Result<Reply, ApiError> {
         let body: Topics = call.read_json().await?;
         let (items, subscription) = match (body.topics, body.topic_pattern) {
-            (Some(names), None) if names.0.is_empty() => return self.unsubscribe(call).await,
-            (Some(names), None) => (
+            (Some(names), _) if names.0.is_empty() => return self.unsubscribe(call).await,
+            (Some(names), _) => (
                 names.0.len(),
                 Subscription::Topics(names.0.into_iter().map(|it| it.0).collect()),
             ),
             (None, Some(pattern)) => (1, Subscription::Pattern(pattern.0)),
-            (Some(_), Some(_)) => {
-                return Err(ApiError::new(
-                    ApiError::WRONG_STATE,
-                    "give topics or topic_pattern, not both",
-                ))
-            }
-            (None, None) => return Err(ApiError::invalid("give topics or topic_pattern")),
+            (None, None) => return Ok(reply::no_content()),
         };
         let (charge, mut instance) = (Entry::reserve(call, items)?, self.instance.lock().await);
         instance.commit_automatically(&call.client).await?;
@@ -255,13 +249,13 @@ impl Entry {
 
     /// The client names the last offset that it has processed, and Kafka stores the next one to read.
     async fn commit(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let body: Offsets = call.read_json().await?;
+        let body: Option<Offsets> = call.read_optional_json().await?;
         let mut instance = self.instance.lock().await;
-        if let Some(given) = body.offsets {
+        if let Some(given) = body.and_then(|it| it.offsets) {
             let mut offsets = Committed::new();
             for Object(it) in given.0 {
-                let next = it.checked()? + 1;
-                offsets.insert((it.topic.0, it.partition), (next, it.metadata));
+                let next = it.checked(-1)? + 1;
+                offsets.insert((it.topic.0, it.partition.0), (next, it.metadata));
             }
             instance.commit(&call.client, offsets).await?;
         } else {
@@ -285,18 +279,25 @@ impl Entry {
     }
 
     async fn seek(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let given = call
-            .read_json::<Offsets>()
-            .await?
-            .offsets
-            .ok_or_else(|| ApiError::invalid("offsets is missing"))?;
+        let body: Seek = call.read_json().await?;
         let mut positions = Positions::new();
-        for Object(it) in given.0 {
-            let offset = it.checked()?;
-            positions.insert((it.topic.0, it.partition), offset);
+        for Object(it) in body.offsets.unwrap_or_default().0 {
+            let offset = it.checked(0)?;
+            positions.insert((it.topic.0, it.partition.0), offset);
+        }
+        let mut by_time = BTreeMap::<_, Vec<Key>>::new();
+        for Object(it) in body.timestamps.unwrap_or_default().0 {
+            by_time
+                .entry(it.ms()?)
+                .or_default()
+                .push((it.topic.0, it.partition.0));
         }
         let mut instance = self.instance.lock().await;
-        instance.check_assigned(&Vec::from_iter(positions.keys().cloned()))?;
+        let keys = positions.keys().chain(by_time.values().flatten());
+        instance.check_assigned(&Vec::from_iter(keys.cloned()))?;
+        for (time, keys) in by_time {
+            positions.extend(positions_at(&call.client, &keys, time).await?);
+        }
         instance.seek(positions);
         Ok(reply::no_content())
     }

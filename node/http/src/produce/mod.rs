@@ -1,5 +1,6 @@
 //! The routes that produce. `producer.rs` drives the sans-IO producer of `seedlog_net::proxy`.
 
+mod headers;
 mod producer;
 mod request;
 pub mod v2;

@@ -1,16 +1,14 @@
-//! What the produce routes share: the choice of partitions, the record's headers, and the opt-in to idempotence.
+//! What the produce routes share: the choice of partitions, and the opt-in to idempotence.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::UNIX_EPOCH;
 
-use bytes::Bytes;
 use seedlog_client::partitioner::hash_of;
 use seedlog_core::api::{InitProducerIdRequest, Request};
 use seedlog_core::image::QuotaKind;
 use seedlog_net::proxy::{Submission, Written};
 use seedlog_net::records::{self, Record};
-use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::producer::Producer;
@@ -19,7 +17,6 @@ use crate::brokers::Leaders;
 use crate::call::Call;
 use crate::client::{response, with_retries};
 use crate::error::{check, ApiError};
-use crate::json::{self, List, Object};
 use crate::reply::Reply;
 
 pub const RECORDS_MAX: usize = 10_000;
@@ -29,26 +26,14 @@ const HEADER_BYTES: usize = 128;
 const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Header<'a> {
-    name: String,
-    #[serde(borrow)]
-    value: Option<Cow<'a, str>>,
-}
-
-pub type Headers<'a> = Option<List<Object<Header<'a>>, 64>>;
-
-pub fn decode_headers(headers: Headers) -> Result<Vec<(String, Option<Bytes>)>, ApiError> {
-    let each = headers.unwrap_or_default().0.into_iter().map(|Object(it)| {
-        Ok((
-            it.name,
-            it.value
-                .map(|it| json::base64(&it, "a header's value"))
-                .transpose()?,
-        ))
-    });
-    each.collect()
+/// Fails if one of the fields that name a schema is set.
+pub fn refuse_schema(fields: &[Option<IgnoredAny>]) -> Result<(), ApiError> {
+    if fields.iter().any(Option::is_some) {
+        return Err(ApiError::invalid(
+            "Seedlog has no schema registry, so it takes no schema",
+        ));
+    }
+    Ok(())
 }
 
 pub fn now_ms() -> i64 {

@@ -8,12 +8,16 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 
+use super::headers::Headers;
 use super::producer::Producer;
-use super::request::{self, Delivery, Destination, Draft, Headers, RECORDS_MAX};
+use super::request::{self, Delivery, Destination, Draft, RECORDS_MAX};
 use crate::call::{Call, Format};
 use crate::error::ApiError;
 use crate::json::{self, List, Object};
 use crate::reply::{self, Reply};
+use crate::scalars::Integer;
+
+const EXAMPLE: &str = r#"a body looks like {"records": [{"key": "ann", "value": {"page": "/"}}]}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,37 +36,63 @@ struct Entry<'a> {
     #[serde(borrow)]
     key: Option<&'a RawValue>,
     value: Option<&'a RawValue>,
-    partition: Option<i32>,
-    headers: Headers<'a>,
+    partition: Option<Integer<i32>>,
+    headers: Option<Headers>,
 }
 
-fn field(body: &Bytes, format: Format, raw: Option<&RawValue>) -> Result<Option<Bytes>, ApiError> {
-    let Some(raw) = raw else {
-        return Ok(None);
-    };
-    Ok(Some(match format {
-        Format::Json => json::stored(body, raw.get())?,
+/// The format of one key or value. The format text stores anything but a string as JSON.
+fn format_of(raw: &RawValue, of_body: Format) -> Format {
+    match of_body {
+        Format::Text if !raw.get().starts_with('"') => Format::Json,
+        other => other,
+    }
+}
+
+fn field(body: &Bytes, format: Format, raw: &RawValue) -> Result<Bytes, ApiError> {
+    match format_of(raw, format) {
+        Format::Json => json::stored(body, raw.get()),
+        Format::Text => Ok(json::string(raw, "a key or value")?.into_owned().into()),
         Format::Binary => json::base64(
             &json::string(raw, "a binary key or value")?,
             "a key or value",
-        )?,
-    }))
+        ),
+    }
 }
 
-fn parse(body: &Bytes, format: Format, partition: Option<i32>) -> Result<Vec<Draft>, ApiError> {
-    let parsed: Body = json::parse(body)?;
-    if [
-        parsed.key_schema,
-        parsed.key_schema_id,
-        parsed.value_schema,
-        parsed.value_schema_id,
-    ]
-    .iter()
-    .any(Option::is_some)
-    {
-        return Err(ApiError::invalid(
-            "Seedlog has no schema registry, so it takes no schema",
-        ));
+fn key(call: &Call, body: &Bytes, format: Format, raw: &RawValue) -> Result<Bytes, ApiError> {
+    let bytes = field(body, format, raw)?;
+    Ok(match format_of(raw, format) {
+        Format::Json => call.json_key(bytes),
+        Format::Text | Format::Binary => bytes,
+    })
+}
+
+/// `format=text` spares the users of `curl --json` a content type. Like any unknown parameter, another value is ignored.
+fn body_format(call: &Call) -> Result<Format, ApiError> {
+    Ok(
+        match (call.content_format()?, call.parameter("format", "")) {
+            (Format::Json, Ok(Some(Format::Text))) => Format::Text,
+            (by_type, _) => by_type,
+        },
+    )
+}
+
+fn parse(
+    call: &Call,
+    body: &Bytes,
+    format: Format,
+    partition: Option<i32>,
+) -> Result<Vec<Draft>, ApiError> {
+    let parsed: Body = json::parse(body)
+        .map_err(|it| ApiError::new(it.code, format!("{}; {EXAMPLE}", it.message)))?;
+    // The other content types name a format without a schema, and Confluent's proxy then ignores one.
+    if call.media_type() == reply::JSON {
+        request::refuse_schema(&[
+            parsed.key_schema,
+            parsed.key_schema_id,
+            parsed.value_schema,
+            parsed.value_schema_id,
+        ])?;
     }
     if parsed.records.0.is_empty() {
         return Err(ApiError::invalid("records is empty"));
@@ -72,19 +102,17 @@ fn parse(body: &Bytes, format: Format, partition: Option<i32>) -> Result<Vec<Dra
         Vec::with_capacity(parsed.records.0.len()),
     );
     for Object(entry) in parsed.records.0 {
-        if partition.zip(entry.partition).is_some_and(|(a, b)| a != b) {
-            return Err(ApiError::invalid(
-                "a record names another partition than the path",
-            ));
-        }
         let record = Record {
             offset: 0,
             timestamp,
-            key: field(body, format, entry.key)?,
-            value: field(body, format, entry.value)?,
-            headers: request::decode_headers(entry.headers)?,
+            key: entry
+                .key
+                .map(|it| key(call, body, format, it))
+                .transpose()?,
+            value: entry.value.map(|it| field(body, format, it)).transpose()?,
+            headers: entry.headers.unwrap_or_default().decode()?,
         };
-        drafts.push((partition.or(entry.partition), record));
+        drafts.push((entry.partition.map(|Integer(it)| it).or(partition), record));
     }
     Ok(drafts)
 }
@@ -129,13 +157,21 @@ pub async fn produce(
     partition: Option<i32>,
 ) -> Result<Reply, ApiError> {
     let (format, own) = (
-        call.content_format()?,
+        body_format(&call)?,
         request::own_producer(&call, partition.is_some())?,
     );
     let key = request::idempotency_key(&call)?;
     request::check_quota(&call)?;
     producer.writers().check(&call.client, topic).await?;
-    let mut drafts = parse(&call.read_body().await?, format, partition)?;
+    let mut drafts = call
+        .read_body()
+        .await
+        .and_then(|body| parse(&call, &body, format, partition))?;
+    if own.is_some() && drafts.iter().any(|(named, _)| *named != partition) {
+        return Err(ApiError::invalid(
+            "a record names another partition than the path, which Seedlog-Sequence counts in",
+        ));
+    }
     request::check_quota(&call)?;
     request::charge(&mut call, drafts.iter().map(|it| &it.1), key.as_deref())?;
     for (nth, (_, record)) in drafts.iter_mut().enumerate() {

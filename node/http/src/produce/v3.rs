@@ -6,8 +6,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use hyper::body::Body;
 use hyper::StatusCode;
+use seedlog_base::config::encoding::UTF8_MARK;
 use seedlog_core::image::QuotaKind;
 use seedlog_net::records::Record;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{json, Value};
@@ -15,13 +17,15 @@ use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout, timeout_at, Instant};
 
+use super::headers::Headers;
 use super::producer::Producer;
-use super::request::{self, Destination, Draft, Headers, RECORDS_MAX};
+use super::request::{self, Destination, Draft, RECORDS_MAX};
 use crate::body;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::json::{self, List, Object, Scanner};
 use crate::reply::{self, Reply};
+use crate::scalars::{timestamp_ms, Integer};
 use crate::topics::cluster_id;
 
 /// The memory of one record's result, until it is sent.
@@ -44,18 +48,24 @@ struct Data<'a> {
     kind: Kind,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
+    // Generated clients send these as null.
+    subject: Option<IgnoredAny>,
+    subject_name_strategy: Option<IgnoredAny>,
+    schema: Option<IgnoredAny>,
+    schema_id: Option<IgnoredAny>,
+    schema_version: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry<'a> {
     id: Option<String>,
-    partition_id: Option<i32>,
+    partition_id: Option<Integer<i32>>,
+    headers: Option<Headers>,
     #[serde(borrow)]
-    headers: Headers<'a>,
     key: Option<Object<Data<'a>>>,
     value: Option<Object<Data<'a>>>,
-    timestamp: Option<String>,
+    timestamp: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -99,16 +109,28 @@ struct Parsed {
 fn field(
     body: &Bytes,
     data: Option<Object<Data>>,
+    respell_json: impl Fn(Bytes) -> Bytes,
 ) -> Result<(Option<Bytes>, Option<Size>), ApiError> {
-    let Some(Object(Data {
+    let Some(Object(data)) = data else {
+        return Ok((None, None));
+    };
+    request::refuse_schema(&[
+        data.subject,
+        data.subject_name_strategy,
+        data.schema,
+        data.schema_id,
+        data.schema_version,
+    ])?;
+    let Data {
         kind,
         data: Some(raw),
-    })) = data
+        ..
+    } = data
     else {
         return Ok((None, None));
     };
     let bytes = match kind {
-        Kind::Json => json::stored(body, raw.get())?,
+        Kind::Json => respell_json(json::stored(body, raw.get())?),
         Kind::String => json::string(raw, "data of type STRING")?
             .into_owned()
             .into(),
@@ -121,30 +143,21 @@ fn field(
     Ok((Some(bytes), Some(Size { kind, size })))
 }
 
-fn parse(body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
-    let time = |text: String| {
-        let time = humantime::parse_rfc3339(&text)
-            .ok()
-            .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-        time.ok_or_else(|| {
-            ApiError::invalid("timestamp must be a time in UTC, such as 2024-05-01T12:00:00Z")
-        })
-    };
-    let ((key, key_size), (value, value_size)) =
-        (field(body, entry.key)?, field(body, entry.value)?);
+fn parse(call: &Call, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
+    let (key, key_size) = field(body, entry.key, |it| call.json_key(it))?;
+    let (value, value_size) = field(body, entry.value, |it| it)?;
+    let timestamp = entry.timestamp.map(timestamp_ms).transpose();
     let record = Record {
         offset: 0,
-        timestamp: entry
-            .timestamp
-            .map(time)
-            .transpose()?
-            .map_or_else(request::now_ms, |it| it.as_millis() as i64),
+        timestamp: timestamp
+            .map_err(ApiError::invalid)?
+            .unwrap_or_else(request::now_ms),
         key,
         value,
-        headers: request::decode_headers(entry.headers)?,
+        headers: entry.headers.unwrap_or_default().decode()?,
     };
     Ok(Parsed {
-        draft: (entry.partition_id, record),
+        draft: (entry.partition_id.map(|Integer(it)| it), record),
         key: key_size,
         value: value_size,
     })
@@ -164,7 +177,7 @@ struct Upload {
 
 impl Upload {
     async fn new(producer: &Producer, call: Call, topic: &str) -> Result<Upload, ApiError> {
-        call.content_format()?;
+        call.check_content_type()?;
         request::own_producer(&call, false)?;
         request::check_quota(&call)?;
         producer.writers().check(&call.client, topic).await?;
@@ -274,7 +287,7 @@ impl Upload {
                 .limits
                 .pool
                 .take(&mut self.call.charge, body::COPIES * chunk.len())?;
-            let entries = objects.take(&chunk)?;
+            let entries = objects.take(&self.call, &chunk)?;
             if entries.is_empty() {
                 continue;
             }
@@ -310,8 +323,15 @@ struct Splitter {
 
 impl Splitter {
     /// Parses the objects that end in this chunk. It stops after one that is not JSON, whose end is unknown.
-    fn take(&mut self, mut chunk: &[u8]) -> Result<Vec<Result<Parsed, ApiError>>, ApiError> {
+    fn take(
+        &mut self,
+        call: &Call,
+        mut chunk: &[u8],
+    ) -> Result<Vec<Result<Parsed, ApiError>>, ApiError> {
         let mut entries = Vec::new();
+        if self.partial.is_empty() {
+            chunk = chunk.strip_prefix(UTF8_MARK).unwrap_or(chunk);
+        }
         while let Some(end) = self.scanner.end_of_object(chunk) {
             if entries.len() == RECORDS_MAX {
                 return Err(ApiError::invalid(format!(
@@ -320,7 +340,7 @@ impl Splitter {
             }
             self.partial.extend_from_slice(&chunk[..end]);
             let object = std::mem::take(&mut self.partial).freeze();
-            entries.push(json::parse(&object).and_then(|it| parse(&object, it)));
+            entries.push(json::parse(&object).and_then(|it| parse(call, &object, it)));
             if entries.last().is_some_and(is_malformed) {
                 return Ok(entries);
             }
@@ -370,7 +390,11 @@ pub async fn produce(producer: &Producer, call: Call, topic: &str) -> Result<Rep
         return Ok(reply);
     }
     let mut objects = Splitter::default();
-    let entries = objects.take(&upload.call.read_body().await?)?;
+    let entries = upload
+        .call
+        .read_body()
+        .await
+        .and_then(|body| objects.take(&upload.call, &body))?;
     match entries.last() {
         Some(last @ Err(error)) if is_malformed(last) => return Err(error.clone()),
         Some(_) => objects.finish()?,
@@ -401,9 +425,12 @@ pub async fn produce_batch(
             "entries must not be empty, and each needs an id of its own",
         ));
     }
-    let results = upload
-        .write(entries.into_iter().map(|it| parse(&body, it.0)).collect())
-        .await?;
+    let parsed = Vec::from_iter(
+        entries
+            .into_iter()
+            .map(|it| parse(&upload.call, &body, it.0)),
+    );
+    let results = upload.write(parsed).await?;
     let (mut successes, mut failures) = (Vec::new(), Vec::<Value>::new());
     for (id, result) in ids.into_iter().zip(results) {
         match result {

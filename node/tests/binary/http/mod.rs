@@ -2,6 +2,7 @@
 
 mod access;
 mod consumers;
+mod forms;
 mod produce;
 mod tail;
 mod web;

@@ -123,3 +123,22 @@ fn a_tail_resumes_at_another_broker_and_tells_what_it_has_missed() {
         |it| it.contains("recreated"),
     );
 }
+
+#[test]
+fn a_tail_that_cannot_open_now_is_told_to_come_again() {
+    let site = Site::new("http-tail-retry");
+    let (broker, webs) = brokers(&site, 3, "");
+    client(&broker, &words("topic create t"));
+    webs[0].get("/topics/absent/events").fails(40401, "absent");
+    client(&broker, &words("cluster downgrade --to 4"));
+    until(
+        || webs[0].get("/topics/t").status.to_string(),
+        |it| it == "503",
+    );
+    let events = webs[0].get("/topics/t/events").ok();
+    let events = events.as_str().expect("text");
+    assert!(
+        events.starts_with("retry: 1000\nevent: failure\n") && events.contains("50003"),
+        "{events}"
+    );
+}

@@ -17,6 +17,7 @@ import { badge, empty, failure, field, filterBox, muted, notice } from './widget
 
 const KEPT_MAX = 100;
 const RETRY_MS = 1000;
+const RETRIABLE = [429, 50003];
 /** A busy topic is drawn no more often than this. */
 const DRAW_MS = 200;
 const STATES = {
@@ -57,7 +58,7 @@ function drawSoon() {
 }
 
 function take(it, { event, data, id }) {
-  if (event === 'failure') throw { ...JSON.parse(data), isFinal: JSON.parse(data).error_code !== 50003 };
+  if (event === 'failure') throw { ...JSON.parse(data), isFinal: !RETRIABLE.includes(JSON.parse(data).error_code) };
   if (event === 'gap') noteGap(it, JSON.parse(data));
   else if (data) {
     const record = JSON.parse(data);
