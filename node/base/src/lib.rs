@@ -14,4 +14,5 @@ pub mod memory;
 pub mod random;
 pub mod security;
 pub mod stream;
+pub mod tls;
 pub mod transport;

@@ -8,6 +8,8 @@ use rustls::Connection;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
 
+use crate::tls::errors::describe;
+
 /// The ciphertext after which one read ends, so that other connections get their turn.
 const DECRYPT_BYTES_MAX: usize = 256 << 10;
 /// The most ciphertext that rustls buffers for sending.
@@ -76,7 +78,7 @@ pub async fn handshake(tls: &mut Connection, tcp: &TcpStream) -> io::Result<()> 
                     Connection::Client(_) => "the server does not speak TLS",
                 })
             }
-            other => io::Error::other(other),
+            other => io::Error::other(describe(&other)),
         })?;
         sent?;
         // A client that never stops sending must not delay the others, or its own timeout.
@@ -120,9 +122,11 @@ pub fn decrypt(
     let (mut ciphertext, mut plaintext) = (0, take_plaintext(tls, buffer)?);
     if plaintext.is_none() {
         // This repeats the error of a bad record, even if nothing more arrives.
-        tls.process_new_packets().map_err(io::Error::other)?;
+        tls.process_new_packets()
+            .map_err(|it| io::Error::other(describe(&it)))?;
         ciphertext = tls.read_tls(&mut Nonblocking(tcp))?;
-        tls.process_new_packets().map_err(io::Error::other)?;
+        tls.process_new_packets()
+            .map_err(|it| io::Error::other(describe(&it)))?;
         plaintext = take_plaintext(tls, buffer)?;
     }
     Ok(Decrypted {

@@ -73,6 +73,7 @@ fn for_connection(error: &ConnectionError) -> &'static str {
         ConnectionError::Resolve(_) => "; give another address with -b HOST:PORT",
         ConnectionError::ClosedWithoutLogin => "; if the listener requires a login, give --command-config FILE",
         ConnectionError::ExpectsTls => "; give --command-config FILE with security.protocol=SSL or SASL_SSL",
+        _ if error.is_about_certificate() => "; ssl.truststore.location names the trusted file",
         ConnectionError::Tls(_) => "; check the port, and security.protocol and the ssl.* keys in the file of --command-config",
         ConnectionError::Socket(it) if it.kind() == io::ErrorKind::ConnectionRefused => {
             "; start a broker with `seedlog dev`, or give another address with -b HOST:PORT"

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use seedlog_base::random::RandomError;
+use seedlog_base::tls::errors::describe_io;
 use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 
@@ -106,10 +107,23 @@ pub enum ConnectionError {
     ClosedWithoutLogin,
     #[error("the server expects TLS")]
     ExpectsTls,
-    #[error("TLS failed: {0}")]
+    #[error("TLS failed: {}", describe_io(.0))]
     Tls(#[source] io::Error),
-    #[error("the connection broke: {0}")]
+    #[error("the connection broke: {}", describe_io(.0))]
     Broken(#[source] io::Error),
+}
+
+impl ConnectionError {
+    /// Whether the client has refused the broker's certificate.
+    pub fn is_about_certificate(&self) -> bool {
+        let ConnectionError::Tls(error) = self else {
+            return false;
+        };
+        matches!(
+            error.get_ref().and_then(|it| it.downcast_ref()),
+            Some(rustls::Error::InvalidCertificate(_))
+        )
+    }
 }
 
 /// Describes the errors that brokers return without a message.

@@ -1,12 +1,13 @@
 //! Fuzzes the subjects of certificates, and the rules that map them to users.
 
+use crate::security::certificate::Certificate;
+use crate::security::der::{encoded, SEQUENCE};
 use crate::security::principal_rules::PrincipalRules;
-use crate::security::subject::{not_after, subject};
+use crate::security::subject::{has_common_name, subject};
 
 /// The operator writes the rules. Longer ones only make runs slow.
 const RULES_BYTES_MAX: usize = 256;
 const UTF8_STRING: u8 = 0x0c;
-const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
 
@@ -15,20 +16,25 @@ pub fn run(input: &[u8]) {
         return;
     };
     match entry % 4 {
-        0 => drop((subject(rest), not_after(rest))),
+        0 => fields(rest),
         1 => drop(subject(&certificate(rest))),
         2 => common_name(rest),
         _ => rules(rest),
     }
 }
 
-fn encoded(tag: u8, value: &[u8]) -> Vec<u8> {
-    let length = value.len().to_be_bytes();
-    let header = match &length[value.len().leading_zeros() as usize / 8..] {
-        _ if value.len() < 0x80 => vec![tag, value.len() as u8],
-        long => [&[tag, 0x80 | long.len() as u8], long].concat(),
+fn fields(der: &[u8]) {
+    drop(subject(der));
+    let Some(it) = Certificate::parse(der) else {
+        return;
     };
-    [&header, value].concat()
+    assert!(!it.is_version_1 || it.extension(&[0x55, 0x1d, 0x11]).is_none());
+    assert!(der.ends_with(it.signature) && it.signed.len() < der.len());
+    let parts = [it.issuer, it.public_key.value, it.signature_algorithm];
+    assert!(parts.iter().all(|part| part.len() < it.signed.len()));
+    assert!([it.not_before, it.not_after]
+        .iter()
+        .all(|time| time.len() == 20));
 }
 
 /// The least that `subject` reads as a certificate, around the relative names of a subject.
@@ -42,6 +48,10 @@ fn common_name(value: &[u8]) {
     let pair = [&COMMON_NAME[..], &encoded(UTF8_STRING, value)].concat();
     let names = encoded(SET, &encoded(SEQUENCE, &pair));
     let text = subject(&certificate(&names)).expect("a well-formed subject");
+    assert_eq!(
+        has_common_name(&certificate(&names), "a"),
+        value.eq_ignore_ascii_case(b"a")
+    );
     let Ok(value) = std::str::from_utf8(value) else {
         return assert!(text.starts_with("CN=#0c"), "{text}");
     };

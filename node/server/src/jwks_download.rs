@@ -15,12 +15,13 @@ use hyper::header::{ACCEPT, CONNECTION, HOST, USER_AGENT};
 use hyper::{Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::ClientConfig;
 use seedlog_base::config::jwks::BYTES_MAX;
 use seedlog_base::config::listeners::HostPort;
-use seedlog_base::config::pem::{provider, PemError, PemFile};
+use seedlog_base::config::pem::{PemError, PemFile};
 use seedlog_base::logging::line::Line;
 use seedlog_base::security::jwk::{usable_keys, Jwk};
+use seedlog_base::tls::errors::describe_io;
+use seedlog_base::tls::verifier::Verifier;
 use tokio::net::TcpStream;
 use tokio::sync::{watch, Notify};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
@@ -115,11 +116,7 @@ impl Endpoint {
             Some(path) => PemFile::read("--oauth-jwks-ca", path)?,
             None => PemFile::system_roots("--oauth-jwks-ca")?,
         };
-        let config = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .expect("ring supports TLS 1.2 and 1.3")
-            .with_root_certificates(trusted.roots()?)
-            .with_no_client_auth();
+        let config = Verifier::new(&trusted)?.into_client().with_no_client_auth();
         Ok(Arc::new(config).into())
     }
 
@@ -131,7 +128,11 @@ impl Endpoint {
             .header(USER_AGENT, concat!("seedlog/", env!("CARGO_PKG_VERSION")))
             .body(String::new())?;
         let tcp = TcpStream::connect((&self.address.host[..], self.address.port)).await?;
-        let tls = self.connector()?.connect(self.name.clone(), tcp).await?;
+        let tls = self
+            .connector()?
+            .connect(self.name.clone(), tcp)
+            .await
+            .map_err(|it| describe_io(&it))?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(tls)).await?;
         // The response reports its own errors. Many servers close without TLS's alert, which fails only the connection.

@@ -223,3 +223,55 @@ fn a_client_certificate_names_the_user_by_the_mapping_rules() {
         r#"principal="User:CN=ann,O=Acme\\, Inc""#,
     ]);
 }
+
+#[test]
+fn pem_files_may_have_marks_and_lack_a_line_end() {
+    let site = Site::new("tls-marks");
+    let authority = Authority::new("a");
+    let (cert, key) = authority.issue("broker");
+    let parts = [cert.pem(), authority.0.pem(), key.serialize_pem()];
+    let joined = parts
+        .map(|it| format!("\u{feff}{}", it.trim_end()))
+        .concat();
+    site.write("cert", &joined);
+    fs::write(
+        site.0.join("key"),
+        Vec::from_iter(joined.encode_utf16().flat_map(u16::to_le_bytes)),
+    )
+    .expect("written");
+    let broker = site.start("mtls", &format!("{FILES} --tls-client-ca cert"));
+    assert_eq!(
+        authority
+            .client(&broker, Some(authority.issue("ann")))
+            .create("t"),
+        OK
+    );
+}
+
+#[test]
+fn the_usual_openssl_certificates_serve_brokers_and_commands_until_they_expire() {
+    let site = Site::new("tls-openssl");
+    let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/base/src/tls/samples");
+    let install = |sample, name| {
+        fs::copy(format!("{samples}/{sample}.pem"), site.0.join(name)).expect(sample)
+    };
+    install("self-signed", "own");
+    install("ca", "ca");
+    let flags = "--tls-cert own --tls-key own --tls-client-ca ca";
+    let broker = site.start("mtls", flags);
+    site.write("client", &format!("security.protocol=SSL\nssl.ca.location={samples}/self-signed.pem\nssl.keystore.location={samples}/v1.pem"));
+    client(
+        &broker,
+        &words(&format!(
+            "topic create t --command-config {}/client",
+            site.0.display()
+        )),
+    );
+    assert!(!site
+        .logged(&["User:CN=localhost"])
+        .contains("tls_certificate_invalid"));
+    drop(broker);
+    install("v1-expired", "own");
+    let _broker = site.start("mtls", flags);
+    site.logged(&["WARN", "event=tls_certificate_invalid"]);
+}

@@ -203,7 +203,7 @@ fn the_issuer_needs_a_certificate_of_the_ca_file_or_else_of_the_systems_roots() 
     site.write("foreign", &Authority::new("b").0.pem());
     for (more, outcome) in [
         ("", "event=jwks_loaded"),
-        ("--oauth-jwks-ca foreign", "UnknownIssuer"),
+        ("--oauth-jwks-ca foreign", "no trusted authority"),
     ] {
         let flags = server.flags().replace("/keys", "/keys?key=hunter2");
         let mut command = site.command("sasl=OAUTHBEARER", &format!("{flags} {more}"));

@@ -1,6 +1,6 @@
 //! Reads certificates and private keys from PEM files, for the broker and the command line.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::RootCertStore;
 use seedlog_core::secret::Secret;
 
-use crate::config::file;
+use crate::config::{encoding, file};
 
 const BYTES_MAX: usize = 4 << 20;
 
@@ -48,11 +48,20 @@ impl From<PemError> for String {
     }
 }
 
+/// Undoes what editors and `cat` do to PEM: UTF-16, byte order marks, and a missing line end between two files.
+fn as_pem(bytes: &[u8]) -> String {
+    let decoded = encoding::decode(bytes);
+    String::from_utf8_lossy(decoded.as_deref().unwrap_or(bytes))
+        .replace('\u{feff}', "")
+        .replace("----------BEGIN ", "-----\n-----BEGIN ")
+}
+
 /// The contents of a PEM file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PemFile {
     /// The flag or property that names the file, and its path.
     subject: String,
+    path: PathBuf,
     bytes: Secret,
 }
 
@@ -71,8 +80,7 @@ impl PemFile {
                 format!("the file is PKCS12 or DER, not PEM; convert PKCS12 with {TO_PEM}")
             }
             Ok(bytes) => {
-                let bytes = Secret::new(bytes);
-                return Ok(PemFile { subject, bytes });
+                let bytes = Secret::new(as_pem(bytes).as_bytes()); return Ok(PemFile { subject, path: path.into(), bytes });
             }
         };
         Err(PemError { subject, why })
@@ -92,6 +100,10 @@ impl PemFile {
                 why: format!("there are none; set {alternative}"),
             }),
         }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
     /// An error that names this file.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::ServerConfig;
@@ -11,21 +11,9 @@ use tracing::Level;
 
 use crate::config::pem::{provider, PemError, PemFile};
 use crate::logging::line::Line;
-
-/// The files cannot be used. No message quotes their contents, which may be a key.
-#[derive(Debug, thiserror::Error)]
-pub enum TlsError {
-    #[error(transparent)]
-    Pem(#[from] PemError),
-    #[error("{key} is not the key of the first certificate in {cert}")]
-    Mismatch { cert: PathBuf, key: PathBuf },
-    #[error("cannot use {cert} with {key}: {source}")]
-    Unusable {
-        cert: PathBuf,
-        key: PathBuf,
-        source: rustls::Error,
-    },
-}
+use crate::security::certificate::Certificate;
+use crate::tls::identity;
+use crate::tls::verifier::{check_dates, Verifier};
 
 /// The paths of the PEM files.
 #[derive(Clone, Debug)]
@@ -46,13 +34,11 @@ struct Contents {
 }
 
 fn client_verifier(file: &PemFile) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
-    let roots = file.roots()?;
-    let are_all_valid = roots.len() == file.certificates()?.len();
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build();
-    verifier
-        .ok()
-        .filter(|_| are_all_valid)
-        .ok_or_else(|| file.error("a certificate cannot serve as an authority"))
+    let verifier = Verifier::new(file)?;
+    if verifier.has_skipped_any() {
+        return Err(file.error("a certificate cannot serve as an authority"));
+    }
+    Ok(Arc::new(verifier))
 }
 
 impl TlsFiles {
@@ -66,26 +52,20 @@ impl TlsFiles {
                 .transpose()?,
         })
     }
+}
 
-    fn config(&self, contents: &Contents) -> Result<Arc<ServerConfig>, TlsError> {
-        let clients = match &contents.client_ca {
+impl Contents {
+    fn config(&self) -> Result<Arc<ServerConfig>, PemError> {
+        let clients = match &self.client_ca {
             Some(file) => client_verifier(file)?,
             None => WebPkiClientVerifier::no_client_auth(),
         };
-        let (chain, key) = (contents.cert.certificates()?, contents.key.key()?);
-        let config = ServerConfig::builder_with_provider(provider())
+        let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports TLS 1.2 and 1.3")
             .with_client_cert_verifier(clients)
-            .with_single_cert(chain, key);
-        let mut config = config.map_err(|source| {
-            let (cert, key) = (self.cert.clone(), self.key.clone());
-            match source {
-                rustls::Error::InconsistentKeys(_) => TlsError::Mismatch { cert, key },
-                source => TlsError::Unusable { cert, key, source },
-            }
-        })?;
-        if contents.client_ca.is_some() {
+            .with_cert_resolver(identity::load(&self.cert, &self.key)?);
+        if self.client_ca.is_some() {
             // A resumed session would skip the check of a certificate that has expired since.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
@@ -102,17 +82,20 @@ pub struct Tls {
     config: Arc<ServerConfig>,
     /// Why the last reload failed. The same failure is logged once.
     failure: Option<String>,
+    /// The last warning about the dates of the chain, which is also logged once.
+    warning: Option<String>,
 }
 
 impl Tls {
     /// Reads and checks the files.
-    pub fn load(files: TlsFiles) -> Result<Tls, TlsError> {
+    pub fn load(files: TlsFiles) -> Result<Tls, PemError> {
         let contents = files.read()?;
         Ok(Tls {
-            config: files.config(&contents)?,
+            config: contents.config()?,
             files,
             contents,
             failure: None,
+            warning: None,
         })
     }
 
@@ -136,12 +119,33 @@ impl Tls {
                 .log();
         }
         self.failure = failure;
+        self.warn_of_dates(listener);
     }
 
-    fn adopt_changes(&mut self, listener: &str) -> Result<(), TlsError> {
+    fn warn_of_dates(&mut self, listener: &str) {
+        let chain = self.chain();
+        let mut certificates = chain.iter().filter_map(|it| Certificate::parse(it));
+        let invalid = certificates.find(|it| check_dates(it, UnixTime::now()).is_err());
+        let warning = invalid.map(|it| {
+            format!(
+                "{}: a certificate is valid only from {} to {}, so clients will refuse it",
+                self.files.cert.display(),
+                it.not_before,
+                it.not_after
+            )
+        });
+        if let Some(text) = warning.clone().filter(|_| warning != self.warning) {
+            Line::event(Level::WARN, "tls_certificate_invalid", text)
+                .with("listener", listener)
+                .log();
+        }
+        self.warning = warning;
+    }
+
+    fn adopt_changes(&mut self, listener: &str) -> Result<(), PemError> {
         let contents = self.files.read()?;
         if contents != self.contents {
-            self.config = self.files.config(&contents)?;
+            self.config = contents.config()?;
             self.contents = contents;
             Line::event(
                 Level::INFO,

@@ -1,7 +1,10 @@
-//! Reads the subject of a client's certificate in the form of RFC 2253, and a certificate's expiry.
+//! Reads the subject of a client's certificate in the form of RFC 2253.
 //!
 //! The subject follows Java's `X500Principal.getName`, so that ACLs and mapping rules written for Kafka still match.
 //! The crate `der` cannot do this job: it refuses string types and OIDs that Java accepts.
+
+use super::certificate::VERSION;
+use super::der::{elements, first_element, Element};
 
 const OBJECT_IDENTIFIER: u8 = 0x06;
 const UTF8_STRING: u8 = 0x0c;
@@ -10,8 +13,6 @@ const TELETEX_STRING: u8 = 0x14;
 const IA5_STRING: u8 = 0x16;
 const GENERAL_STRING: u8 = 0x1b;
 const BMP_STRING: u8 = 0x1e;
-/// The tag of a certificate's optional version.
-const VERSION: u8 = 0xa0;
 
 /// The attributes that RFC 2253 names. Any other appears as its OID and its encoding in hex.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -25,44 +26,6 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
-
-/// One value in DER.
-#[derive(Clone, Copy)]
-struct Element<'a> {
-    tag: u8,
-    value: &'a [u8],
-    /// The tag, the length and the value.
-    encoded: &'a [u8],
-}
-
-fn first_element(bytes: &[u8]) -> Option<Element<'_>> {
-    // TLS limits a certificate to three bytes of length.
-    let (tag, header, length) = match *bytes {
-        [tag, ..] if tag & 0x1f == 0x1f => return None,
-        [tag, short @ 0..=0x7f, ..] => (tag, 2, [0, 0, 0, short]),
-        [tag, 0x81, a @ 0x80..=0xff, ..] => (tag, 3, [0, 0, 0, a]),
-        [tag, 0x82, a @ 1..=0xff, b, ..] => (tag, 4, [0, 0, a, b]),
-        [tag, 0x83, a @ 1..=0xff, b, c, ..] => (tag, 5, [0, a, b, c]),
-        _ => return None,
-    };
-    let encoded = bytes.get(..header + u32::from_be_bytes(length) as usize)?;
-    Some(Element {
-        tag,
-        value: &encoded[header..],
-        encoded,
-    })
-}
-
-/// Splits the value of a SEQUENCE or a SET.
-fn elements(mut bytes: &[u8]) -> Option<Vec<Element<'_>>> {
-    let mut all = Vec::new();
-    while !bytes.is_empty() {
-        let element = first_element(bytes)?;
-        bytes = &bytes[element.encoded.len()..];
-        all.push(element);
-    }
-    Some(all)
-}
 
 /// An OID as numbers with dots. A number may have 128 bits, as a UUID under 2.25 has.
 fn dotted(oid: Element<'_>) -> Option<String> {
@@ -133,43 +96,31 @@ fn distinguished_name(name: Element<'_>) -> Option<String> {
     Some(parts.collect::<Option<Vec<_>>>()?.join(","))
 }
 
-/// A field of a certificate. The optional version is followed by the serial number (0), algorithm, issuer, validity (3)
-/// and subject (4).
-fn field(certificate: &[u8], index: usize) -> Option<Element<'_>> {
+/// The subject follows the optional version, the serial number, the algorithm, the issuer and the validity.
+fn subject_field(certificate: &[u8]) -> Option<Element<'_>> {
     let [certificate] = elements(certificate)?[..] else {
         return None;
     };
     let fields = elements(first_element(certificate.value)?.value)?;
-    fields
-        .into_iter()
-        .skip_while(|it| it.tag == VERSION)
-        .nth(index)
+    fields.into_iter().skip_while(|it| it.tag == VERSION).nth(4)
 }
 
 /// The subject of a certificate in DER, or `None` if it is malformed.
 pub fn subject(certificate: &[u8]) -> Option<String> {
-    distinguished_name(field(certificate, 4)?)
+    distinguished_name(subject_field(certificate)?)
 }
 
-/// The end of a certificate's validity in the form of RFC 3339, or `None` if it is malformed.
-pub fn not_after(certificate: &[u8]) -> Option<String> {
-    let time = elements(field(certificate, 3)?.value)?.get(1)?.value;
-    let digits = std::str::from_utf8(time)
-        .ok()
-        .filter(|it| it.is_ascii())?
-        .strip_suffix('Z')?;
-    // RFC 5280 gives the years from 1950 to 2049 two digits.
-    let digits = match digits.len() {
-        12 if digits < "50" => format!("20{digits}"),
-        12 => format!("19{digits}"),
-        14 => digits.into(),
-        _ => return None,
-    };
-    let [month, day, hour, minute, second] = [4, 6, 8, 10, 12].map(|at| &digits[at..at + 2]);
-    Some(format!(
-        "{}-{month}-{day}T{hour}:{minute}:{second}Z",
-        &digits[..4]
-    ))
+/// Whether a CN of the certificate's subject is this host name.
+pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
+    let parts = subject_field(certificate).and_then(|it| elements(it.value));
+    let pairs = parts
+        .iter()
+        .flatten()
+        .filter_map(|it| elements(it.value))
+        .flatten();
+    let wanted = format!("CN={host}");
+    let mut attributes = pairs.filter_map(attribute);
+    attributes.any(|it| it.eq_ignore_ascii_case(&wanted))
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
-use seedlog_base::config::pem::{provider, PemFile};
+use seedlog_base::config::pem::PemFile;
+use seedlog_base::tls::identity;
+use seedlog_base::tls::verifier::Verifier;
 
 /// Keys that hold PEM text. To ignore one would silently trust other roots, or send no certificate.
 const INLINE: [&str; 6] = [
@@ -31,16 +33,13 @@ pub fn config(all: &BTreeMap<String, String>) -> Result<Arc<ClientConfig>, Strin
     };
     let trusted = file(["ssl.truststore.location", "ssl.ca.location"])?
         .map_or_else(|| PemFile::system_roots("ssl.truststore.location"), Ok)?;
-    let builder = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|it| it.to_string())?
-        .with_root_certificates(trusted.roots()?);
+    let builder = Verifier::new(&trusted)?.into_client();
     let chain = file(["ssl.certificate.location", "ssl.keystore.location"])?;
     let config = match (chain, file(["ssl.key.location", "ssl.keystore.location"])?) {
         (None, None) => builder.with_no_client_auth(),
-        (Some(chain), Some(key)) => builder
-            .with_client_auth_cert(chain.certificates()?, key.key()?)
-            .map_err(|it| key.error(&format!("cannot use the key with the certificate: {it}")))?,
+        (Some(chain), Some(key)) => {
+            builder.with_client_cert_resolver(identity::load(&chain, &key)?)
+        }
         _ => return Err("ssl.certificate.location and ssl.key.location need each other".into()),
     };
     Ok(Arc::new(config))

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use rustls::pki_types::CertificateDer;
 use seedlog_base::logging::audit_file;
-use seedlog_base::security::subject::not_after;
+use seedlog_base::security::certificate::Certificate;
 use seedlog_core::contract::AuditEvent;
 use tokio::sync::watch;
 
@@ -24,7 +24,7 @@ pub struct SecurityMetrics {
 }
 
 fn expiry(certificate: &[u8]) -> Option<u64> {
-    let time = humantime::parse_rfc3339(&not_after(certificate)?).ok()?;
+    let time = humantime::parse_rfc3339(&Certificate::parse(certificate)?.not_after).ok()?;
     Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
