@@ -2,10 +2,10 @@
 
 use serde_json::{json, Value};
 
-use crate::security::jwk::usable_keys;
+use crate::security::jwk::{usable_keys, ALGORITHMS};
 use crate::security::jwt::{accepted, verified, TokenRules};
 
-/// A key for each algorithm. Their private halves signed the corpus's tokens, and were not kept.
+/// Keys for RS256, PS256 and ES256. Their private halves signed the corpus's tokens, and were not kept.
 const KEYS: &[u8] = include_bytes!("keys.json");
 
 pub fn run(input: &[u8]) {
@@ -33,7 +33,8 @@ fn claims(text: &[u8]) {
     };
     let rules = TokenRules {
         issuer: "i".into(),
-        audience: "a".into(),
+        audience: Some("a".into()),
+        audience_claim: "aud".into(),
         user_claim: "sub".into(),
         user_prefix: "p-".into(),
     };
@@ -54,5 +55,10 @@ fn key_set(input: &[u8]) {
     let keys = usable_keys(lines.next().unwrap_or_default());
     let token = lines.next().unwrap_or_default();
     assert!(verified(&keys, token).is_err() || !keys.is_empty());
-    assert!(keys.iter().all(|it| !it.verifies(token, &[])));
+    for key in &keys {
+        assert!(key
+            .algorithms()
+            .iter()
+            .all(|it| ALGORITHMS.contains(it) && !key.verifies(it, token, &[])));
+    }
 }

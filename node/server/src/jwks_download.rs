@@ -19,7 +19,7 @@ use seedlog_base::config::jwks::BYTES_MAX;
 use seedlog_base::config::listeners::HostPort;
 use seedlog_base::config::pem::{PemError, PemFile};
 use seedlog_base::logging::line::Line;
-use seedlog_base::security::jwk::{usable_keys, Jwk};
+use seedlog_base::security::jwk::{usable_keys, Jwk, ALGORITHMS};
 use seedlog_base::tls::errors::describe_io;
 use seedlog_base::tls::verifier::Verifier;
 use tokio::net::TcpStream;
@@ -145,7 +145,9 @@ impl Endpoint {
         let body =
             body.map_err(|_| format!("the download took longer than {} s", TIMEOUT.as_secs()))??;
         let keys = Some(usable_keys(&body)).filter(|it| !it.is_empty());
-        Ok(keys.ok_or("expected a JSON Web Key Set with a key for RS256, PS256 or ES256")?)
+        Ok(keys.ok_or(format!(
+            "expected a JSON Web Key Set with a key for {ALGORITHMS}"
+        ))?)
     }
 
     /// Replaces the keys, or keeps them if the download fails. Returns whether it has succeeded.

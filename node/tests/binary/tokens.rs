@@ -9,6 +9,8 @@ use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use ring::rand::SystemRandom;
 use ring::signature::{EcdsaKeyPair, KeyPair, ECDSA_P256_SHA256_FIXED_SIGNING as ES256};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use seedlog_base::security::jwk::usable_keys;
+use seedlog_base::security::jwt::verified;
 use seedlog_core::sasl::Mechanism;
 use serde_json::{json, Value};
 
@@ -83,6 +85,67 @@ fn only_a_current_token_of_the_issuer_logs_in_and_keys_rotate() {
     next.publish(&site);
     until(|| accepts(&of_next).to_string(), |it| it == "true");
     assert!(!accepts(&valid));
+}
+
+#[test]
+fn a_token_without_aud_needs_the_operators_choice() {
+    let site = Site::new("tokens-audience");
+    let issuer = Issuer::new();
+    issuer.publish(&site);
+    let flags = "--oauth-jwks-file jwks --oauth-issuer us";
+    let tokens = [
+        issuer.token("aud", Value::Null),
+        issuer.token("client_id", json!("app")),
+    ];
+    for (choice, wanted) in [
+        ("--oauth-audience log", [false, true]),
+        ("--oauth-no-audience", [true, false]),
+        (
+            "--oauth-audience app --oauth-audience-claim client_id",
+            [false, true],
+        ),
+        (
+            "--oauth-audience log --oauth-audience-claim client_id",
+            [false, false],
+        ),
+    ] {
+        let broker = site.start("sasl=OAUTHBEARER", &format!("{flags} {choice}"));
+        let accepts =
+            |it: &String| Client::new(connect(&broker)).login(Mechanism::OAuthBearer, it) == OK;
+        assert_eq!(tokens.each_ref().map(accepts), wanted, "{choice}");
+    }
+    let unchosen = output_of(&mut site.command("sasl=OAUTHBEARER", flags));
+    assert!(String::from_utf8_lossy(&unchosen.stderr).contains("--oauth-no-audience"));
+}
+
+/// PyJWT signed these tokens, which have no `kid`. The keys have a `kid` and no `alg`.
+#[test]
+fn each_algorithm_needs_one_key_that_allows_it() {
+    let sample: Value = serde_json::from_str(include_str!("tokens.json")).expect("JSON");
+    let with_keys = |change: fn(&mut Vec<Value>)| {
+        let mut set = sample.clone();
+        change(set["keys"].as_array_mut().expect("keys"));
+        let keys = usable_keys(set.to_string().as_bytes());
+        let tokens = sample["tokens"].as_object().expect("tokens").iter();
+        let good = tokens.filter(|(_, token)| {
+            let token = token.as_str().expect("a token");
+            assert!(verified(&keys, token.replace(".e30.", ".W10.").as_bytes()).is_err());
+            verified(&keys, token.as_bytes()).is_ok()
+        });
+        Vec::from_iter(good.map(|(algorithm, _)| &algorithm[..])).join(" ")
+    };
+    assert_eq!(
+        with_keys(|_| {}),
+        "ES256 ES384 EdDSA PS256 PS384 PS512 RS256 RS384 RS512"
+    );
+    assert_eq!(
+        with_keys(|keys| keys[0]["alg"] = json!("PS384")),
+        "ES256 ES384 EdDSA PS384"
+    );
+    assert_eq!(
+        with_keys(|keys| keys.push(keys[0].clone())),
+        "ES256 ES384 EdDSA"
+    );
 }
 
 /// The issuer's web server. It responds only when the test says so.

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::config::file;
-use crate::security::jwk::{usable_keys, Jwk};
+use crate::security::jwk::{usable_keys, Jwk, ALGORITHMS};
 
 /// The maximum size of a key set.
 pub const BYTES_MAX: usize = 1 << 20;
@@ -14,9 +14,7 @@ pub const BYTES_MAX: usize = 1 << 20;
 pub enum JwksError {
     #[error("{path}: {source}")]
     Read { path: PathBuf, source: io::Error },
-    #[error(
-        "{0}: expected a JSON Web Key Set of at most 1 MiB, with a key for RS256, PS256 or ES256"
-    )]
+    #[error("{0}: expected a JSON Web Key Set of at most 1 MiB, with a key for {ALGORITHMS}")]
     NoKey(PathBuf),
 }
 

@@ -1,25 +1,37 @@
 //! Parses the public keys of a JSON Web Key Set (RFC 7517), and verifies signatures with them.
 
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
+use ring::signature::{
+    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use serde_json::Value;
+
+/// The algorithms of tokens, for messages.
+pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA";
+
+static RSA: [(&str, &RsaParameters); 6] = [
+    ("RS256", &signature::RSA_PKCS1_2048_8192_SHA256),
+    ("RS384", &signature::RSA_PKCS1_2048_8192_SHA384),
+    ("RS512", &signature::RSA_PKCS1_2048_8192_SHA512),
+    ("PS256", &signature::RSA_PSS_2048_8192_SHA256),
+    ("PS384", &signature::RSA_PSS_2048_8192_SHA384),
+    ("PS512", &signature::RSA_PSS_2048_8192_SHA512),
+];
 
 #[derive(Clone, Debug, PartialEq)]
 enum Material {
-    Rsa {
-        n: Vec<u8>,
-        e: Vec<u8>,
-        is_pss: bool,
-    },
-    /// An uncompressed point of P-256.
-    Ec(Vec<u8>),
+    Rsa { n: Vec<u8>, e: Vec<u8> },
+    P256(Vec<u8>),
+    P384(Vec<u8>),
+    Ed25519(Vec<u8>),
 }
 
-/// One public key. It decides the algorithm, so that a token cannot choose a weaker one.
+/// One public key. Its type and its `alg` limit the algorithms, so that a token cannot choose a weaker one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Jwk {
     /// `kid`.
     pub id: Option<String>,
+    algorithms: Vec<&'static str>,
     material: Material,
 }
 
@@ -32,49 +44,52 @@ impl Jwk {
                 .ok()
         };
         let number = |name| Some(bytes(name)?.into_iter().skip_while(|it| *it == 0).collect());
-        let material = match (key["kty"].as_str()?, key["alg"].as_str()) {
+        let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
+        let (mut algorithms, material) = match (key["kty"].as_str()?, key["crv"].as_str()) {
             _ if key.get("use").is_some_and(|it| it != "sig") => return None,
-            ("RSA", algorithm @ (None | Some("RS256" | "PS256"))) => Material::Rsa {
-                n: number("n")?,
-                e: number("e")?,
-                is_pss: algorithm == Some("PS256"),
-            },
-            ("EC", None | Some("ES256")) if key["crv"] == "P-256" => {
-                Material::Ec([vec![4], bytes("x")?, bytes("y")?].concat())
-            }
+            ("RSA", _) => (
+                RSA.map(|(name, _)| name).to_vec(),
+                Material::Rsa {
+                    n: number("n")?,
+                    e: number("e")?,
+                },
+            ),
+            ("EC", Some("P-256")) => (vec!["ES256"], Material::P256(point()?)),
+            ("EC", Some("P-384")) => (vec!["ES384"], Material::P384(point()?)),
+            ("OKP", Some("Ed25519")) => (vec!["EdDSA"], Material::Ed25519(bytes("x")?)),
             _ => return None,
         };
-        Some(Jwk {
+        algorithms.retain(|it| key["alg"].as_str().is_none_or(|only| only == *it));
+        (!algorithms.is_empty()).then(|| Jwk {
             id: key["kid"].as_str().map(Into::into),
+            algorithms,
             material,
         })
     }
 
-    /// The name of its algorithm in a token's header.
-    pub fn algorithm(&self) -> &'static str {
-        match self.material {
-            Material::Rsa { is_pss: false, .. } => "RS256",
-            Material::Rsa { is_pss: true, .. } => "PS256",
-            Material::Ec(_) => "ES256",
-        }
+    /// The values that `alg` may have in a token's header.
+    pub fn algorithms(&self) -> &[&'static str] {
+        &self.algorithms
     }
 
-    /// Whether this key's owner has signed the message.
-    pub fn verifies(&self, message: &[u8], signed: &[u8]) -> bool {
-        let verified = match &self.material {
-            Material::Rsa { n, e, is_pss } => {
-                let padding = match is_pss {
-                    true => &signature::RSA_PSS_2048_8192_SHA256,
-                    false => &signature::RSA_PKCS1_2048_8192_SHA256,
-                };
-                RsaPublicKeyComponents { n, e }.verify(padding, message, signed)
-            }
-            Material::Ec(point) => {
-                UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, point)
-                    .verify(message, signed)
-            }
+    /// Whether this key's owner has signed the message with this algorithm, which must be one of its own.
+    pub fn verifies(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
+        let on_curve = |curve: &'static dyn VerificationAlgorithm, point| {
+            UnparsedPublicKey::new(curve, point)
+                .verify(message, signed)
+                .is_ok()
         };
-        verified.is_ok()
+        match &self.material {
+            Material::Rsa { n, e } => RSA.iter().any(|(name, padding)| {
+                *name == algorithm
+                    && RsaPublicKeyComponents { n, e }
+                        .verify(padding, message, signed)
+                        .is_ok()
+            }),
+            Material::P256(point) => on_curve(&signature::ECDSA_P256_SHA256_FIXED, point),
+            Material::P384(point) => on_curve(&signature::ECDSA_P384_SHA384_FIXED, point),
+            Material::Ed25519(point) => on_curve(&signature::ED25519, point),
+        }
     }
 }
 

@@ -14,7 +14,10 @@ const MALFORMED: &str = "the token is not a signed JSON Web Token";
 #[derive(Clone, Debug)]
 pub struct TokenRules {
     pub issuer: String,
-    pub audience: String,
+    /// With `None`, a token must have no audience.
+    pub audience: Option<String>,
+    /// The claim that holds it.
+    pub audience_claim: String,
     /// The claim that names the user.
     pub user_claim: String,
     /// Goes before that name, so that the issuer cannot name a user who has a password.
@@ -45,15 +48,19 @@ pub fn verified(keys: &[Jwk], token: &[u8]) -> Result<Value, &'static str> {
     if header.get("crit").is_some() {
         return Err("the token needs an extension that the broker lacks");
     }
-    let is_named = |key: &&Jwk| {
-        keys.len() == 1 && header["kid"].is_null() || key.id.as_deref() == header["kid"].as_str()
+    let algorithm = header["alg"].as_str().unwrap_or_default();
+    let fitting = Vec::from_iter(
+        keys.iter()
+            .filter(|it| it.algorithms().contains(&algorithm)),
+    );
+    let key = match fitting[..] {
+        [only] if header["kid"].is_null() => only,
+        _ => fitting
+            .iter()
+            .find(|it| it.id.as_deref() == header["kid"].as_str())
+            .ok_or(UNKNOWN_KEY)?,
     };
-    let key = keys
-        .iter()
-        .filter(is_named)
-        .find(|it| header["alg"] == it.algorithm());
-    let key = key.ok_or(UNKNOWN_KEY)?;
-    match key.verifies(message.as_bytes(), &decoded(signature)?) {
+    match key.verifies(algorithm, message.as_bytes(), &decoded(signature)?) {
         true => json(claims),
         false => Err("the token's signature is wrong"),
     }
@@ -64,11 +71,16 @@ pub fn accepted(claims: &Value, rules: &TokenRules) -> Result<TokenClaims, &'sta
     if claims["iss"] != *rules.issuer {
         return Err("the token is from another issuer");
     }
-    let audiences = claims["aud"]
-        .as_array()
-        .map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-    if !audiences.iter().any(|it| *it == *rules.audience) {
-        return Err("the token is for another audience");
+    match (&rules.audience, &claims[&rules.audience_claim]) {
+        (None, Value::Null) => {}
+        (Some(ours), Value::String(only)) if only == ours => {}
+        (Some(ours), Value::Array(all)) if all.iter().any(|it| it == ours) => {}
+        (Some(_), Value::Null) => {
+            return Err(
+                "the token has no audience; see --oauth-audience-claim and --oauth-no-audience",
+            )
+        }
+        _ => return Err("the token is for another audience"),
     }
     let subject = claims[&rules.user_claim]
         .as_str()

@@ -28,10 +28,10 @@ pub struct SecurityFlags {
     #[arg(long)]
     tls_client_ca: Option<PathBuf>,
     /// JSON Web Key Set with the keys that sign the tokens of OAUTHBEARER. Changes take effect within 10 seconds.
-    #[arg(long, group = "oauth_jwks", requires_all = ["oauth_issuer", "oauth_audience"])]
+    #[arg(long, group = "oauth_jwks", requires_all = ["oauth_issuer", "oauth_audiences"])]
     oauth_jwks_file: Option<PathBuf>,
     /// HTTPS address of that key set, in place of a file. It is downloaded hourly, and when a token names an unknown key.
-    #[arg(long, value_name = "URL", group = "oauth_jwks", requires_all = ["oauth_issuer", "oauth_audience"])]
+    #[arg(long, value_name = "URL", group = "oauth_jwks", requires_all = ["oauth_issuer", "oauth_audiences"])]
     oauth_jwks_url: Option<String>,
     /// PEM file with the authorities to trust for --oauth-jwks-url. The default is the system's root certificates.
     #[arg(long, requires = "oauth_jwks_url", conflicts_with = "oauth_jwks_file")]
@@ -40,8 +40,18 @@ pub struct SecurityFlags {
     #[arg(long, requires = "oauth_jwks", value_parser = NonEmptyStringValueParser::new())]
     oauth_issuer: Option<String>,
     /// The value that a token's aud must have or contain.
-    #[arg(long, requires = "oauth_jwks", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, group = "oauth_audiences", requires = "oauth_jwks", value_parser = NonEmptyStringValueParser::new())]
     oauth_audience: Option<String>,
+    /// The claim to compare with --oauth-audience in place of aud, such as client_id for Amazon Cognito.
+    #[arg(
+        long,
+        requires = "oauth_audience",
+        conflicts_with = "oauth_no_audience"
+    )]
+    oauth_audience_claim: Option<String>,
+    /// Accept the issuer's tokens that have no aud, for whatever service they were issued, and no others.
+    #[arg(long, group = "oauth_audiences", requires = "oauth_jwks")]
+    oauth_no_audience: bool,
     /// The claim of a token that names the user.
     #[arg(long, default_value = "sub")]
     oauth_user_claim: String,
@@ -107,7 +117,8 @@ impl SecurityFlags {
         };
         let rules = TokenRules {
             issuer: self.oauth_issuer.clone().unwrap_or_default(),
-            audience: self.oauth_audience.clone().unwrap_or_default(),
+            audience: self.oauth_audience.clone(),
+            audience_claim: self.oauth_audience_claim.clone().unwrap_or("aud".into()),
             user_claim: self.oauth_user_claim.clone(),
             user_prefix: self.oauth_user_prefix.clone().unwrap_or_default(),
         };
