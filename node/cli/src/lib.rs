@@ -36,7 +36,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use seedlog_base::config::cluster_id;
 use seedlog_base::logging::writer::report_error;
 use seedlog_offline::check;
@@ -184,10 +184,18 @@ fn print_completions(shell: clap_complete::Shell) -> Result<(), CommandError> {
     written.map_err(CommandError::output)
 }
 
+fn fail(error: &CommandError, matches: &ArgMatches) -> ExitCode {
+    report_error(&outage::explain(error, matches));
+    ExitCode::from(error.exit_code())
+}
+
 /// Parses the command line and runs the command. [`CommandError::exit_code`] defines the exit codes.
 pub fn run() -> ExitCode {
     let (mut arguments, matches) = Arguments::parse(Cli::command);
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let Err(error) = target::check_address(&matches) {
+        return fail(&error, &matches);
+    }
     let named = matches
         .subcommand()
         .and_then(|it| it.1.try_get_raw("cluster_id").ok()??.next());
@@ -240,9 +248,6 @@ pub fn run() -> ExitCode {
     };
     match outcome {
         Ok(()) | Err(CommandError::OutputClosed) => ExitCode::SUCCESS,
-        Err(error) => {
-            report_error(&outage::explain(&error, &matches));
-            ExitCode::from(error.exit_code())
-        }
+        Err(error) => fail(&error, &matches),
     }
 }

@@ -43,6 +43,7 @@ pub fn metadata(
     let request = MetadataRequest {
         topics,
         allow_auto_topic_creation: false,
+        topic_operations: topic.is_some(),
         ..MetadataRequest::default()
     };
     match client.call_with_reconnect(&Request::Metadata(request))? {

@@ -239,3 +239,23 @@ fn tls_carries_large_records_and_verifies_the_broker() {
         "not valid for name",
     );
 }
+
+#[test]
+fn a_producer_with_the_usual_rights_causes_no_denial() {
+    let site = Site::new("command-denials");
+    let broker = &site.start("sasl=PLAIN", BOOTSTRAP);
+    let [admin, al] = ["admin", "al"].map(|it| config(&site, it, &login("PLAIN", it, PASSWORD)));
+    client_with(
+        broker,
+        &words(&format!("user set al {admin}")),
+        PASSWORD.as_bytes(),
+    );
+    run(
+        broker,
+        &format!("acl add --allow al --producer --topic t {admin}"),
+    );
+    client_with(broker, &words(&format!("produce t {al}")), b"x\n");
+    assert_fails(broker, &format!("user ls {al}"), 1, "as a superuser");
+    let log = site.logged(&["event=access_denied", "DescribeUserScramCredentials"]);
+    assert_eq!(log.matches("event=access_denied").count(), 1, "{log}");
+}

@@ -2,10 +2,12 @@
 
 mod authorizer;
 mod flags;
+mod names;
 mod rows;
 
 use clap::{Args, Subcommand};
-use seedlog_client::access::{acls, acls_json, create_acls, delete_acls};
+use seedlog_base::logging::writer::report_error;
+use seedlog_client::access::{acls, acls_json, create_acls, delete_acls, users};
 use seedlog_client::error::ClientError;
 use seedlog_core::api::{AclBinding, AclFilter, AclPatternType, ACL_MATCH};
 use seedlog_core::image::AuthorizerMode;
@@ -75,7 +77,15 @@ pub fn run(command: &Acl, target: &Target, output: Output) -> Result<(), Command
     match command {
         Acl::Add(flags) => {
             let acls = flags.bindings().map_err(CommandError::Flags)?;
-            let outcomes = create_acls(&mut target.connect()?, &acls)?;
+            acls.iter()
+                .try_for_each(names::check)
+                .map_err(CommandError::Failed)?;
+            let client = &mut target.connect()?;
+            let outcomes = create_acls(client, &acls)?;
+            if outcomes.iter().any(Result::is_ok) {
+                let doubts = names::doubts(&acls, &users(client, None).unwrap_or_default());
+                doubts.iter().for_each(|it| report_error(it));
+            }
             let outcomes = outcomes
                 .into_iter()
                 .zip(acls)

@@ -14,13 +14,21 @@ use crate::arguments::{file, jaas, properties};
 
 type Properties = BTreeMap<String, String>;
 
+/// What a command takes from the file.
+#[derive(Clone, Debug, Default)]
+pub struct CommandConfig {
+    pub security: Security,
+    /// `bootstrap.servers`. As in Kafka's tools, it does not choose the broker.
+    pub servers: Option<String>,
+}
+
 /// Reads the file, and the certificates and the key that it names.
-pub fn read(path: &str) -> Result<Security, String> {
+pub fn read(path: &str) -> Result<CommandConfig, String> {
     let bytes = file::read_bytes(path).map_err(|it| it.to_string())?;
     parse(&file::utf8_or_latin1(&bytes))
 }
 
-fn parse(text: &str) -> Result<Security, String> {
+fn parse(text: &str) -> Result<CommandConfig, String> {
     let all = properties::parse(text).map_err(|it| it.to_string())?;
     let set = all.into_iter().filter(|it| !it.value.is_empty());
     let all = Properties::from_iter(set.map(|it| (it.key, it.value)));
@@ -43,10 +51,13 @@ fn parse(text: &str) -> Result<Security, String> {
         }
     };
     let login = has_login.then(|| login(&all)).transpose()?;
-    Ok(Security::new(
-        has_tls.then(|| tls::config(&all)).transpose()?,
-        login,
-    ))
+    Ok(CommandConfig {
+        security: Security::new(has_tls.then(|| tls::config(&all)).transpose()?, login),
+        servers: all
+            .get("bootstrap.servers")
+            .or(all.get("metadata.broker.list"))
+            .cloned(),
+    })
 }
 
 fn login(all: &Properties) -> Result<ClientLogin, &'static str> {
@@ -87,7 +98,7 @@ mod tests {
             "sasl.jaas.config=M required password='p; =\"\\\\'' username='al' ;",
             "sasl.username=al\nsasl.password=p; =\"'",
         ] {
-            let login = parse(&format!("{SASL}{keys}")).expect(keys).login.expect(keys);
+            let login = parse(&format!("{SASL}{keys}")).expect(keys).security.login.expect(keys);
             assert_eq!((&login.user[..], login.secret.expose()), ("al", &b"p; =\"'"[..]));
         }
     }

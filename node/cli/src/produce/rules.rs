@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_topic, topic_configs};
+use seedlog_core::api::{AclOperation, OPERATIONS_OMITTED};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 
@@ -31,8 +32,15 @@ pub struct Rules {
 impl Rules {
     /// Requests the limits of a topic that must exist. A config that the broker does not return is not checked here.
     pub fn of(client: &mut Client, topic: &str) -> Result<Rules, ClientError> {
-        let partitions = describe_topic(client, topic)?.partitions.len().max(1) as u32;
-        let configs = topic_configs(client, topic).unwrap_or_default();
+        let described = describe_topic(client, topic)?;
+        let partitions = described.partitions.len().max(1) as u32;
+        // A producer's usual rights lack this one, and the attempt would show in the audit log.
+        let may_describe = described.operations == OPERATIONS_OMITTED
+            || described.operations & (1 << AclOperation::DescribeConfigs.code()) != 0;
+        let configs = may_describe
+            .then(|| topic_configs(client, topic).ok())
+            .flatten()
+            .unwrap_or_default();
         let text = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
         let bound = |name| {
             text(name)
