@@ -1,6 +1,7 @@
 //! Converts between a record and one line of JSON.
 //!
-//! The parser accepts the output of `seedlog consume -o json` and `kcat -J`, and the forms that people write by hand.
+//! The parser accepts the output of `seedlog consume -o json` and `kcat -J`, the records of the HTTP API, and the forms
+//! that people write by hand.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -33,7 +34,7 @@ pub enum JsonError {
     #[error("base64: {}", .0.to_string().trim_end_matches('.'))]
     Base64(#[from] base64::DecodeError),
     #[error(
-        "headers are {{\"name\": \"value\"}}, [[\"name\", \"value\"]] or [\"name\", \"value\"]"
+        "headers are {{\"name\": \"value\"}}, [[\"name\", \"value\"]], [{{\"key\": \"name\", \"value\": \"value\"}}] or [\"name\", \"value\"]"
     )]
     Headers,
 }
@@ -110,6 +111,40 @@ pub fn line_with_topic(topic: Option<&str>, partition: i32, record: &Borrowed) -
     serde_json::to_string(&printed).expect("it holds only strings and numbers")
 }
 
+/// How the HTTP API has written the bytes in a string.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    #[default]
+    Text,
+    Base64,
+}
+
+/// A header as an object. rpk calls its name `key`. The HTTP API calls it `name`, and by default writes base64.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Header<'a> {
+    key: Option<String>,
+    name: Option<String>,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+    value_encoding: Option<Encoding>,
+}
+
+impl Header<'_> {
+    fn decode(self) -> Result<(String, Option<Bytes>), JsonError> {
+        let (name, default) = match (self.key, self.name) {
+            (Some(key), None) => (key, Encoding::Text),
+            (None, Some(name)) => (name, Encoding::Base64),
+            _ => return Err(JsonError::Headers),
+        };
+        Ok((
+            name,
+            decoded(self.value, self.value_encoding.unwrap_or(default))?,
+        ))
+    }
+}
+
 /// A line that is read. The fields with an underscore say where the record came from, and are not used.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -120,6 +155,8 @@ struct Object<'a> {
     value: Option<&'a RawValue>,
     #[serde(borrow)]
     headers: Option<&'a RawValue>,
+    key_encoding: Encoding,
+    value_encoding: Encoding,
     #[serde(alias = "ts")]
     timestamp: Option<i64>,
     partition: Option<i32>,
@@ -177,8 +214,8 @@ pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
         false => JsonError::Fields(error),
     })?;
     let record = Record {
-        key: object.key.map_or(Ok(None), bytes)?,
-        value: object.value.map_or(Ok(None), bytes)?,
+        key: decoded(object.key, object.key_encoding)?,
+        value: decoded(object.value, object.value_encoding)?,
         headers: object.headers.map_or(Ok(Vec::new()), headers)?,
         ..Record::default()
     };
@@ -228,6 +265,13 @@ fn bytes(value: &RawValue) -> Result<Option<Bytes>, JsonError> {
     }))
 }
 
+fn decoded(value: Option<&RawValue>, encoding: Encoding) -> Result<Option<Bytes>, JsonError> {
+    Ok(match (value.map_or(Ok(None), bytes)?, encoding) {
+        (Some(text), Encoding::Base64) => Some(STANDARD.decode(text)?.into()),
+        (other, _) => other,
+    })
+}
+
 /// Keeps the order of an object's members and repeated names, as Kafka's headers do.
 struct Members;
 
@@ -261,7 +305,10 @@ fn headers(value: &RawValue) -> Result<Headers, JsonError> {
         .ok()
         .or_else(as_object)
         .or_else(as_kcats);
-    let pairs = pairs.ok_or(JsonError::Headers)?;
+    let Some(pairs) = pairs else {
+        let objects: Vec<Header> = serde_json::from_str(text).or(Err(JsonError::Headers))?;
+        return objects.into_iter().map(Header::decode).collect();
+    };
     pairs
         .into_iter()
         .map(|(name, value)| Ok((name, bytes(value)?)))
@@ -317,6 +364,8 @@ mod tests {
             r#"[["z", "1"], ["a", null], ["z", "2"]]"#,
             r#"["z", "1", "a", null, "z", "2"]"#,
             r#"{"z": "1", "a": null, "z": 2}"#,
+            r#"[{"key": "z", "value": "1"}, {"key": "a"}, {"key": "z", "value": "2"}]"#,
+            r#"[{"name": "z", "value": "MQ=="}, {"name": "a", "value": null}, {"name": "z", "value": "2", "value_encoding": "text"}]"#,
         ] {
             let read = parse(format!(r#"{{"headers": {form}}}"#).as_bytes()).expect(form);
             assert_eq!(read.record.headers, wanted, "{form}");

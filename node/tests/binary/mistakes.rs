@@ -144,6 +144,27 @@ fn a_terminal_gets_headings_and_no_control_characters() {
 }
 
 #[test]
+fn an_import_and_an_export_show_their_share_on_a_terminal() {
+    let here = scratch_dir("progress");
+    let broker = start(&here.join("data"));
+    let script =
+        r#"exec 2>&1; seq 3 > f; "$0" produce t < f; "$0" consume t --until-end --from 1 > f"#;
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", script, SEEDLOG])
+        .env("TERM", "xterm")
+        .env_remove("NO_COLOR")
+        .env("SEEDLOG_BOOTSTRAP", &broker.address)
+        .current_dir(&here);
+    let (printed, _) = on_terminal(shell);
+    for wanted in ["of 6 B checked", "of 3 records", "of 2 records"] {
+        assert!(printed.contains(wanted), "{printed}");
+    }
+    drop(broker);
+    std::fs::remove_dir_all(&here).expect("removed");
+}
+
+#[test]
 fn a_log_of_json_has_an_object_in_every_line_and_the_reason_of_a_failure_too() {
     let data = scratch_dir("json");
     let broker = start(&data);

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
+use indicatif::ProgressBar;
 use rustix::event::PollFlags;
+use rustix::fs::{fstat, FileType};
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
@@ -31,7 +33,7 @@ use crate::advice::with_advice;
 use crate::error::CommandError;
 use crate::group::name::find_group;
 use crate::interrupt::stop_signal;
-use crate::output::print_line;
+use crate::output::{print_line, progress};
 use crate::position::Position;
 use crate::record_text::{separator, Format, Printer};
 use crate::target::Target;
@@ -141,6 +143,15 @@ struct Reader<'a> {
     repairs: Repairs,
     /// Records that may still be printed.
     left: u64,
+    printed: ProgressBar,
+}
+
+/// The reader of a pipe may print to the same terminal, so only output into a file gets a bar.
+fn progress_into_file(total: Option<u64>) -> ProgressBar {
+    match fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode)) {
+        Ok(FileType::RegularFile) => progress(total),
+        _ => ProgressBar::hidden(),
+    }
 }
 
 /// Runs `consume`.
@@ -157,6 +168,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
         topic: read.clone(),
         repairs: Repairs::default(),
         left: options.count.unwrap_or(u64::MAX),
+        printed: progress_into_file(options.count),
     };
     if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
         print_line("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
@@ -178,6 +190,13 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let mut next = options
         .from
         .isolated_offsets(client, &topic, &ends, options.isolation)?;
+    if options.until_end {
+        // Markers and compaction can make the records fewer than their offsets.
+        let unread = next
+            .iter()
+            .filter_map(|(index, at)| u64::try_from(ends.get(index)? - at).ok());
+        reader.printed = progress_into_file(Some(reader.left.min(unread.sum())));
+    }
     let mut refreshed_at = Instant::now();
     loop {
         let all = !options.until_end && options.partition.is_none();
@@ -276,6 +295,7 @@ fn print_more(
                 break;
             }
             reader.left -= 1;
+            reader.printed.inc(1);
             printer
                 .print(&mut out, index, record)
                 .map_err(CommandError::output)?;

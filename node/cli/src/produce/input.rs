@@ -8,6 +8,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
+use indicatif::ProgressBar;
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use seedlog_base::config::encoding::{DecodeError, Decoder};
@@ -151,6 +152,14 @@ impl Input {
         self.start.is_some() || self.is_all_held
     }
 
+    /// The bytes of a repeatable input.
+    pub fn size(&self) -> u64 {
+        match (self.start, self.stdin.metadata()) {
+            (Some(start), Ok(file)) => file.len().saturating_sub(start),
+            _ => self.held.len() as u64,
+        }
+    }
+
     /// The lines from the first one on.
     pub fn lines(&self) -> Result<Lines<'_>, CommandError> {
         if let Some(start) = self.start {
@@ -168,6 +177,7 @@ impl Input {
             taken: 0,
             end: None,
             number: 0,
+            progress: ProgressBar::hidden(),
         })
     }
 }
@@ -187,6 +197,8 @@ pub struct Lines<'a> {
     end: Option<Result<(), DecodeError>>,
     /// The number of the line that was read last.
     pub number: u64,
+    /// Counts the bytes that are read.
+    pub progress: ProgressBar,
 }
 
 impl Lines<'_> {
@@ -249,6 +261,7 @@ impl Lines<'_> {
             let size = (&self.input.stdin).read(&mut self.piece).map_err(failed)?;
             piece = &self.piece[..size];
         }
+        self.progress.inc(piece.len() as u64);
         let decoded = self.decoder.push(piece, &mut self.text);
         self.end = (piece.is_empty() || decoded.is_err()).then_some(decoded);
         Ok(())

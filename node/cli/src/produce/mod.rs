@@ -4,6 +4,7 @@
 //! sent again without duplicates. A stream is sent up to its first bad line. With a transactional id, any input
 //! is committed whole or not at all.
 
+mod doubts;
 mod input;
 pub mod line_error;
 mod rules;
@@ -22,9 +23,11 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use crate::error::CommandError;
+use crate::output::bar_of;
 use crate::record_json::{self, Parsed};
 use crate::record_text::{self, Format};
 use crate::target::Target;
+use doubts::Doubts;
 use input::{Content, Input, Lines, Stop};
 use line_error::LineError;
 use sender::Sender;
@@ -58,7 +61,7 @@ pub struct Produce {
         default_value = "lines"
     )]
     format: Format,
-    /// Keep a byte order mark, and do not decode UTF-16. Use it for binary data.
+    /// Keep a byte order mark, do not decode UTF-16, and do not warn of doubtful input. Use it for binary data.
     #[arg(long)]
     raw: bool,
     /// Send the whole input in one transaction, so that read_committed sees all of it or nothing. An earlier producer
@@ -101,9 +104,10 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
         failure
     };
     let input = Input::open(content).map_err(none_sent)?;
+    let doubts = &mut Doubts::new(options.raw);
     if is_new {
         // A bad file must not leave an empty topic behind.
-        check(&input, options, |_| Ok(())).map_err(none_sent)?;
+        check(&input, options, doubts, |_| Ok(())).map_err(none_sent)?;
         client.call(&Request::Metadata(MetadataRequest {
             topics: Some(vec![topic_ref(&options.topic).into()]),
             allow_auto_topic_creation: true,
@@ -115,10 +119,11 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
         .as_deref()
         .map(|id| (id, options.transaction_timeout));
     let mut sender = Sender::new(client, &options.topic, transactional)?;
-    let sent =
-        check(&input, options, |it| sender.check(it, now())).and_then(|()| match transactional {
-            Some(_) => send_whole(&mut sender, options, &input),
-            None => send(&mut sender, options, &input),
+    let sent = check(&input, options, doubts, |it| sender.check(it, now()))
+        .map(|total| sender.show_progress(total))
+        .and_then(|()| match transactional {
+            Some(_) => send_whole(&mut sender, options, &input, doubts),
+            None => send(&mut sender, options, &input, doubts),
         });
     let (count, transaction) = sender.finish();
     let Some((transaction, mut client)) = transaction else {
@@ -149,25 +154,28 @@ fn now() -> i64 {
     wall.unwrap_or_default().as_millis() as i64
 }
 
-/// Validates the whole input without sending anything, if it can be read twice.
+/// Validates the whole input without sending anything, if it can be read twice. Returns its number of records then.
 fn check(
     input: &Input,
     options: &Produce,
+    doubts: &mut Doubts,
     mut admit: impl FnMut(&Parsed) -> Result<(), LineError>,
-) -> Result<(), CommandError> {
+) -> Result<Option<u64>, CommandError> {
     if !input.is_repeatable() {
-        return Ok(());
+        return Ok(None);
     }
     let mut lines = input.lines()?;
+    lines.progress = bar_of(
+        input.size(),
+        "{wide_bar} {bytes} of {total_bytes} checked, {eta} left",
+    );
     let mut check_all = || {
-        while let Some(line) = lines.next(|| Ok(()))? {
-            let parsed = parse(line, options).map_err(Stop::BadLine)?;
-            parsed
-                .iter()
-                .try_for_each(&mut admit)
-                .map_err(Stop::BadLine)?;
+        let mut count = 0;
+        while let Some(parsed) = next_record(&mut lines, options, doubts, || Ok(()))? {
+            admit(&parsed).map_err(Stop::BadLine)?;
+            count += 1;
         }
-        Ok(())
+        Ok(Some(count))
     };
     // The end of a transaction adds its own outcome.
     let consequence = options
@@ -188,9 +196,14 @@ fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
     }
 }
 
-fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
+fn send(
+    sender: &mut Sender,
+    options: &Produce,
+    input: &Input,
+    doubts: &mut Doubts,
+) -> Result<(), CommandError> {
     let mut lines = input.lines()?;
-    let stop = match send_lines(sender, options, &mut lines) {
+    let stop = match send_lines(sender, options, &mut lines, doubts) {
         Ok(()) => return Ok(sender.flush_all()?),
         Err(Stop::Failed(failure)) if failure.is_unreachable() => return Err(failure),
         Err(stop) => stop,
@@ -207,30 +220,59 @@ fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Com
 }
 
 /// Sends the input of a transaction. It succeeds only if the transaction may be committed.
-fn send_whole(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
+fn send_whole(
+    sender: &mut Sender,
+    options: &Produce,
+    input: &Input,
+    doubts: &mut Doubts,
+) -> Result<(), CommandError> {
     let mut lines = input.lines()?;
-    send_lines(sender, options, &mut lines).map_err(|stop| failure(stop, lines.number, ""))?;
+    send_lines(sender, options, &mut lines, doubts)
+        .map_err(|stop| failure(stop, lines.number, ""))?;
     sender.flush_all()?;
     input.check_not_stopped()
 }
 
-fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Stop> {
+fn send_lines(
+    sender: &mut Sender,
+    options: &Produce,
+    lines: &mut Lines,
+    doubts: &mut Doubts,
+) -> Result<(), Stop> {
     // Someone who types a line expects it to be sent at once.
-    while let Some(line) = lines.next(|| {
+    while let Some(mut parsed) = next_record(lines, options, doubts, || {
         if options.batch {
             Ok(())
         } else {
             Ok(sender.flush_all()?)
         }
     })? {
-        if let Some(mut parsed) = parse(line, options).map_err(Stop::BadLine)? {
-            let now = now();
-            sender.check(&parsed, now).map_err(Stop::BadLine)?;
-            parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
-            sender.add(parsed).map_err(CommandError::from)?;
-        }
+        let now = now();
+        sender.check(&parsed, now).map_err(Stop::BadLine)?;
+        parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
+        sender.add(parsed).map_err(CommandError::from)?;
     }
     Ok(())
+}
+
+/// Reads up to the next line that holds a record. `idle` is called before a wait for more input.
+fn next_record(
+    lines: &mut Lines,
+    options: &Produce,
+    doubts: &mut Doubts,
+    mut idle: impl FnMut() -> Result<(), CommandError>,
+) -> Result<Option<Parsed>, Stop> {
+    loop {
+        let number = lines.number + 1;
+        let Some(line) = lines.next(&mut idle)? else {
+            return Ok(None);
+        };
+        doubts.check_line(number, line, options.key_separator.is_some());
+        if let Some(parsed) = parse(line, options).map_err(Stop::BadLine)? {
+            doubts.check_record(number, &parsed);
+            return Ok(Some(parsed));
+        }
+    }
 }
 
 /// Parses a line into a record. With keys or JSON, a blank line yields none.

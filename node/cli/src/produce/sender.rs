@@ -68,12 +68,16 @@ impl<'a> Sender<'a> {
             sequences: BTreeMap::new(),
             pending: BTreeMap::new(),
             keyless: 0,
-            // A progress bar would mix with the lines that the user types.
-            sent: match io::stdin().is_terminal() {
-                true => ProgressBar::hidden(),
-                false => progress(None),
-            },
+            sent: ProgressBar::hidden(),
         })
+    }
+
+    /// Call it before the first record, with their number if that is known.
+    pub fn show_progress(&mut self, total: Option<u64>) {
+        // A progress bar would mix with the lines that the user types.
+        if !io::stdin().is_terminal() {
+            self.sent = progress(total);
+        }
     }
 
     /// Returns the number of acknowledged records, and the transaction that is yet to be ended.
