@@ -9,16 +9,16 @@ from pathlib import Path
 
 # A crate must pass at least so many tests, so that none drop out unseen.
 FLOORS = {
-    "base": 33,
+    "base": 37,
     "cli": 39,
     "client": 3,
     "core": 520,
     "disk": 46,
     "format2": 8,
     "handle": 5,
-    "http": 4,
+    "http": 7,
     "net": 205,
-    "node": 200,
+    "node": 215,
     "offline": 3,
     "server": 33,
     "sim": 380,

@@ -32,6 +32,7 @@ pub fn for_code(code: ErrorCode, has_message: bool) -> &'static str {
         ErrorCode::InvalidTopic if !has_message => {
             "; a name has 1 to 249 ASCII letters, digits, '.', '_' or '-'"
         }
+        ErrorCode::InvalidReplicationFactor => "; choose another factor, as in `seedlog topic create TOPIC -r 1`",
         ErrorCode::MessageTooLarge => {
             "; raise the limit with `seedlog topic alter TOPIC --config max.message.bytes=N`"
         }

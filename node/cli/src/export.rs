@@ -22,7 +22,7 @@ use seedlog_offline::export::{Catalog, Partition, Source, Topic};
 use seedlog_offline::outcomes::Outcome;
 
 use crate::error::CommandError;
-use crate::output::progress;
+use crate::output::{counted, progress};
 use crate::record_json;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -62,6 +62,7 @@ pub fn run(options: &Export) -> Result<(), CommandError> {
         damaged_places: 0,
         escapes: options.to.is_none() && io::stdout().is_terminal(),
         bar: ProgressBar::hidden(),
+        above_watermark: AboveWatermark::default(),
     };
     catalog.remarks.iter().for_each(|it| exporter.note(it));
     catalog.damage.iter().for_each(|it| exporter.damage(it));
@@ -183,6 +184,15 @@ struct Exporter {
     /// The records go to a terminal.
     escapes: bool,
     bar: ProgressBar,
+    above_watermark: AboveWatermark,
+}
+
+/// The records of one topic that lie above a stored high watermark. After a crash most partitions have some.
+#[derive(Default)]
+struct AboveWatermark {
+    records: u64,
+    /// `PARTITION:OFFSET` of the first one in each partition.
+    starts: Vec<String>,
 }
 
 impl Exporter {
@@ -225,10 +235,16 @@ impl Exporter {
         }
         out.flush()?;
         let (name, total) = (&topic.name, topic.partition_count);
+        let above = std::mem::take(&mut self.above_watermark);
+        if above.records > 0 {
+            self.note(&format!("{name}: the export has {} above the stored high watermark, which may never have been acknowledged; \
+                 partition and first offset: {}", counted(above.records, "record", io::stderr()), above.starts.join(" ")));
+        }
+        let records = counted(records, "record", io::stderr());
         self.note(&match total {
-            Some(total) => format!("{name}: {records} records from {partitions} of {total} partitions"),
+            Some(total) => format!("{name}: {records} from {partitions} of {total} partitions"),
             None => format!(
-                "{name}: {records} records from {partitions} partitions; the metadata lacks this topic, so the name \
+                "{name}: {records} from {partitions} partitions; the metadata lacks this topic, so the name \
                  is that of its directories"
             ),
         });
@@ -275,25 +291,24 @@ impl Exporter {
         for Fault { from, to, reason } in faults.iter().chain(&tally.faults) {
             self.damage(&format!("{name}, offsets {from} to {}: {reason}", to - 1));
         }
+        if tally.uncommitted > 0 {
+            self.above_watermark.records += tally.uncommitted;
+            self.above_watermark.starts.push(format!(
+                "{index}:{}",
+                partition.high_watermark.max(partition.start)
+            ));
+        }
         self.note_doubts(&name, partition, &tally);
         Ok(tally.records)
     }
 
     fn note_doubts(&self, name: &str, partition: &Partition, tally: &Tally) {
         let Tally {
-            uncommitted,
             odd_names,
             aborted,
             open,
             ..
         } = *tally;
-        if uncommitted > 0 {
-            self.note(&format!(
-                "{name}: {uncommitted} records from offset {} on lie above the stored high watermark; they are \
-                 exported, but may never have been acknowledged",
-                partition.high_watermark.max(partition.start)
-            ));
-        }
         if aborted > 0 {
             self.note(&format!(
                 "{name}: {aborted} records of aborted transactions are left out"

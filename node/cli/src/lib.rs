@@ -11,6 +11,7 @@ mod arguments;
 mod bench;
 mod cluster;
 mod command_config;
+mod confirmation;
 mod consume;
 mod doctor;
 mod error;

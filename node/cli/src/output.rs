@@ -11,6 +11,9 @@ use serde_json::Value;
 
 use crate::error::CommandError;
 
+/// A longer cell shifts only the rest of its own row.
+const COLUMN_WIDTH_MAX: usize = 60;
+
 #[derive(Args, Debug)]
 pub struct OutputFlags {
     /// Output format. Text has headings on a terminal, and none in a pipe.
@@ -82,6 +85,17 @@ pub fn json_ids(nodes: &[NodeId]) -> Value {
     nodes.iter().map(|it| it.0).collect()
 }
 
+/// A number and its noun, for this stream. A pipe always gets the plural, because scripts parse its lines.
+pub fn counted(count: impl ToString, noun: &str, stream: impl IsTerminal) -> String {
+    let count = count.to_string();
+    let ending = if count == "1" && stream.is_terminal() {
+        ""
+    } else {
+        "s"
+    };
+    format!("{count} {noun}{ending}")
+}
+
 /// A cell for a value that may be unknown.
 pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or("-".into(), |it| it.to_string())
@@ -94,11 +108,16 @@ pub fn print_table<const N: usize>(
 ) -> Result<(), CommandError> {
     let rows = rows.into_iter().map(|row| row.map(|it| escape::line(&it)));
     let rows = Vec::from_iter([headings.map(String::from)].into_iter().chain(rows));
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .filter(|it| *it <= COLUMN_WIDTH_MAX)
+            .max()
+    };
     let widths: [usize; N] = std::array::from_fn(|it| width(it).unwrap_or(0));
     rows.iter().try_for_each(|row| {
         let padded = |(cell, width): (&String, usize)| {
-            cell.clone() + &" ".repeat(width + 2 - cell.chars().count())
+            cell.clone() + &" ".repeat(width.saturating_sub(cell.chars().count()) + 2)
         };
         print_line(String::from_iter(row.iter().zip(widths).map(padded)).trim_end())
     })

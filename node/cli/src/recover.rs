@@ -1,15 +1,15 @@
 //! `seedlog recover`: says what a cluster loses if one stopped node becomes its only voter, asks, and then makes it so.
 
-use std::io::{self, BufRead, Read, Write};
 use std::path::PathBuf;
 
 use clap::Args;
 use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::image::PartitionState;
+use seedlog_core::image::{PartitionState, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use seedlog_core::metadata::after_recovery;
 use seedlog_offline::recovery::{Held, Survivor};
 use serde_json::{json, Value};
 
+use crate::confirmation::confirm;
 use crate::error::CommandError;
 use crate::output::{ids, json_ids, print_json, print_line, print_table, Output, OutputFlags};
 
@@ -130,6 +130,22 @@ impl Row {
     }
 }
 
+/// One row for the partitions of an internal topic that have the same loss. A hundred rows would hide the user's topics.
+fn summary(alike: &[&Row]) -> [String; 5] {
+    if let [only] = alike {
+        return only.cells();
+    }
+    let count = |is: fn(&Row) -> bool| alike.iter().filter(|it| is(it)).count();
+    let text = format!("{} partitions, of which {} need `cluster elect --unclean` and {} are damaged here; a pipe lists each", alike.len(), count(|it| it.replicas.len() != 1), count(|it| it.held.is_some_and(|it| it.is_damaged)));
+    [
+        format!("{}/*", alike[0].topic),
+        alike[0].loss.name().into(),
+        "-".into(),
+        "-".into(),
+        text,
+    ]
+}
+
 fn rows(survivor: &Survivor) -> Vec<Row> {
     let all = survivor.image.topics().iter().flat_map(|(&topic, it)| {
         let row = move |(index, state)| Row::new(survivor, PartitionId { topic, index }, state);
@@ -165,7 +181,14 @@ fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
                 "REPLICAS",
                 "CONSEQUENCE",
             ];
-            print_table(headings, rows.iter().map(Row::cells))?;
+            let (internal, own): (Vec<_>, Vec<_>) = rows
+                .iter()
+                .partition(|it| [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&&it.topic[..]));
+            let alike = internal.chunk_by(|a, b| a.loss == b.loss && a.topic == b.topic);
+            print_table(
+                headings,
+                alike.map(summary).chain(own.into_iter().map(Row::cells)),
+            )?;
         }
         Output::Piped => rows
             .iter()
@@ -191,17 +214,6 @@ fn report(survivor: &Survivor, output: Output) -> Result<(), CommandError> {
     ))
 }
 
-fn is_confirmed() -> io::Result<bool> {
-    let question = "This cannot be undone. Type `recover` if those nodes are lost for good: ";
-    io::stderr().write_all(question.as_bytes())?;
-    let mut answer = Vec::new();
-    io::stdin()
-        .lock()
-        .take(100)
-        .read_until(b'\n', &mut answer)?;
-    Ok(answer.trim_ascii() == b"recover")
-}
-
 /// Runs `recover`.
 pub fn run(options: &Recover) -> Result<(), CommandError> {
     let [keep, lost] =
@@ -220,11 +232,11 @@ pub fn run(options: &Recover) -> Result<(), CommandError> {
     if options.dry_run {
         return Ok(());
     }
-    let asked = || is_confirmed().map_err(|error| CommandError::io("cannot ask", error));
-    if !options.yes && !asked()? {
-        return Err(CommandError::failed(
-            "not confirmed, so nothing was changed; a script can pass --yes",
-        ));
+    if !options.yes {
+        confirm(
+            "This cannot be undone. Type `recover` if those nodes are lost for good: ",
+            "recover",
+        )?;
     }
     survivor.take_over()?;
     let text = format!(

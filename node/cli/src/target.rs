@@ -69,11 +69,13 @@ impl Target {
         self.command_config.clone().unwrap_or_default().security
     }
 
-    /// Connects, and warns at once if the broker has no controller: the command may wait long, or show stale metadata.
+    /// Connects, and warns at once if the broker has no controller: the command may fail, or show stale metadata.
     pub fn connect(&self) -> Result<Client, ClientError> {
         let mut client = Client::connect(&self.bootstrap, &self.security())?;
         if let Some(outage) = problems(|it| client.call(it))?.outage {
             report_error(&format!("warning: {outage}"));
+            let target = self.clone();
+            seedlog_client::outage::begin(move || target.outage().is_some());
         }
         Ok(client)
     }

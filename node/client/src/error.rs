@@ -8,6 +8,8 @@ use seedlog_base::tls::errors::describe_io;
 use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 
+use crate::outage;
+
 /// How long a temporary error is retried, such as one during a leader election.
 const RETRY_WINDOW: Duration = Duration::from_secs(15);
 /// How long an unknown topic is retried. A topic that was just created may not have reached every broker.
@@ -257,7 +259,8 @@ pub fn with_retries<T>(
     loop {
         match attempt() {
             Err(error)
-                if first_failure.get_or_insert_with(Instant::now).elapsed() < error.retry_for =>
+                if first_failure.get_or_insert_with(Instant::now).elapsed() < error.retry_for
+                    && !outage::has_lasted() =>
             {
                 thread::sleep(RETRY_BACKOFF)
             }

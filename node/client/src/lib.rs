@@ -16,6 +16,7 @@ pub mod connection;
 pub mod error;
 pub mod groups;
 pub mod http;
+pub mod outage;
 pub mod partitioner;
 pub mod records;
 pub mod routing;

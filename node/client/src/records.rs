@@ -52,7 +52,12 @@ pub fn produce_of(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
     }];
     ProduceRequest {
         acks: -1,
-        timeout_ms: 30_000,
+        // Without a controller, a dead replica never leaves the ISR.
+        timeout_ms: if crate::outage::is_known() {
+            5_000
+        } else {
+            30_000
+        },
         zstd_allowed: true,
         by_id: false,
         topics: vec![TopicProduce {

@@ -11,6 +11,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::outage;
 use crate::security::Security;
 
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
@@ -50,6 +51,16 @@ fn first_reachable<'a>(
             connection.or_else(|_| BrokerConnection::connect(address, LIVENESS_TIMEOUT, security));
     }
     connection
+}
+
+/// A request that is never sent cannot take effect after its command has failed.
+fn wait_for_controller() -> Result<(), ClientError> {
+    with_retries(|| {
+        if outage::is_ongoing() {
+            return Err(ClientError::from(ClientErrorKind::NoController).retriable());
+        }
+        Ok(())
+    })
 }
 
 /// Whether the response suggests that the request went to the wrong broker.
@@ -206,6 +217,9 @@ impl Client {
         request: &Request,
         call: fn(&mut BrokerConnection, &Request) -> Result<Response, ClientError>,
     ) -> Result<Response, ClientError> {
+        if outage::needs_controller(request) {
+            wait_for_controller()?;
+        }
         let response = match request {
             _ if self.brokers.is_empty() => call(&mut self.bootstrap, request),
             Request::Produce(it) => {

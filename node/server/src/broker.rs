@@ -391,7 +391,7 @@ impl Shards {
             tokio::select! {
                 biased;
                 halt = self.halts.recv() => match halt {
-                    Some((shard, Halt::Fatal(reason))) => return Err(ServerError::Halted { shard: self.name_of(shard), reason }),
+                    Some((shard, Halt::Fatal(reason))) => return Err(ServerError::halted(data_dir.stamp.node, self.name_of(shard), reason)),
                     Some((_, halt)) => (halted, last) = (halted + 1, halt),
                     None => return Err(ServerError::ShardsGone),
                 },

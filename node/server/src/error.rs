@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use seedlog_base::config::listeners::ListenerError;
 use seedlog_base::random::RandomError;
+use seedlog_core::contract::HaltCause;
 use seedlog_core::ids::NodeId;
 use seedlog_disk::data_dir::DataDirError;
 use seedlog_format2::migration::MigrationError;
@@ -44,6 +45,8 @@ pub enum ServerError {
     TooFewFiles { limit: u64, shards: u16 },
     #[error("{shard} stopped: {reason}")]
     Halted { shard: String, reason: String },
+    #[error("{0}")]
+    Decommissioned(String),
     #[error("cannot create the user of --bootstrap-user: {0}")]
     Bootstrap(String),
     #[error("the shard threads ended unexpectedly")]
@@ -62,6 +65,14 @@ pub enum ServerError {
 }
 
 impl ServerError {
+    /// A shard has halted. A decommissioning is the node's planned end, and no fault of that shard.
+    pub fn halted(node: NodeId, shard: String, reason: String) -> ServerError {
+        if reason == HaltCause::Decommissioned(node).to_string() {
+            return ServerError::Decommissioned(reason);
+        }
+        ServerError::Halted { shard, reason }
+    }
+
     /// Returns a function for `map_err` that names the system call's purpose.
     pub fn cannot(action: &'static str) -> impl Fn(io::Error) -> ServerError {
         move |source| ServerError::System { action, source }

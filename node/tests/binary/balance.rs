@@ -31,7 +31,7 @@ fn a_fourth_broker_is_filled_and_then_takes_the_place_of_a_voter() {
         refusal.contains("topic 't' has 3 replicas, and only 2"),
         "{refusal}"
     );
-    let fourth = started(&mut node(&data, 8200, 4));
+    let fourth = started(node(&data, 8200, 4).args(["--rack", "b"]));
     wait_for_output(&first, "cluster status", "8 of 8");
     wait_for_members(&first, "\tup\t", 4);
 
@@ -46,12 +46,28 @@ fn a_fourth_broker_is_filled_and_then_takes_the_place_of_a_voter() {
     wait_for_members(&second, "replicas=6 leads=2", 4);
     assert!(run(&first, "cluster rebalance").contains("no move would improve"));
 
+    let warning = crate::operate::tried(&first, "cluster rebalance --dry-run").stderr;
+    assert!(warning.ends_with(b"no --rack: 1,2,3\n"));
+    let mut shell = std::process::Command::new("sh");
+    shell.args([
+        "-c",
+        r#""$0" cluster decommission 1 -b "$1" 0<&1 2>&1"#,
+        SEEDLOG,
+        &first.address,
+    ]);
+    let (printed, _) = crate::mistakes::typing(shell, "2\n");
+    assert!(printed.contains("not confirmed"), "{printed}");
+
     // The command's own broker is the one that goes.
     assert!(run(&first, "cluster decommission 1").contains("the voters are 2,3,4"));
     wait_for_members(&second, "replicas=8", 3);
     assert_eq!(consumed(&fourth, ""), Vec::from_iter(0..100));
     drop(first);
-    assert!(failed(&output_of(&mut node(&data, 8200, 1))).contains("was decommissioned"));
+    let end = failed(&output_of(&mut node(&data, 8200, 1)));
+    assert!(
+        end.contains("was decommissioned") && !end.contains("shard stopped"),
+        "{end}"
+    );
     fs::remove_dir_all(data.join("1")).expect("removed");
     let again = started(&mut node(&data, 8200, 1));
     wait_for_members(&again, "replicas=0", 1);

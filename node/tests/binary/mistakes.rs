@@ -46,13 +46,19 @@ fn addresses(broker: &Broker) -> [(&'static str, String); 7] {
 }
 
 /// Runs a command with a terminal as its output. Returns what it printed, and how it ended.
-pub fn on_terminal(mut command: Command) -> (String, std::process::ExitStatus) {
+pub fn on_terminal(command: Command) -> (String, std::process::ExitStatus) {
+    typing(command, "")
+}
+
+/// The same, and types this text on the terminal.
+pub fn typing(mut command: Command, text: &str) -> (String, std::process::ExitStatus) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let master = pty::openpt(flags).expect("a terminal");
     pty::unlockpt(&master).expect("unlocked");
     let name = pty::ptsname(&master, Vec::new()).expect("a name");
     let flags = rustix::fs::OFlags::from(flags);
     let terminal = rustix::fs::open(name, flags, rustix::fs::Mode::empty()).expect("opened");
+    rustix::io::write(&master, text.as_bytes()).expect("typed");
     let process = command.stdout(terminal).spawn().expect("run");
     drop(command);
     let mut printed = Vec::new();

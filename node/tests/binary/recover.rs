@@ -27,6 +27,16 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into()
 }
 
+fn a_new_topic_needs_a_lower_factor(survivor: &Broker) {
+    for line in ["topic create new", "produce new"] {
+        let refusal = client_refused(survivor, &words(line));
+        assert!(
+            refusal.contains("with one broker") && refusal.contains("-r 1"),
+            "{refusal}"
+        );
+    }
+}
+
 #[test]
 fn one_survivor_of_three_brings_back_all_that_it_held_and_grows_again() {
     let data = scratch_dir("recover");
@@ -73,6 +83,7 @@ fn one_survivor_of_three_brings_back_all_that_it_held_and_grows_again() {
     assert_eq!(consumed(&survivor, " -g g"), Vec::from_iter(100..210));
     assert_eq!(run(&survivor, "consume elsewhere --until-end"), "");
     assert!(run(&survivor, "cluster status").contains("data loss   t/2: broker 1"));
+    a_new_topic_needs_a_lower_factor(&survivor);
     assert!(client_refused(&survivor, &words("cluster downgrade --to 3")).contains("recover"));
     for id in [2, 3] {
         let refusal = failed(&output_of(&mut command(id, "old")));

@@ -42,6 +42,12 @@ seedlog: no controller is available: an election needs 2 of the 3 voters, and no
 
 "#]]
     );
+    // A request that was sent would have timed out, and might still take effect.
+    let creation = failed(&tried(any, "topic create late"));
+    assert!(
+        creation.ends_with(":7303)\n") && !creation.contains("REQUEST_TIMED_OUT"),
+        "{creation}"
+    );
     assert_data_eq!(
         String::from_utf8_lossy(&tried(any, "cluster health").stdout).to_string(),
         str![[r#"

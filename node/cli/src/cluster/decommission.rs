@@ -1,5 +1,6 @@
 //! `seedlog cluster decommission`: marks a node, and watches while the controller drains and removes it.
 
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use bytesize::ByteSize;
@@ -16,6 +17,7 @@ use serde_json::json;
 use super::model;
 use super::obstacles::{awaited_broker, of_drain, Obstacles};
 use super::rebalance::{delete, rate, set};
+use crate::confirmation::confirm;
 use crate::error::CommandError;
 use crate::output::{bar_of, ids, Output};
 
@@ -35,6 +37,9 @@ pub struct Decommission {
     /// Keep the node after all. The moves that have begun go on.
     #[arg(long, conflicts_with_all = ["throttle", "no_wait"])]
     cancel: bool,
+    /// Do not ask for confirmation. The command asks only on a terminal.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Runs `cluster decommission` for a node that the controller knows.
@@ -50,6 +55,14 @@ pub fn decommission(
         return say(&format!("node {id} stays in the cluster"));
     }
     check_space(client, node)?;
+    if !options.yes
+        && output == Output::Terminal
+        && io::stdin().is_terminal()
+        && io::stderr().is_terminal()
+    {
+        let question = format!("Node {id} loses its replicas, and its data directory can never join again. Type its id to go on: ");
+        confirm(&question, &id.to_string())?;
+    }
     if let Some(rate) = options.throttle {
         alter_configs(client, &[None], &[set(REBALANCE_RATE, rate)])?;
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use clap::{Args, ValueEnum};
 use seedlog_base::config::units;
+use seedlog_base::logging::writer::report_error;
 use seedlog_client::cluster::{self, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{check_code, with_retries};
 use seedlog_client::routing::Client;
@@ -118,6 +119,7 @@ pub fn rebalance(
     let all = cluster::partitions(client)?;
     let plan = Plan::new(client, &all)?;
     plan.print(output)?;
+    warn_of_missing_racks(&plan.brokers);
     plan.check_space()?;
     if options.dry_run {
         return Ok(());
@@ -148,6 +150,16 @@ pub fn rebalance(
         0 => "the cluster is balanced",
         _ => "the plan is carried out; run the command again once all partitions are in sync",
     })
+}
+
+fn warn_of_missing_racks(brokers: &[Broker]) {
+    let without = brokers
+        .iter()
+        .filter(|it| it.state == BrokerState::Up && it.rack.is_none());
+    let without = Vec::from_iter(without.map(|it| it.node));
+    if !without.is_empty() && brokers.iter().any(|it| it.rack.is_some()) {
+        report_error(&format!("warning: no replica is moved for the sake of racks while these brokers have no --rack: {}", ids(&without)));
+    }
 }
 
 fn set_auto(

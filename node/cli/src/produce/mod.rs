@@ -18,12 +18,14 @@ use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 use clap::Args;
 use seedlog_base::config::encoding::UTF8_MARK;
-use seedlog_client::topics::{metadata, topic_ref};
+use seedlog_client::error::ClientError;
+use seedlog_client::routing::Client;
+use seedlog_client::topics::{describe_topic, metadata, topic_ref};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use crate::error::CommandError;
-use crate::output::bar_of;
+use crate::output::{bar_of, counted};
 use crate::record_json::{self, Parsed};
 use crate::record_text::{self, Format};
 use crate::target::Target;
@@ -108,11 +110,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
     if is_new {
         // A bad file must not leave an empty topic behind.
         check(&input, options, doubts, |_| Ok(())).map_err(none_sent)?;
-        client.call(&Request::Metadata(MetadataRequest {
-            topics: Some(vec![topic_ref(&options.topic).into()]),
-            allow_auto_topic_creation: true,
-            ..MetadataRequest::default()
-        }))?;
+        create_topic(&mut client, &options.topic)?;
     }
     let transactional = options
         .transactional_id
@@ -140,13 +138,52 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
     }
 }
 
+/// Lets the broker create the topic, as for any producer.
+fn create_topic(client: &mut Client, name: &str) -> Result<(), ClientError> {
+    client.call(&Request::Metadata(MetadataRequest {
+        topics: Some(vec![topic_ref(name).into()]),
+        allow_auto_topic_creation: true,
+        ..MetadataRequest::default()
+    }))?;
+    let Err(missing) = describe_topic(client, name) else {
+        return Ok(());
+    };
+    // Metadata does not say why a creation has failed.
+    let topic = NewTopic {
+        name: name.into(),
+        partitions: -1,
+        replication_factor: -1,
+        ..NewTopic::default()
+    };
+    let trial = Request::CreateTopics(CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 5_000,
+        validate_only: true,
+    });
+    let Ok(Response::CreateTopics(response)) = client.call(&trial) else {
+        return Err(missing);
+    };
+    let cause = response
+        .topics
+        .iter()
+        .find(|it| it.error == ErrorCode::InvalidReplicationFactor);
+    Err(cause.map_or(missing, |it| {
+        ClientError::broker(
+            it.error,
+            &format!("cannot create topic {name}"),
+            it.error_message.as_deref(),
+        )
+    }))
+}
+
 /// Prints the number of records that are known to be stored, however the command ended.
 fn report(options: &Produce, count: u64) -> Result<(), CommandError> {
     let state = options
         .transactional_id
         .as_ref()
         .map_or("acknowledged", |_| "committed");
-    writeln!(io::stderr(), "{count} records {state}").map_err(CommandError::output)
+    let records = counted(count, "record", io::stderr());
+    writeln!(io::stderr(), "{records} {state}").map_err(CommandError::output)
 }
 
 fn now() -> i64 {

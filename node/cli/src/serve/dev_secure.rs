@@ -93,7 +93,7 @@ pub fn advice(files: &DevFiles, address: SocketAddr) -> String {
     let me = program();
     format!(
         "Clients need TLS and a login. ACLs are enforced, unless `acl mode` has changed that.\n\
-         These settings log in as the superuser {USER}.\n\
+         These settings log in as the superuser {USER}. For the console, its password is in {password}.\n\
          seedlog:\n  \
          echo hello | {me} produce clicks -b {address} --command-config {java}\n\
          kcat:\n  \

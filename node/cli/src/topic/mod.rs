@@ -17,7 +17,7 @@ use seedlog_core::api::*;
 use serde_json::{json, Value};
 
 use crate::error::CommandError;
-use crate::output::{ids, json_ids, or_dash, print_json, print_line, print_table, Output};
+use crate::output::{counted, ids, json_ids, or_dash, print_json, print_line, print_table, Output};
 use crate::target::Target;
 use alter::Alter;
 
@@ -85,7 +85,8 @@ pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
             let configs = configs.iter().map(parse).collect::<Result<_, _>>()?;
             let made = create_topic(client, name, *partitions, *replication_factor, configs)?;
             let json = json!({"created": name, "partitions": made});
-            output.print_line(&format!("created {name} with {made} partitions"), json)
+            let made = counted(made, "partition", std::io::stdout());
+            output.print_line(&format!("created {name} with {made}"), json)
         }
         Topic::Alter(options) => alter::alter(options, output),
         Topic::Describe { name, all, target } => describe(target, name, *all, output),

@@ -18,7 +18,8 @@ const TROUBLES = {
   'under-replicated': ['warn', 'Under-replicated', 'with a replica out of sync'],
   'disk-trouble': ['bad', 'Disk trouble', 'with a replica that cannot be read or written'],
   reassigning: ['info', 'Reassigning', 'being reassigned'],
-  'data-loss': ['warn', 'Data loss', 'with an unclean election'],
+  // The loss is in the past, so it does not count for the verdict, as in `cluster health`.
+  'data-loss': ['info', 'Data loss', 'with an unclean election'],
 };
 
 export const troubleBadge = (kind) => (kind ? badge(...TROUBLES[kind]) : badge('good', 'In sync'));
