@@ -5,6 +5,8 @@ COPY . .
 RUN CARGO_PROFILE_DIST_DEBUG=false cargo build --profile dist --locked -p seedlog-node
 
 FROM debian:bookworm-slim
+# The slim image has no root certificates, which --oauth-jwks-url and commands over TLS need.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /src/target/dist/seedlog /usr/local/bin/seedlog
 # A new volume inherits the owner of the directory that it is mounted on.
 RUN install -d -o 10001 -g 10001 -m 700 /data /keys

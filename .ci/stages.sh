@@ -115,7 +115,7 @@ stage upgrade all_but_pages "a rolling upgrade from an older release, and back" 
 stage compose everything "compose.yaml, the image's command, the Kubernetes manifests and the systemd unit, in namespaces" \
   'broker; held 24 steps 600 .ci/compose/run'
 stage docs everything "the commands of README.md and docs" 'test_build; broker; held 18 blocks 600 .ci/docs/run'
-stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 10 steps 600 .ci/monitoring/run'
+stage monitoring everything "incidents in cluster health, in Prometheus and in the log" 'broker; held 11 steps 600 .ci/monitoring/run'
 stage librdkafka all_but_pages "its own tests" 'broker; lines "\| passed$" 110 cases 1200 .ci/librdkafka/run'
 stage java all_but_pages "the Java clients, admin clients and DumpLogSegments" 'broker; held 8 stories 900 .ci/java/run'
 stage security everything "ACL decisions against Kafka's, Kafka's admin tools, good and bad logins, and securing a running cluster" \

@@ -245,6 +245,12 @@ def a_certificate_that_expires(prometheus: Prometheus) -> None:
     held("a certificate that expires raises an alert until it is replaced")
 
 
+def no_targets() -> None:
+    (ROOT / "empty").mkdir()
+    Prometheus(PROMETHEUS, ROOT / "empty", []).wait_for_alert("SeedlogNoBrokers")
+    held("an alert fires if no node is discovered")
+
+
 def main() -> None:
     make_certificate(days=90)
     prometheus = Prometheus(PROMETHEUS, ROOT, [it.metrics for it in NODES])
@@ -254,6 +260,7 @@ def main() -> None:
             step(prometheus)
         a_certificate_that_expires(prometheus)
         dashboard_rules_and_manual(prometheus)
+        no_targets()
     except BaseException:
         print(attempt("cluster health"), *prometheus.alerts(), sep="\n", flush=True)
         print(*(it.broker.log_end() for it in NODES), sep="\n")

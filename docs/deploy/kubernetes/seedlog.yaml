@@ -42,7 +42,8 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # Gives the clients time to find the restarted broker before the next one stops.
+  # Gives the clients time to find the restarted broker before the next one stops. Many versions of Kubernetes ignore
+  # this under Parallel; the readiness probe still holds the update back.
   minReadySeconds: 10
   selector:
     matchLabels:

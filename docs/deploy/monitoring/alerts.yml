@@ -18,6 +18,15 @@ groups:
           summary: "{{ $labels.instance }} does not respond, or is not ready"
           runbook: docs/monitoring.md#seedlogbrokerdown
 
+      # Prometheus has no `up` for a pod that it no longer discovers.
+      - alert: SeedlogNoBrokers
+        expr: absent(up{job="seedlog"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus discovers no node of the job seedlog"
+          runbook: docs/monitoring.md#seedlognobrokers
+
       - alert: SeedlogBrokerFenced
         expr: max by (job, broker) (seedlog_cluster_node_fenced) == 1
         for: 1m
