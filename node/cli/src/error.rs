@@ -6,7 +6,7 @@ use seedlog_base::config::bootstrap_user::PasswordError;
 use seedlog_base::config::cluster_key::KeyError;
 use seedlog_base::config::jwks::JwksError;
 use seedlog_base::config::listeners::ListenerError;
-use seedlog_base::config::pem::PemError;
+use seedlog_base::config::store::StoreError;
 use seedlog_base::config::units::NotNameValue;
 use seedlog_base::random::RandomError;
 use seedlog_client::error::ClientError;
@@ -36,7 +36,7 @@ pub enum CommandError {
     #[error(transparent)]
     Password(#[from] PasswordError),
     #[error(transparent)]
-    Pem(#[from] PemError),
+    Store(#[from] StoreError),
     #[error(transparent)]
     Check(#[from] CheckError),
     #[error(transparent)]

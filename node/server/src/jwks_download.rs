@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use seedlog_base::config::jwks::BYTES_MAX;
 use seedlog_base::config::listeners::HostPort;
-use seedlog_base::config::pem::{PemError, PemFile};
+use seedlog_base::config::store::{Store, StoreError};
 use seedlog_base::logging::line::Line;
 use seedlog_base::security::jwk::{usable_keys, Jwk, ALGORITHMS};
 use seedlog_base::tls::errors::describe_io;
@@ -45,7 +45,7 @@ pub enum EndpointError {
     #[error("--oauth-jwks-url: expected https://HOST[:PORT]/PATH, without a user or a password")]
     Url,
     #[error(transparent)]
-    Roots(#[from] PemError),
+    Roots(#[from] StoreError),
 }
 
 /// Where an issuer publishes its keys.
@@ -111,10 +111,10 @@ impl Endpoint {
     }
 
     /// Reads the trusted certificates. Each download does so, because they may have changed.
-    fn connector(&self) -> Result<TlsConnector, PemError> {
+    fn connector(&self) -> Result<TlsConnector, StoreError> {
         let trusted = match &self.ca_file {
-            Some(path) => PemFile::read("--oauth-jwks-ca", path)?,
-            None => PemFile::system_roots("--oauth-jwks-ca")?,
+            Some(path) => Store::read("--oauth-jwks-ca", path)?,
+            None => Store::system_roots("--oauth-jwks-ca")?,
         };
         let config = Verifier::new(&trusted)?.into_client().with_no_client_auth();
         Ok(Arc::new(config).into())

@@ -189,7 +189,7 @@ fn unusable_files_stop_the_start() {
         (
             "tls",
             "--tls-cert cert --tls-key cert",
-            "cert: the file has no unencrypted PEM private key",
+            "cert: the file has no PEM private key",
         ),
     ] {
         let output = refused(&output_of(&mut site.command(options, more)));
@@ -274,4 +274,36 @@ fn the_usual_openssl_certificates_serve_brokers_and_commands_until_they_expire()
     install("v1-expired", "own");
     let _broker = site.start("mtls", flags);
     site.logged(&["WARN", "event=tls_certificate_invalid"]);
+}
+
+#[test]
+fn a_broker_and_a_command_read_pkcs12_stores_and_encrypted_keys() {
+    const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/base/src/tls/samples");
+    let site = Site::new("tls-stores");
+    for name in ["openssl.p12", "trust.p12"] {
+        fs::copy(format!("{SAMPLES}/{name}"), site.0.join(name)).expect("copied");
+    }
+    let trust =
+        format!("ssl.truststore.location={SAMPLES}/trust.p12\nssl.truststore.password=secret");
+    site.write(
+        "client",
+        &format!("security.protocol=SSL\n{trust}\nssl.keystore.location={SAMPLES}/aes.pem"),
+    );
+    site.write("secret", "secret\n");
+    site.write("server.properties", &format!("listeners=SSL://127.0.0.1:0\nssl.client.auth=required\n{trust}\nssl.keystore.type=PKCS12\nssl.keystore.location=openssl.p12"));
+    let files = "--tls-cert openssl.p12 --tls-key openssl.p12 --tls-client-ca trust.p12";
+    let output = refused(&output_of(&mut site.command("mtls", files)));
+    assert!(output.contains("set --tls-password-file"), "{output}");
+    for more in [
+        &format!("{files} --tls-password-file secret"),
+        "--config server.properties",
+    ] {
+        let broker = site.start("mtls", more);
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_seedlog"));
+        command
+            .args(["topic", "ls", "-b", &broker.address, "--command-config"])
+            .arg(site.0.join("client"));
+        let output = output_of(&mut command);
+        assert!(output.status.success(), "{output:?}");
+    }
 }

@@ -7,33 +7,38 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::ServerConfig;
+use seedlog_core::secret::Secret;
 use tracing::Level;
 
-use crate::config::pem::{provider, PemError, PemFile};
+use crate::config::bootstrap_user::read_password;
+use crate::config::store::{provider, Passwords, Store, StoreError};
 use crate::logging::line::Line;
 use crate::security::certificate::Certificate;
 use crate::tls::identity;
 use crate::tls::verifier::{check_dates, Verifier};
 
-/// The paths of the PEM files.
-#[derive(Clone, Debug)]
+/// The paths of a listener's files.
+#[derive(Clone, Debug, Default)]
 pub struct TlsFiles {
     /// The broker's certificate, followed by those of intermediate authorities.
     pub cert: PathBuf,
     pub key: PathBuf,
     /// The authorities that sign the certificates of clients, if clients must show one.
     pub client_ca: Option<PathBuf>,
+    pub password_files: Vec<PathBuf>,
+    /// The passwords that a `server.properties` holds.
+    pub passwords: Vec<Secret>,
 }
 
 /// What the files hold. Comparing contents also notices a swapped symlink, as Kubernetes uses.
 #[derive(Clone, Debug, PartialEq)]
 struct Contents {
-    cert: PemFile,
-    key: PemFile,
-    client_ca: Option<PemFile>,
+    cert: Store,
+    key: Store,
+    client_ca: Option<Store>,
 }
 
-fn client_verifier(file: &PemFile) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
+fn client_verifier(file: &Store) -> Result<Arc<dyn ClientCertVerifier>, StoreError> {
     let verifier = Verifier::new(file)?;
     if verifier.has_skipped_any() {
         return Err(file.error("a certificate cannot serve as an authority"));
@@ -42,20 +47,26 @@ fn client_verifier(file: &PemFile) -> Result<Arc<dyn ClientCertVerifier>, PemErr
 }
 
 impl TlsFiles {
-    fn read(&self) -> Result<Contents, PemError> {
+    fn read(&self) -> Result<Contents, StoreError> {
+        let mut passwords = Passwords {
+            values: self.passwords.clone(),
+            given_by: "--tls-password-file, or ssl.*.password in a server.properties",
+        };
+        for path in &self.password_files {
+            passwords.values.push(read_password(path)?);
+        }
+        let read = |name, path| Store::read_with(name, path, &passwords);
         let client_ca = self.client_ca.as_ref();
         Ok(Contents {
-            cert: PemFile::read("the certificate", &self.cert)?,
-            key: PemFile::read("the key", &self.key)?,
-            client_ca: client_ca
-                .map(|it| PemFile::read("the client CA", it))
-                .transpose()?,
+            cert: read("the certificate", &self.cert)?,
+            key: read("the key", &self.key)?,
+            client_ca: client_ca.map(|it| read("the client CA", it)).transpose()?,
         })
     }
 }
 
 impl Contents {
-    fn config(&self) -> Result<Arc<ServerConfig>, PemError> {
+    fn config(&self) -> Result<Arc<ServerConfig>, StoreError> {
         let clients = match &self.client_ca {
             Some(file) => client_verifier(file)?,
             None => WebPkiClientVerifier::no_client_auth(),
@@ -80,6 +91,7 @@ pub struct Tls {
     files: TlsFiles,
     contents: Contents,
     config: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
     /// Why the last reload failed. The same failure is logged once.
     failure: Option<String>,
     /// The last warning about the dates of the chain, which is also logged once.
@@ -88,10 +100,11 @@ pub struct Tls {
 
 impl Tls {
     /// Reads and checks the files.
-    pub fn load(files: TlsFiles) -> Result<Tls, PemError> {
+    pub fn load(files: TlsFiles) -> Result<Tls, StoreError> {
         let contents = files.read()?;
         Ok(Tls {
             config: contents.config()?,
+            chain: contents.cert.certificates()?,
             files,
             contents,
             failure: None,
@@ -106,7 +119,7 @@ impl Tls {
 
     /// The certificate and those of its intermediate authorities.
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {
-        self.contents.cert.certificates().unwrap_or_default()
+        self.chain.clone()
     }
 
     /// Adopts files that have changed. If they cannot be used, the old ones stay in force.
@@ -123,8 +136,7 @@ impl Tls {
     }
 
     fn warn_of_dates(&mut self, listener: &str) {
-        let chain = self.chain();
-        let mut certificates = chain.iter().filter_map(|it| Certificate::parse(it));
+        let mut certificates = self.chain.iter().filter_map(|it| Certificate::parse(it));
         let invalid = certificates.find(|it| check_dates(it, UnixTime::now()).is_err());
         let warning = invalid.map(|it| {
             format!(
@@ -142,10 +154,11 @@ impl Tls {
         self.warning = warning;
     }
 
-    fn adopt_changes(&mut self, listener: &str) -> Result<(), PemError> {
+    fn adopt_changes(&mut self, listener: &str) -> Result<(), StoreError> {
         let contents = self.files.read()?;
         if contents != self.contents {
             self.config = contents.config()?;
+            self.chain = contents.cert.certificates()?;
             self.contents = contents;
             Line::event(
                 Level::INFO,

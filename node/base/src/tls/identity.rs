@@ -6,7 +6,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::errors::{KEY_TYPES, NEW_KEY};
-use crate::config::pem::{provider, PemError, PemFile};
+use crate::config::store::{provider, Store, StoreError};
 use crate::security::certificate::Certificate;
 use crate::security::der::{elements, encoded, first_element, SEQUENCE};
 
@@ -32,7 +32,7 @@ fn with_public_point(key: &PrivateKeyDer, own: &Certificate) -> Option<PrivateKe
 }
 
 /// Checks that the key is that of the first certificate. The same check of rustls refuses X.509 version 1.
-pub fn load(chain_file: &PemFile, key_file: &PemFile) -> Result<Arc<SingleCertAndKey>, PemError> {
+pub fn load(chain_file: &Store, key_file: &Store) -> Result<Arc<SingleCertAndKey>, StoreError> {
     let chain = chain_file.certificates()?;
     let own = Certificate::parse(&chain[0])
         .ok_or_else(|| chain_file.error("the first certificate is malformed"))?;

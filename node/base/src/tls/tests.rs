@@ -7,21 +7,31 @@ use rustls::{
     CertificateError, ClientConnection, Connection, ServerConfig, ServerConnection,
     SupportedProtocolVersion, ALL_VERSIONS,
 };
+use seedlog_core::secret::Secret;
 
 use super::errors::describe;
 use super::identity;
 use super::verifier::{check_dates, Verifier};
-use crate::config::pem::{provider, PemFile};
+use crate::config::store::{provider, Passwords, Store};
 use crate::security::certificate::Certificate;
 
-fn sample(name: &str) -> PemFile {
-    PemFile::read(
-        name,
-        &Path::new("src/tls/samples")
-            .join(name)
-            .with_extension("pem"),
-    )
-    .expect(name)
+fn sample(name: &str) -> Store {
+    sample_with(name, &["other", "secret"])
+}
+
+fn sample_with(name: &str, passwords: &[&str]) -> Store {
+    let passwords = Passwords {
+        values: passwords
+            .iter()
+            .map(|it| Secret::new(it.as_bytes()))
+            .collect(),
+        given_by: "the flag",
+    };
+    let extension = if name.ends_with(".p12") { "p12" } else { "pem" };
+    let path = Path::new("src/tls/samples")
+        .join(name)
+        .with_extension(extension);
+    Store::read_with(name, &path, &passwords).expect(name)
 }
 
 /// `CERTIFICATE+KEY` is a thief, who has a certificate but not its key.
@@ -87,6 +97,14 @@ fn a_client_needs_a_trusted_current_certificate_and_its_key() {
         ("v3", "ca", "accepted"),
         ("v1", "ca", "accepted"),
         ("no-point", "ca", "accepted"),
+        ("openssl.p12", "trust.p12", "accepted"),
+        ("legacy.p12", "ca.p12", "accepted"),
+        ("keytool.p12", "keytool.p12", "accepted"),
+        ("aes", "ca", "accepted"),
+        ("des3", "ca", "accepted"),
+        ("pbes1", "ca", "accepted"),
+        // The authority in a key's chain is not trusted.
+        ("v1", "openssl.p12", "version 1"),
         ("self-signed", "self-signed", "accepted"),
         ("sha512", "sha512", "accepted"),
         ("v1+v3", "ca", "signature is wrong"),
@@ -157,10 +175,30 @@ fn a_key_must_fit_its_certificate() {
         ("v1", "v3", "is not the key"),
         ("v1", "no-point", "must be that of"),
         ("p521", "p521", "`openssl req -newkey"),
+        ("trust.p12", "v3", "no private key with"),
+        ("v3", "two-keys.p12", "`keytool -delete"),
+        ("v3", "md5", "not supported"),
+        ("v3", "traditional", "`openssl pkcs8 -topk8"),
     ] {
         let error = identity::load(&sample(chain), &sample(key))
             .expect_err(key)
             .to_string();
         assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn an_encrypted_file_needs_its_password() {
+    for name in ["openssl.p12", "aes", "pbes1"] {
+        for (passwords, cause) in [
+            (&[][..], "needs a password; set the flag"),
+            (&["other"], "password is wrong"),
+        ] {
+            let error = sample_with(name, passwords)
+                .key()
+                .expect_err(name)
+                .to_string();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 }

@@ -22,7 +22,7 @@ use rustls::{
 };
 
 use super::errors::Refusal;
-use crate::config::pem::{provider, PemError, PemFile};
+use crate::config::store::{provider, Store, StoreError};
 use crate::security::certificate::Certificate;
 use crate::security::der::{elements, first_element};
 use crate::security::subject::has_common_name;
@@ -92,12 +92,12 @@ fn check_trusted(der: &CertificateDer, purpose: &[u8], now: UnixTime) -> Result<
 
 impl Verifier {
     /// Skips the file's malformed certificates.
-    pub fn new(file: &PemFile) -> Result<Verifier, PemError> {
+    pub fn new(file: &Store) -> Result<Verifier, StoreError> {
         let roots = Arc::new(file.roots()?);
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Verifier {
-            trusted: file.certificates()?,
+            trusted: file.trusted()?,
             roots,
             clients: clients.build().expect("there is a root"),
             servers: servers.build().expect("there is a root"),

@@ -368,9 +368,7 @@ mod tests {
     fn a_security_key_that_cannot_be_followed_gets_its_way_forward() {
         let text = "listeners=SASL_SSL://a:1,B://a:2\nlistener.security.protocol.map=B:SASL_SSL\nsasl.enabled.mechanisms=OAUTHBEARER";
         for (line, advice) in [
-            ("ssl.keystore.type=JKS", "keytool"),
-            ("ssl.truststore.password=hunter2", "openssl pkcs12"),
-            ("ssl.key.password=hunter2", "openssl pkey"),
+            ("ssl.keystore.type=PKCS11", "PEM and PKCS12"),
             ("ssl.keystore.key=hunter2", "as a file"),
             ("ssl.enabled.protocols=TLSv1.3", "TLS 1.2"),
             ("listener.name.b.ssl.client.auth=requested", "two listeners"),

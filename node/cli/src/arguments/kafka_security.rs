@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 
 use seedlog_core::sasl::Mechanism;
+use seedlog_core::secret::Secret;
 
 use super::error::ArgumentError;
 use super::kafka_keys::File;
 use super::kafka_listeners::{items, Endpoint, Listeners};
-use super::kafka_unsafe::{NO_KERBEROS, TO_PEM};
+use super::kafka_unsafe::NO_KERBEROS;
 use super::properties::Property;
 use super::source::ListenerRule;
 
@@ -30,6 +31,13 @@ impl Protocol {
         })
     }
 }
+
+/// The keys for the passwords of TLS files, of a broker or a client.
+pub const TLS_PASSWORDS: [&str; 3] = [
+    "ssl.keystore.password",
+    "ssl.key.password",
+    "ssl.truststore.password",
+];
 
 const INTER_BROKER_LISTENER: &str = "inter.broker.listener.name";
 
@@ -152,7 +160,10 @@ impl Translation<'_, '_> {
             "ssl.truststore.type",
             "ssl.client.auth",
         ];
-        let tls = tls.into_iter().filter(|_| protocol.has_tls);
+        let tls = tls
+            .into_iter()
+            .chain(TLS_PASSWORDS)
+            .filter(|_| protocol.has_tls);
         for key in tls.chain(protocol.has_sasl.then_some("sasl.enabled.mechanisms")) {
             self.get(listener, key);
         }
@@ -166,8 +177,11 @@ impl Translation<'_, '_> {
         options: &[&'static str],
     ) -> Result<(), ArgumentError> {
         let kind = self.get(listener, &format!("ssl.{store}.type"));
-        if let Some(it) = kind.filter(|it| !it.value.eq_ignore_ascii_case("PEM")) {
-            return Err(self.file.fault(&it, TO_PEM));
+        // The content decides, because Java also reads PKCS12 under its default type, JKS.
+        if let Some(it) =
+            kind.filter(|it| !["PEM", "PKCS12", "JKS"].contains(&&it.value.to_uppercase()[..]))
+        {
+            return Err(self.file.fault(&it, "Seedlog reads PEM and PKCS12 files"));
         }
         let key = format!("ssl.{store}.location");
         // If the file names no store, the broker asks for the flag.
@@ -213,6 +227,13 @@ impl Translation<'_, '_> {
         listener
             .options
             .push(if has_mtls { "mtls" } else { "tls" }.into());
+        for key in TLS_PASSWORDS {
+            let password = self
+                .get(listener, key)
+                .map(|it| Secret::new(it.value.as_bytes()));
+            let known = &mut self.file.source.tls_passwords;
+            known.extend(password.filter(|it| !known.contains(it)));
+        }
         self.store(listener, "keystore", &["cert", "key"])?;
         if has_mtls {
             return self.store(listener, "truststore", &["client-ca"]);

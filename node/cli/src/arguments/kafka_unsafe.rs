@@ -50,10 +50,6 @@ const TOKEN_HANDLERS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 ];
 
-pub const TO_PEM: &str =
-    "Seedlog reads only PEM files, which have no password; convert JKS with `keytool -importkeystore -srckeystore \
-     STORE.jks -destkeystore STORE.p12 -deststoretype PKCS12`, and PKCS12 with `openssl pkcs12 -in STORE.p12 -nodes \
-     -out STORE.pem`";
 pub const NO_KERBEROS: &str =
     "Seedlog has no Kerberos; use SCRAM, OAUTHBEARER or client certificates";
 
@@ -113,8 +109,6 @@ fn security_danger(key: &str, value: &str) -> Option<&'static str> {
         "allow.everyone.if.no.acl.found" => {
             "a cluster that enforces ACLs denies whatever no ACL allows; `seedlog acl mode log` shows what it would deny"
         }
-        "ssl.keystore.password" | "ssl.truststore.password" => TO_PEM,
-        "ssl.key.password" => "Seedlog reads only unencrypted keys; decrypt it with `openssl pkey -in KEY.pem -out PLAIN.pem`",
         "ssl.keystore.key" | "ssl.keystore.certificate.chain" | "ssl.truststore.certificates" => {
             "save the PEM text as a file, and name it in ssl.keystore.location or ssl.truststore.location"
         }

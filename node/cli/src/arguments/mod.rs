@@ -26,8 +26,10 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use seedlog_base::config::settings::SettingError;
 use seedlog_base::logging::escape;
+use seedlog_core::secret::Secret;
 
 use error::{ArgumentError, PathError};
+pub use kafka_security::TLS_PASSWORDS;
 use source::{flag, flags, Entry, Key, ListenerRule, Source, CONFIG};
 use variables::Environment;
 
@@ -59,6 +61,8 @@ pub struct Arguments {
     origins: BTreeMap<Key, String>,
     /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
+    /// The passwords of stores and keys that the config file holds.
+    pub tls_passwords: Vec<Secret>,
 }
 
 /// Returns the template that `config default` prints.
@@ -262,6 +266,7 @@ impl Arguments {
         // `format` takes only the node's identity, so the rest does not concern it.
         if takes_settings {
             self.warnings.extend(source.warnings);
+            self.tls_passwords.extend(source.tls_passwords);
             let (name, list) = (command.get_name(), foreign.join(", "));
             let warning =
                 format!("`seedlog {name}` does not have these flags of `start`; ignored: {list}");

@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command};
 use seedlog_base::config::settings::BrokerSettings;
+use seedlog_core::secret::Secret;
 
 use super::error::ArgumentError;
 
@@ -43,6 +44,8 @@ pub struct Source {
     pub entries: Vec<Entry>,
     /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
+    /// The passwords of stores and keys. No flag takes one, because other users can read a command line.
+    pub tls_passwords: Vec<Secret>,
     /// Flags that another source must give, each with the error for its absence.
     pub needs: Vec<(&'static str, ArgumentError)>,
     pub listener_rule: Option<ListenerRule>,

@@ -1,12 +1,15 @@
-//! Builds the client's TLS config from the `ssl.*` keys. All files are PEM.
+//! Builds the client's TLS config from the `ssl.*` keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
-use seedlog_base::config::pem::PemFile;
+use seedlog_base::config::store::{Passwords, Store};
 use seedlog_base::tls::identity;
 use seedlog_base::tls::verifier::Verifier;
+use seedlog_core::secret::Secret;
+
+use crate::arguments::TLS_PASSWORDS;
 
 /// Keys that hold PEM text. To ignore one would silently trust other roots, or send no certificate.
 const INLINE: [&str; 6] = [
@@ -25,14 +28,19 @@ pub fn config(all: &BTreeMap<String, String>) -> Result<Arc<ClientConfig>, Strin
             "{key} is not supported; save the PEM text as a file, and name it in ssl.truststore.location or ssl.keystore.location"
         ));
     }
+    let given = TLS_PASSWORDS.iter().filter_map(|it| all.get(*it));
+    let passwords = Passwords {
+        values: given.map(|it| Secret::new(it.as_bytes())).collect(),
+        given_by: "ssl.keystore.password, ssl.key.password or ssl.truststore.password",
+    };
     let file = |keys: [&str; 2]| {
         let found = keys.iter().find_map(|it| all.get_key_value(*it));
         found
-            .map(|(key, path)| PemFile::read(key, path.as_ref()))
+            .map(|(key, path)| Store::read_with(key, path.as_ref(), &passwords))
             .transpose()
     };
     let trusted = file(["ssl.truststore.location", "ssl.ca.location"])?
-        .map_or_else(|| PemFile::system_roots("ssl.truststore.location"), Ok)?;
+        .map_or_else(|| Store::system_roots("ssl.truststore.location"), Ok)?;
     let builder = Verifier::new(&trusted)?.into_client();
     let chain = file(["ssl.certificate.location", "ssl.keystore.location"])?;
     let config = match (chain, file(["ssl.key.location", "ssl.keystore.location"])?) {

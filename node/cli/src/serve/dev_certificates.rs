@@ -10,7 +10,7 @@ use rcgen::{
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::{ServerName, UnixTime};
-use seedlog_base::config::pem::{provider, PemError, PemFile};
+use seedlog_base::config::store::{provider, Store, StoreError};
 
 use super::dev_files::DevFiles;
 use crate::error::CommandError;
@@ -37,14 +37,14 @@ fn cannot_make(error: rcgen::Error) -> CommandError {
     CommandError::failed(format!("cannot make a certificate: {error}"))
 }
 
-fn unusable(error: PemError) -> CommandError {
+fn unusable(error: StoreError) -> CommandError {
     CommandError::failed(format!("{error}; remove the file to get a new one"))
 }
 
 /// Whether a client would accept the broker's certificate from now until the next renewal.
-fn is_current(files: &DevFiles, now: Duration) -> Result<bool, PemError> {
-    let roots = PemFile::read("the authority", &files.path(AUTHORITY))?.roots()?;
-    let chain = PemFile::read("the certificate", &files.path(BROKER))?.certificates()?;
+fn is_current(files: &DevFiles, now: Duration) -> Result<bool, StoreError> {
+    let roots = Store::read("the authority", &files.path(AUTHORITY))?.roots()?;
+    let chain = Store::read("the certificate", &files.path(BROKER))?.certificates()?;
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
     let verifier = verifier.expect("there is a root");
     let host = ServerName::try_from(HOSTS[0]).expect("an address");
@@ -62,8 +62,7 @@ fn authority_key(files: &DevFiles) -> Result<KeyPair, CommandError> {
         let key = KeyPair::generate().map_err(cannot_make)?;
         files.write(AUTHORITY_KEY, &pem("PRIVATE KEY", key.serialized_der()))?;
     }
-    let file =
-        PemFile::read("the authority's key", &files.path(AUTHORITY_KEY)).map_err(unusable)?;
+    let file = Store::read("the authority's key", &files.path(AUTHORITY_KEY)).map_err(unusable)?;
     KeyPair::try_from(&file.key().map_err(unusable)?)
         .map_err(|_| unusable(file.error("the key cannot sign certificates")))
 }

@@ -63,7 +63,7 @@ pub fn secure(brokers: &mut [Options], data: &Path) -> Result<DevFiles, CommandE
     let tls = Tls::load(TlsFiles {
         cert: files.path(BROKER),
         key: files.path(BROKER),
-        client_ca: None,
+        ..TlsFiles::default()
     })?;
     for options in brokers {
         for listener in &mut options.listeners {

@@ -101,7 +101,9 @@ impl BrokerFlags {
         self.security.open_audit_log()?;
         Ok(Options {
             tokens: self.security.tokens(&self.listeners)?,
-            tls: self.security.tls(&self.listeners)?,
+            tls: self
+                .security
+                .tls(&self.listeners, &arguments.tls_passwords)?,
             bootstrap_user: self.security.bootstrap_user()?,
             listeners: self.listeners,
             metrics: self

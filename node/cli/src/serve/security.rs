@@ -11,6 +11,7 @@ use seedlog_base::config::tls::{Tls, TlsFiles};
 use seedlog_base::logging::audit_file;
 use seedlog_base::security::jwt::TokenRules;
 use seedlog_core::sasl::Mechanism;
+use seedlog_core::secret::Secret;
 use seedlog_server::jwks_download::{DownloadedKeys, Endpoint};
 use seedlog_server::tokens::{KeyFile, Keys, Tokens};
 
@@ -18,15 +19,18 @@ use crate::error::CommandError;
 
 #[derive(Args, Debug)]
 pub struct SecurityFlags {
-    /// PEM file with the certificate chain for listeners with the option tls. It is read again every 10 seconds.
+    /// PEM or PKCS12 file with the certificate chain for listeners with the option tls. It is read again every 10 seconds.
     #[arg(long, requires = "tls_key")]
     tls_cert: Option<PathBuf>,
-    /// PEM file with the private key of --tls-cert.
+    /// PEM or PKCS12 file with the private key of --tls-cert.
     #[arg(long, requires = "tls_cert")]
     tls_key: Option<PathBuf>,
-    /// PEM file with the authorities that sign the certificates of clients, for listeners with the option mtls.
+    /// PEM or PKCS12 file with the authorities that sign the certificates of clients, for listeners with the option mtls.
     #[arg(long)]
     tls_client_ca: Option<PathBuf>,
+    /// File with the password of a PKCS12 store or an encrypted key; may be repeated. Each is tried on every listener's files.
+    #[arg(long, value_name = "FILE")]
+    tls_password_file: Vec<PathBuf>,
     /// JSON Web Key Set with the keys that sign the tokens of OAUTHBEARER. Changes take effect within 10 seconds.
     #[arg(long, group = "oauth_jwks", requires_all = ["oauth_issuer", "oauth_audiences"])]
     oauth_jwks_file: Option<PathBuf>,
@@ -126,7 +130,11 @@ impl SecurityFlags {
     }
 
     /// Reads the certificates of each TLS listener: its own, or else those of the flags.
-    pub fn tls(&self, listeners: &[Listener]) -> Result<BTreeMap<String, Tls>, CommandError> {
+    pub fn tls(
+        &self,
+        listeners: &[Listener],
+        passwords: &[Secret],
+    ) -> Result<BTreeMap<String, Tls>, CommandError> {
         let user = listeners.iter().find(|it| it.has_tls && it.cert.is_none());
         check_use(self.tls_cert.is_some(), "--tls-cert", user, "tls")?;
         let user = listeners
@@ -144,6 +152,8 @@ impl SecurityFlags {
                 cert: it.cert.clone().or(self.tls_cert.clone())?,
                 key: it.key.clone().or(self.tls_key.clone())?,
                 client_ca: client_ca.filter(|_| it.has_mtls),
+                password_files: self.tls_password_file.clone(),
+                passwords: passwords.into(),
             })
         };
         let with_tls = listeners.iter().filter(|it| it.has_tls);

@@ -12,7 +12,7 @@ use rustls::{
     ClientConfig, ClientConnection, Connection, KeyLog, RootCertStore, ServerConfig,
     ServerConnection,
 };
-use seedlog_base::config::pem::provider;
+use seedlog_base::config::store::provider;
 use seedlog_base::stream::Stream;
 use seedlog_base::transport::{handshake, Transport};
 use tokio::io::AsyncReadExt;

@@ -19,7 +19,7 @@ use rustls::{
     ClientConfig, ClientConnection, Connection, DigitallySignedStruct, Error, PeerIncompatible,
     ServerConfig, ServerConnection, SignatureScheme,
 };
-use seedlog_base::config::pem::provider;
+use seedlog_base::config::store::provider;
 
 /// Whether the connections between brokers use TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
