@@ -16,12 +16,12 @@ use crate::process::*;
 use crate::security::{Site, BOOTSTRAP, PASSWORD};
 
 /// Writes a client's properties, and returns the flag that names them.
-fn config(site: &Site, name: &str, text: &str) -> String {
+pub fn config(site: &Site, name: &str, text: &str) -> String {
     site.write(name, text);
     format!("--command-config {}", site.0.join(name).display())
 }
 
-fn login(mechanism: &str, user: &str, password: &str) -> String {
+pub fn login(mechanism: &str, user: &str, password: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n\
          sasl.jaas.config=Module required username=\"{user}\" password=\"{password}\";\n"

@@ -3,7 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::access::assert_fails;
+use crate::command_config::{config, login};
+use crate::operate::run;
 use crate::process::*;
+use crate::security::Site;
 
 const KEPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/folders");
 
@@ -28,8 +32,8 @@ fn every_saved_directory_is_checked_read_and_written_to() {
         .flatten()
         .filter(|it| it.path().is_dir());
     let names = entries.map(|it| it.file_name().to_string_lossy().into_owned());
-    // That one has other contents, and its tests in `migration.rs`.
-    let names = Vec::from_iter(names.filter(|name| name != "2-killed"));
+    // These have other contents. `migration.rs` tests the first.
+    let names = Vec::from_iter(names.filter(|name| name != "2-killed" && name != "3-transactions"));
     assert!(names.contains(&"2".to_string()));
     for name in names {
         let data = copy_of(&name, "opened");
@@ -53,5 +57,54 @@ fn every_saved_directory_is_checked_read_and_written_to() {
             );
         }
         fs::remove_dir_all(&data).expect("removed");
+    }
+}
+
+#[test]
+fn saved_transactions_users_and_acls_stay_in_force() {
+    let site = Site::new("saved-transactions");
+    let data = site.0.join("data");
+    fs::rename(copy_of("3-transactions", "opened"), &data).expect("moved");
+    let out = output_of(seedlog().arg("check").arg(&data));
+    assert!(out.status.success(), "{out:?}");
+    let broker = &site.start("sasl=SCRAM-SHA-256", "--node-id 0 --data data");
+    let [admin, reader] = ["admin", "reader"].map(|it| {
+        config(
+            &site,
+            it,
+            &login("SCRAM-SHA-256", it, &format!("{it}'s password")),
+        )
+    });
+    let read = |topic, isolation, user| {
+        run(
+            broker,
+            &format!("consume {topic} --until-end --isolation {isolation} {user}"),
+        )
+    };
+    assert_eq!(read("old", "read_committed", &reader), "committed\n");
+    assert_fails(
+        broker,
+        &format!("consume new --until-end {reader}"),
+        1,
+        "TOPIC_AUTHORIZATION_FAILED",
+    );
+    for topic in ["old", "new"] {
+        assert_eq!(
+            read(topic, "read_uncommitted", &admin),
+            "aborted\ncommitted\nopen\nplain\n"
+        );
+        assert_eq!(read(topic, "read_committed", &admin), "committed\n");
+        // The id's next producer aborts the open transaction.
+        client_with(
+            broker,
+            &words(&format!(
+                "produce {topic} --transactional-id {topic}-open {admin}"
+            )),
+            b"next",
+        );
+        until(
+            || read(topic, "read_committed", &admin),
+            |it| it == "committed\nplain\nnext\n",
+        );
     }
 }
