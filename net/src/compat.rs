@@ -3,10 +3,12 @@
 
 use std::mem::take;
 
+use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::{
-    Client, FetchRequest, FetchResponse, LeavingMember, PartitionMetadata, PartitionOffsetQuery,
-    ProduceResponse, Request, Response, TopicToDelete,
+    Client, FetchRequest, FetchResponse, LeavingMember, ListOffsetsRequest, PartitionMetadata,
+    PartitionOffsetQuery, ProduceResponse, Request, Response, TopicToDelete,
 };
+use seedlog_core::codec::{Malformed, Reader, Wire};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
@@ -36,6 +38,19 @@ pub fn client_of(request: &mut Request) -> Option<&mut Client> {
         Request::ConsumerGroupHeartbeat(request) => Some(&mut request.client),
         _ => None,
     }
+}
+
+/// Decodes a request's body, with the fields that its struct lacks.
+pub(crate) fn read_request(key: i16, reader: &mut Reader) -> Result<Request, Malformed> {
+    if key != ListOffsetsRequest::API.key {
+        return Request::read(key, reader);
+    }
+    let replica_id = i32::read(&mut reader.clone())?;
+    let mut request = ListOffsetsRequest::read(reader)?;
+    for query in request.topics.iter_mut().flat_map(|it| &mut it.partitions) {
+        query.set_replica_id(replica_id);
+    }
+    Ok(Request::ListOffsets(request))
 }
 
 /// A broker has read this request.

@@ -121,6 +121,9 @@ pub struct Connection {
     /// Produce requests among them that are not answered, and what they hold.
     produces: usize,
     produce_bytes: u64,
+    /// The last Produce was large in memory, although its frame was small. Such requests name many partitions, and would take
+    /// the large requests' part of the pool without waiting for it.
+    has_wide_produces: bool,
     output: Vec<Bytes>,
     next_call: u64,
     /// See [`Connection::last_header`].
@@ -153,6 +156,7 @@ impl Connection {
             bad: None,
             produces: 0,
             produce_bytes: 0,
+            has_wide_produces: false,
             length: Length::default(),
             partial: BytesMut::new(),
             missing: 0,
@@ -359,7 +363,7 @@ impl Connection {
             || (hello && self.slots.len() >= HELLOS_MAX)
             || (produce && self.has_produces_enough());
         let size = self.frames.front().map_or(0, Bytes::len) as u64;
-        let small = size <= self.limits.small_request_bytes;
+        let small = size <= self.limits.small_request_bytes && !(produce && self.has_wide_produces);
         (!full).then_some(Waiting { produce, small })
     }
 
@@ -479,7 +483,7 @@ impl Connection {
             self.answer_at_once(slot, writer);
             return Ok(None);
         }
-        let mut request = Request::read(key, &mut reader)?;
+        let mut request = compat::read_request(key, &mut reader)?;
         compat::request_read(&mut request, version);
         if let Some(client) = compat::client_of(&mut request) {
             (client.id, client.host) = (client_id, self.peer.clone());
@@ -495,6 +499,8 @@ impl Connection {
             slot.held = held;
             self.produces += 1;
             self.produce_bytes += held;
+            let small = self.limits.small_request_bytes;
+            self.has_wide_produces = size <= small && held > 2 * small;
         }
         self.slots.push_back(slot);
         Ok(Some(DecodedRequest {

@@ -172,3 +172,23 @@ fn few_hellos_wait_behind_other_calls() {
     }
     assert_eq!(answered(&mut server), (0..=100).collect::<Vec<_>>());
 }
+
+#[test]
+fn a_small_frame_counts_as_large_after_one_that_was_large_in_memory() {
+    // One topic with 1,000 partitions and no records.
+    let wide = [
+        &[0xff; 4][..],
+        &[0, 0, 0, 0, 0, 0, 0, 1, 0, 1, b't'],
+        &1_000i32.to_be_bytes(),
+        &[0; 8_000],
+    ]
+    .concat();
+    let mut server = connection();
+    let are_small = [frame(0, 3, 0, &wide), produce(1), produce(2)].map(|frame| {
+        server.arrived(&frame).expect("a request");
+        let is_small = server.waiting().expect("a request").small;
+        server.decode().expect("a request");
+        is_small
+    });
+    assert_eq!(are_small, [true, false, true]);
+}

@@ -73,6 +73,24 @@ per_topic!(TopicOffsetQuery: PartitionOffsetQuery, TopicOffsets: PartitionOffset
 impl PartitionOffsetQuery {
     /// In `timestamp`: a special time that the request's version does not know yet.
     pub const UNSUPPORTED: i64 = i64::MIN;
+    /// A `current_leader_epoch` below this marks a question for any replica. The client's epoch counts up from `i32::MIN`.
+    const ANY_REPLICA_BELOW: i32 = i32::MIN / 2;
+
+    /// Records the replica id of the request, for which the structs have no field. With -2, a follower answers too.
+    #[doc(hidden)]
+    pub fn set_replica_id(&mut self, replica_id: i32) {
+        let epoch = self.current_leader_epoch;
+        self.current_leader_epoch = match replica_id {
+            -2 => (i32::MIN + 2 + epoch.max(-2)).min(Self::ANY_REPLICA_BELOW - 1),
+            _ => epoch.max(Self::ANY_REPLICA_BELOW),
+        };
+    }
+
+    /// The client's leader epoch, if any replica may answer.
+    pub(crate) fn epoch_for_any_replica(&self) -> Option<i32> {
+        let marked = self.current_leader_epoch;
+        (marked < Self::ANY_REPLICA_BELOW).then(|| marked - i32::MIN - 2)
+    }
 }
 
 impl PartitionOffset {

@@ -27,9 +27,20 @@ impl Planner {
         self.even_out(|it| it.bytes, tolerance, Planner::exchange);
     }
 
-    /// Reorders replicas until the brokers that are up are the preferred leader of as many partitions. It copies nothing.
+    /// Reorders replicas until the brokers that are up are the preferred leader of as many partitions, in all and
+    /// of each topic. It copies nothing.
     pub fn balance_leaders(&mut self) {
-        self.even_out(|it| it.leaders, |_| 1, Planner::hand_over_one);
+        let up = self.up();
+        let mut has_changed = true;
+        while std::mem::take(&mut has_changed) {
+            self.even_out(|it| it.leaders, |_| 1, Planner::hand_over_one);
+            for (from, to) in up
+                .iter()
+                .flat_map(|from| up.iter().map(move |to| (*from, *to)))
+            {
+                has_changed |= from != to && self.spread_leaders(from, to);
+            }
+        }
     }
 
     fn up(&self) -> Vec<NodeId> {
@@ -178,20 +189,56 @@ impl Planner {
 
     /// Makes `to` the preferred leader of one partition in place of `from`.
     fn hand_over_one(&mut self, from: NodeId, to: NodeId) -> bool {
-        let candidates = self.sample(from, SAMPLE, |planner, index| {
-            let it = &planner.partitions[index];
-            it.is_settled && it.replicas[0] == from && it.replicas.contains(&to)
+        let candidates = self.sample(from, SAMPLE, |planner, it| {
+            planner.may_hand_over(it, from, to)
         });
         let best = candidates.into_iter().max_by_key(|index| {
             let surplus = self.topic_surplus(*index, [from, to], |it| it.leaders);
             (surplus, self.originals.contains_key(index))
         });
-        let Some(index) = best else {
-            return false;
-        };
+        best.map(|index| self.prefer(index, to)).is_some()
+    }
+
+    /// Hands over leaders of the topics that `from` leads too much of. Unless `from` also leads more in all, it takes as many
+    /// back, of topics that `to` leads more of. Returns whether anything has changed.
+    fn spread_leaders(&mut self, from: NodeId, to: NodeId) -> bool {
+        let [offers, mut returns] = [(from, to), (to, from)].map(|(from, to)| {
+            self.sample(from, usize::MAX, |planner, it| {
+                planner.may_hand_over(it, from, to)
+            })
+            .into_iter()
+        });
+        let mut has_changed = false;
+        for index in offers {
+            let surplus = |index| self.topic_surplus(index, [from, to], |it| it.leaders);
+            if surplus(index) < 2 {
+                continue;
+            }
+            let needs_return = self.brokers[&from].load.leaders <= self.brokers[&to].load.leaders;
+            if self.originals.len() + usize::from(needs_return) >= self.changes_max {
+                break;
+            }
+            if needs_return {
+                let Some(back) = returns.find(|it| surplus(*it) < 0) else {
+                    break;
+                };
+                self.prefer(back, from);
+            }
+            self.prefer(index, to);
+            has_changed = true;
+        }
+        has_changed
+    }
+
+    fn may_hand_over(&self, index: usize, from: NodeId, to: NodeId) -> bool {
+        let it = &self.partitions[index];
+        it.is_settled && it.replicas[0] == from && it.replicas.contains(&to)
+    }
+
+    /// Makes `to` the partition's preferred leader.
+    fn prefer(&mut self, index: usize, to: NodeId) {
         let mut replicas = self.partitions[index].replicas.clone();
         replicas.sort_by_key(|it| *it != to);
         self.set(index, replicas);
-        true
     }
 }

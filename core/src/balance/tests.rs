@@ -107,6 +107,40 @@ fn a_new_rack_gets_a_replica_of_every_partition_that_is_settled() {
     assert_eq!(has_it, [false, true, true, true, true, true]);
 }
 
+#[test]
+fn a_new_broker_leads_its_share_of_each_topic() {
+    for (topics, changes_max) in [(4, usize::MAX), (12, usize::MAX), (4, 5), (12, 64)] {
+        let mut planner = planner(
+            &[1, 2, 3, 4],
+            &on_three((0..12 * topics).map(|_| 0)),
+            changes_max,
+        );
+        for index in 0..12 * topics {
+            planner.count(index, false);
+            planner.partitions[index].topic = index / 12;
+            planner.count(index, true);
+        }
+        for step in [Planner::balance_replicas, Planner::balance_leaders] {
+            while {
+                planner.originals.clear();
+                step(&mut planner);
+                planner.changes().count() > 0
+            } {
+                assert!(planner.changes().count() <= changes_max);
+            }
+        }
+        for topic in 0..topics {
+            let leaders = Vec::from_iter(
+                planner
+                    .brokers
+                    .values()
+                    .map(|it| it.by_topic[&topic].leaders),
+            );
+            assert_eq!(leaders, [3; 4], "topic {topic} of {topics}");
+        }
+    }
+}
+
 fn cluster() -> impl Strategy<Value = (Vec<i32>, Vec<(Vec<i32>, u64)>)> {
     let ids = vec![1, 2, 3, 10, 11, 20, 21];
     proptest::sample::subsequence(ids, 3..=7).prop_flat_map(|brokers| {

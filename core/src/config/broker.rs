@@ -76,6 +76,11 @@ impl Config {
         self.journal_max_bytes / JOURNAL_PER_BATCH
     }
 
+    /// The largest batch that a follower takes. Compaction can make a batch grow.
+    pub(crate) fn replicated_batch_bytes_max(&self) -> u64 {
+        2 * self.batch_bytes_max()
+    }
+
     /// Whether no voters are configured. The broker then is the sole voter of its own cluster.
     pub fn is_alone(&self) -> bool {
         self.voters.is_empty()

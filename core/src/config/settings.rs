@@ -107,7 +107,7 @@ settings! {
     metadata_max_bytes = "offset.metadata.max.bytes", 4_096, 0..=INT;
     /// How long offsets are kept once their group is empty, or reads their topic no more.
     offsets_retention_minutes = "offsets.retention.minutes", 10_080, 1..=INT;
-    /// How often expired offsets and groups are looked for, ms.
+    /// How often expired offsets, groups and transactional ids are looked for, ms.
     offsets_check_ms = "offsets.retention.check.interval.ms", 600_000, 1..=LONG;
     /// Partitions of __consumer_offsets when it is created. They never change.
     offsets_partitions = "offsets.topic.num.partitions", 50, 1..=10_000;

@@ -278,6 +278,7 @@ impl PartitionRequest {
     pub fn needs_leader(&self, me: crate::ids::NodeId) -> bool {
         match self {
             PartitionRequest::Fetch(it) => it.follower != Some(me),
+            PartitionRequest::Offset(it) => it.epoch_for_any_replica().is_none(),
             other => !matches!(
                 other,
                 PartitionRequest::Size | PartitionRequest::Producers | PartitionRequest::Standing

@@ -10,14 +10,17 @@ mod fetch;
 mod handlers;
 mod login;
 mod quotas;
+mod recent;
 mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use connection::state::{is_produce, Connection};
 use connection::work_list::WorkList;
+use fanout::partial::Sequence;
 use fetch::sessions::Sessions;
 use quotas::buckets::Buckets;
+use recent::RecentSet;
 use request::in_flight::InFlight;
 
 use crate::config::ClientListener;
@@ -49,6 +52,10 @@ pub(crate) struct Gateway {
     buckets: Buckets,
     /// When each connection that a quota has paused is released.
     pauses: Timers<ConnId>,
+    /// The sequences that follow batches with a retriable error. An entry is needed for one round trip.
+    successors: RecentSet<(ConnId, Sequence)>,
+    /// When this shard last saw that a broker was fenced, or may have missed it.
+    fenced_at: Option<Instant>,
 }
 
 /// The tokens of the parked requests. The lowest is the oldest.
@@ -120,6 +127,8 @@ impl Gateway {
             listeners,
             buckets: Buckets::default(),
             pauses: Timers::default(),
+            successors: RecentSet::new(),
+            fenced_at: None,
         }
     }
 
@@ -207,6 +216,8 @@ impl Gateway {
             producer_ids: _,
             listeners: _,
             buckets: _,
+            successors: _,
+            fenced_at: _,
             pauses,
         } = self;
         let leaked = timeouts.deadlines.len().saturating_sub(conns.len());

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::embedded::CONSUMER;
 use super::live::{GroupView, Reading};
-use super::record::{Change, OffsetValue};
+use super::record::{Change, ClassicValue, OffsetValue};
 use super::state::KEY_BYTES;
 use super::step::Step;
 use crate::api::*;
@@ -301,6 +301,20 @@ impl<'a> GroupView<'a> {
             error: ErrorCode::None,
             topics: topics.collect(),
         };
+        // As in Kafka, a group that had only offsets stays until it is deleted, or until the next expiry scan.
+        let has_only_offsets = self.live.classic.is_none()
+            && self.consumer().is_none()
+            && self.hard.is_some_and(|it| it.classic.is_none());
+        if has_only_offsets
+            && !deleted.is_empty()
+            && self.offsets().all(|(key, _)| deleted.contains(key))
+        {
+            let empty = ClassicValue {
+                since_ms: step.wall_ms(),
+                ..ClassicValue::default()
+            };
+            step.write(Change::Classic(Some(empty.into())));
+        }
         deleted
             .into_iter()
             .for_each(|(name, index)| step.write(Change::Offset(name, index, None)));

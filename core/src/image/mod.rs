@@ -6,6 +6,7 @@
 pub(crate) mod acls;
 pub mod balancing;
 pub(crate) mod config_keys;
+pub(crate) mod data_loss;
 pub(crate) mod group_config;
 mod internal_topics;
 pub(crate) mod quotas;
@@ -15,6 +16,7 @@ pub(crate) mod security;
 mod security_records;
 pub(crate) mod state;
 pub(crate) mod throttles;
+pub(crate) mod timeouts;
 pub(crate) mod topic_config;
 
 pub use config_keys::{broker_name_of, LISTED_CONFIGS};

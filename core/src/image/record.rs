@@ -18,7 +18,7 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
-pub const LEVEL: i16 = 5;
+pub const LEVEL: i16 = 6;
 /// The level from which the cluster serves transactions.
 pub const TRANSACTIONS_SINCE: i16 = 5;
 /// The level from which the metadata remembers the leader epochs of deleted topics.

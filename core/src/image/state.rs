@@ -6,6 +6,7 @@ use super::balancing::{self, is_on};
 use super::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use super::record::{DeletedEpochRecord, TransactionsRecord, DELETED_EPOCH_SINCE};
 use super::security::Security;
+use super::timeouts::{Timeout, BROKER_SESSION};
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -226,6 +227,11 @@ impl Image {
         let delay_ms = balancing::number(&self.cluster_configs, balancing::REBALANCE_DELAY_MS);
         is_on(&self.cluster_configs, balancing::AUTO_REBALANCE)
             .then_some(delay_ms.unwrap_or(balancing::REBALANCE_DELAY_MS_DEFAULT))
+    }
+
+    /// `broker.session.timeout.ms`.
+    pub(crate) fn broker_session_ms(&self) -> u64 {
+        BROKER_SESSION.millis(&self.cluster_configs)
     }
 
     /// Whether the controller may move replicas by itself.
@@ -534,6 +540,7 @@ impl Image {
             TopicConfig::is_default(it)
                 || super::throttles::is_rate(&it.key)
                 || balancing::is_of_cluster(&it.key)
+                || Timeout::named(&it.key).is_some()
         };
         if let Some(ConfigEntry { key, value }) =
             self.cluster_configs.iter().find(|it| !is_known(it))

@@ -104,7 +104,7 @@ impl Log {
 
     /// Records that this broker leads in a new epoch, and that another broker may have led before.
     pub(crate) fn lead_shared(&mut self) {
-        self.producers.lead_shared();
+        self.producers.lead_shared(self.log_end);
     }
 
     /// Whether [`Log::lead_shared`] was called since the start.
@@ -123,11 +123,32 @@ impl Log {
     }
 
     fn check_sequence_of(&self, header: &BatchHeader) -> SequenceCheck {
-        let kept = OffsetRange {
-            from: self.log_start.max(self.pending_start),
+        self.producers
+            .check_sequence(header, self.untouched(), &self.knobs)
+    }
+
+    /// The offsets from which neither retention nor compaction has removed a batch.
+    fn untouched(&self) -> OffsetRange {
+        OffsetRange {
+            from: self
+                .log_start
+                .max(self.pending_start)
+                .max(self.cleaned_to()),
             to: self.log_end,
-        };
-        self.producers.check_sequence(header, kept, &self.knobs)
+        }
+    }
+
+    /// Whether the batch's sequence does not fit.
+    pub(crate) fn is_out_of_order(&self, validated: &ValidatedBatch) -> bool {
+        self.check_sequence(validated)
+            == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
+    }
+
+    /// Whether the batch must wait for the retry of one that this leader or its predecessor has refused.
+    pub(crate) fn is_behind_refusal(&self, validated: &ValidatedBatch) -> bool {
+        self.producers
+            .is_behind_refusal(validated.header(), self.untouched())
+            && self.is_out_of_order(validated)
     }
 
     /// Records a refusal with a retriable error, so that no later batch of the producer overtakes the retry.
@@ -221,6 +242,9 @@ impl Log {
         seq: u64,
     ) {
         let base = std::mem::replace(&mut self.log_end, header.next_offset());
+        if base < header.base_offset {
+            self.producers.skipped_to(header.base_offset);
+        }
         self.assign_epoch(header.leader_epoch, base);
         self.writer.appended(header.size as u64);
         let entry = BatchEntry {
@@ -361,6 +385,46 @@ mod tests {
             });
             let wanted = wanted.map(|()| InvalidTimestamp);
             assert_eq!(code(&bounds, moved), wanted, "{age} ms old");
+        }
+    }
+
+    fn sequenced(log: &Log, sequence: i32) -> ValidatedBatch {
+        let bytes = batch(|it| it[53..57].copy_from_slice(&sequence.to_be_bytes()));
+        log.validate(&bytes, NOW_MS).expect("valid")
+    }
+
+    #[test]
+    fn a_refused_batch_is_awaited_only_while_its_producer_retries_it() {
+        let mut log = log();
+        log.lead_shared();
+        let [first, second, third] = [4, 6, 8].map(|it| sequenced(&log, it));
+        let mut scan_after = |refused: &[&ValidatedBatch]| {
+            refused.iter().for_each(|it| log.refuse(it.header()));
+            log.producers.expire(0, |_| false);
+            [&second, &third].map(|it| log.is_behind_refusal(it))
+        };
+        for _ in 0..5 {
+            assert_eq!(scan_after(&[&first, &second, &third]), [true; 2]);
+        }
+        assert_eq!(scan_after(&[&second, &third]), [true; 2]);
+        assert_eq!(scan_after(&[&second, &third]), [false, true]);
+    }
+
+    #[test]
+    fn a_producer_whose_last_batches_may_have_been_compacted_away_counts_as_unknown() {
+        for (offset, is_unknown) in [(2, false), (4, true)] {
+            let mut log = log();
+            log.append_replicated(0, &batch(|_| {}), NOW_MS)
+                .expect("copied");
+            let of_another = batch(|it| (it[7], it[50]) = (offset, 8));
+            log.append_replicated(2, &of_another, NOW_MS)
+                .expect("copied");
+            log.lead_shared();
+            let next = sequenced(&log, 4);
+            assert_eq!(
+                (log.may_have_overtaken(&next), log.is_out_of_order(&next)),
+                (is_unknown, !is_unknown)
+            );
         }
     }
 

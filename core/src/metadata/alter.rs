@@ -2,9 +2,10 @@
 //!
 //! Topics and groups have their own configs. Of the broker configs, only the defaults for topics can change, and only
 //! for all brokers, because the replicas of a partition must follow the same rules. Throttles can be set for one broker
-//! or for all. The configs of `image/balancing.rs` make the controller move replicas.
+//! or for all. The configs of `image/balancing.rs` make the controller move replicas. Those of `image/timeouts.rs` are
+//! for all brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::removal::check_decommission;
@@ -13,14 +14,16 @@ use super::space::{doubled, split, Budget, Refusal};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
-use crate::ids::NodeId;
+use crate::ids::{NodeId, Uuid};
 use crate::image::balancing::{self, BALANCING_SINCE, DECOMMISSIONING};
 use crate::image::config_keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
+use crate::image::data_loss::{self, DATA_LOSS};
 use crate::image::group_config::GroupConfig;
 use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use crate::image::state::Image;
 use crate::image::throttles::{is_rate, is_throttle, rate_of};
+use crate::image::timeouts::Timeout;
 use crate::image::topic_config::TopicConfig;
 use crate::principal::Principal;
 
@@ -74,19 +77,21 @@ pub(super) fn check_topic(
 
 /// Check the configs that depend on the cluster: throttles, and those that older builds refuse.
 pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
-    let ignored = set.iter().find(|(name, value)| sets_ignored(name, value));
-    if let Some((name, _)) = ignored.filter(|_| image.level() < IGNORED_SINCE) {
-        return Err(invalid(format!(
-            "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
-        )));
-    }
-    for (name, value) in set.iter().filter(|it| balancing::is_balancing(it.0)) {
-        if image.level() < BALANCING_SINCE {
+    for (name, value) in set {
+        let (since, checked) = match Timeout::named(name) {
+            Some(timeout) => (Timeout::SINCE, timeout.check(value)),
+            None if balancing::is_balancing(name) => {
+                (BALANCING_SINCE, balancing::check(name, value))
+            }
+            None if sets_ignored(name, value) => (IGNORED_SINCE, Ok(())),
+            None => continue,
+        };
+        if image.level() < since {
             return Err(invalid(format!(
                 "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
             )));
         }
-        balancing::check(name, value).map_err(invalid)?;
+        checked.map_err(invalid)?;
     }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
@@ -105,7 +110,9 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
     let of_topics = set
         .iter()
-        .filter(|it| !is_rate(it.0) && !balancing::is_of_cluster(it.0))
+        .filter(|it| {
+            !is_rate(it.0) && !balancing::is_of_cluster(it.0) && Timeout::named(it.0).is_none()
+        })
         .map(|(name, value)| match Key::of_broker(name) {
             Some(key) => Ok((key.name, *value)),
             None if *name == DECOMMISSIONING => Err((
@@ -180,7 +187,7 @@ fn edited(list: &str, items: &str, with: bool) -> String {
     fn items_of(list: &str) -> impl Iterator<Item = &str> {
         list.split(',').map(str::trim).filter(|it| !it.is_empty())
     }
-    let mut seen = std::collections::BTreeSet::from_iter(items_of(items).filter(|_| !with));
+    let mut seen = BTreeSet::from_iter(items_of(items).filter(|_| !with));
     Vec::from_iter(
         items_of(list)
             .chain(items_of(items))
@@ -295,6 +302,16 @@ fn alter_resource(
     ])
 }
 
+/// The topic whose data loss these changes acknowledge.
+fn acknowledged_topic(image: &Image, asked: &ConfigChanges) -> Option<Uuid> {
+    let deletes = |it: &ConfigChange| it.operation == OPERATION_DELETE && it.name == DATA_LOSS;
+    if asked.resource_type != RESOURCE_TOPIC || !asked.configs.iter().any(deletes) {
+        return None;
+    }
+    let (id, _) = image.named(&asked.resource_name)?;
+    image.data_losses(id).next().map(|_| id)
+}
+
 /// The refusal of a request that changes the authorizer, if only a superuser may.
 pub(crate) fn check_caller(
     image: &Image,
@@ -328,6 +345,7 @@ pub(super) fn alter(
             .map(|it| (it.resource_type, &it.resource_name)),
     );
     let mut records = Vec::new();
+    let mut acknowledged = BTreeSet::new();
     let results = resources.iter().map(|asked| {
         let outcome = match twice.contains(&(asked.resource_type, &asked.resource_name)) {
             true => Err((
@@ -336,6 +354,13 @@ pub(super) fn alter(
             )),
             false => alter_resource(&mut budget, image, config, asked, replaces),
         };
+        let outcome = outcome.and_then(|records| {
+            if let Some(topic) = acknowledged_topic(image, asked) {
+                budget.change(0, data_loss::ENTRY_BYTES)?;
+                acknowledged.insert(topic);
+            }
+            Ok(records)
+        });
         let (error, error_message) =
             split(outcome.map(|it| records.extend(it.into_iter().flatten())));
         let (resource_type, resource_name) = (asked.resource_type, asked.resource_name.clone());
@@ -347,6 +372,7 @@ pub(super) fn alter(
         }
     });
     let results = results.collect();
+    records.extend(data_loss::acknowledge(image, &acknowledged));
     (records, results)
 }
 

@@ -10,13 +10,16 @@ use crate::api::*;
 use crate::codec::Wire;
 use crate::config::{ClientListener, Config, DEFAULT_LISTENER, TRANSACTION_CONNECTION_CHECK};
 use crate::error_code::ErrorCode;
+use crate::ids::Uuid;
 use crate::image::balancing;
 use crate::image::config_keys::{Key, Kind, KEYS};
+use crate::image::data_loss::DATA_LOSS;
 use crate::image::group_config::GROUP_KEYS;
 use crate::image::quote::Quote;
 use crate::image::record::{value_of, ConfigEntry, TopicRecord};
-use crate::image::state::{Image, Topic};
+use crate::image::state::Image;
 use crate::image::throttles::is_rate;
+use crate::image::timeouts::Timeout;
 use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
 /// Bytes of memory that the configs of one resource take in an answer, nearly.
@@ -74,17 +77,12 @@ pub(super) fn of_topic(
         .collect()
 }
 
-/// The read-only config that a topic has once a partition of it has had an unclean election.
-pub const DATA_LOSS: &str = "seedlog.data.loss";
-
-fn data_loss(topic: &Topic) -> Option<DescribedConfig> {
-    let losses = topic
-        .states()
-        .filter_map(|(index, state)| Some((index, state.loss?)));
+fn data_loss(image: &Image, topic: Uuid) -> Option<DescribedConfig> {
+    let losses = image.data_losses(topic);
     let all = Vec::from_iter(
         losses.map(|(index, it)| format!("{index}:{}:{}", it.leader.0, it.leader_epoch)),
     );
-    let what = "partition:broker:leader epoch of each partition's last unclean election, which may have lost records.";
+    let what = "partition:broker:leader epoch of each partition's last unclean election, which may have lost records. Delete it to acknowledge that.";
     (!all.is_empty()).then(|| plain(DATA_LOSS, Kind::List, (all.join(","), SOURCE_STATIC), what))
 }
 
@@ -128,6 +126,22 @@ fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
         DescribedConfig {
             read_only: false,
             ..plain(name, Kind::Text, (value, source), what)
+        }
+    })
+}
+
+fn of_timeouts(image: &Image) -> [DescribedConfig; 2] {
+    Timeout::ALL.map(|it| {
+        let configs = image.cluster_configs();
+        let source = value_of(configs, it.name).map_or(SOURCE_DEFAULT, |_| SOURCE_CLUSTER);
+        DescribedConfig {
+            read_only: false,
+            ..plain(
+                it.name,
+                Kind::Long,
+                (it.millis(configs).to_string(), source),
+                it.documentation,
+            )
         }
     })
 }
@@ -434,7 +448,7 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
     all.extend(of_place(config, listeners));
-    all.extend(of_authorizer(image));
+    all.extend(of_authorizer(image).chain(of_timeouts(image)));
     all.extend(of_moves(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -475,7 +489,7 @@ fn of_resource(
     match query.resource_type {
         RESOURCE_TOPIC => {
             check_name(name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
-            let (_, topic) = image
+            let (id, topic) = image
                 .named(name)
                 .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?;
             let each = topic
@@ -489,14 +503,18 @@ fn of_resource(
                 false => is_asked(query, key),
             };
             let mut all = of_topic(image, topic.configs(), replicas, wanted);
-            all.extend(data_loss(topic));
+            all.extend(data_loss(image, id));
             Ok(all)
         }
         RESOURCE_BROKER if name.is_empty() => Ok(topic_defaults(image)
             .filter(|it| it.source == SOURCE_CLUSTER)
             .chain(of_moves(image, ""))
             .chain(decommissioning(image))
-            .chain(of_authorizer(image).filter(|it| it.source == SOURCE_CLUSTER))
+            .chain(
+                of_authorizer(image)
+                    .chain(of_timeouts(image))
+                    .filter(|it| it.source == SOURCE_CLUSTER),
+            )
             .collect()),
         RESOURCE_BROKER | RESOURCE_LOGGER if name.parse() != Ok(config.node.0) => invalid(format!(
             "this is broker {}, not '{}'",

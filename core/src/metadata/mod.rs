@@ -19,13 +19,13 @@ mod resend;
 pub(crate) mod security;
 mod space;
 
+pub use crate::image::data_loss::DATA_LOSS;
 pub(crate) use alter::check_caller;
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
 pub use decide::{decide, Decision, ADDED_MAX};
 pub(crate) use decide::{COLLIDES, TRANSACTIONS_NEED_UPGRADE};
 pub(crate) use defaults::overridden_settings;
-pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub(crate) use publisher::Publisher;
 pub use removal::after_recovery;

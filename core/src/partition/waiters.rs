@@ -74,6 +74,16 @@ impl<T> Waiters<T> {
         Some((what, outcome))
     }
 
+    /// Ends the waits for this partition that `is_over` picks.
+    pub(crate) fn withdraw(&mut self, id: PartitionId, is_over: impl Fn(&T) -> bool) -> Vec<T> {
+        let waiting = self.waiting.remove(&id).into_iter().flatten();
+        let (over, left): (BTreeMap<_, _>, _) = waiting.partition(|(_, it)| is_over(it));
+        if !left.is_empty() {
+            self.waiting.insert(id, left);
+        }
+        over.into_values().collect()
+    }
+
     /// The partitions that something waits for.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.waiting.keys().copied()

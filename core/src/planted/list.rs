@@ -186,7 +186,7 @@ bugs! {
     IgnoreCheckpointChecksum = 428, [Seeds], "Recovery does not verify the checksum of the checkpoint log.";
     RetentionSkipsIdlePartition = 429, [Seeds], "Retention never checks a partition again unless it changes.";
     OldFramesApplyAfterReturn = 430, [Seeds], "Frames from before a partition left the shard apply when it returns.";
-    ReshardBeforeManifestProved = 431, [Seeds], "Resharding moves a partition before its last manifest is proved.";
+    ReshardBeforeManifestProved = 431, [Test("resharding_survives_a_power_cut_while_the_old_shard_lags")], "Resharding moves a partition before its last manifest is proved.";
     ShardMessagesReversed = 432, [Seeds], "Another shard receives the messages of one turn in reverse order.";
 
     // Consumer groups.
@@ -348,7 +348,7 @@ bugs! {
     StaleLogKeptAfterDataLoss = 737, [Test("the_winner_of_an_unclean_election_gives_up_the_log_of_its_earlier_folder")], "A re-added replica keeps its old log after an unclean election.";
     FormerIncarnationIgnored = 738, [Test("a_replica_that_is_back_after_a_blackout_leads_though_the_other_is_not")], "The controller overlooks that a broker's former incarnation is still unfenced.";
     ThrottledFollowerMissesCommit = 739, [Test("a_throttled_follower_hears_that_what_it_has_is_committed")], "A throttled follower does not learn that its newest batches are committed.";
-    SlowSessionRestart = 740, [Test("a_batch_that_takes_seven_seconds_on_the_wire_is_replicated")], "A follower waits five seconds before it restarts a silent replication session.";
+    SlowSessionRestart = 740, [Test("a_batch_that_takes_seventy_seconds_on_the_wire_is_replicated")], "A follower restarts a replication session that is silent for a minute.";
     FullDiskWritesAllSegments = 741, [Test("retention_frees_a_journal_whose_tail_is_larger_than_the_room_on_the_disk")], "On a full disk, a write-behind takes all segments at once.";
     DamagedLeaderStaysOnFullDisks = 742, [Test("where_all_disks_are_full_a_replica_that_can_be_read_leads")], "A damaged leader does not resign for a sound replica whose disk is full.";
     RepairPinnedSegment = 743, [ClusterSeeds], "A repair rewrites a segment whose file holds batches of the tail.";
@@ -363,6 +363,8 @@ bugs! {
     BlockedLeadersAlternate = 752, [Test("two_replicas_that_reach_only_each_other_resign_for_the_other_three")], "Two replicas below min ISR pass the leadership to each other for ever.";
     DamagedLeaderYieldsToFullDisk = 753, [Test("a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk")], "A damaged leader that can write hands over to a replica whose disk is full.";
     CopyOfLastRunPasses = 754, [Test("a_copy_from_the_last_run_loses_its_vote_and_its_eligibility")], "A directory that was copied during its last run keeps its vote.";
+    OutOfOrderBehindRefusal = 755, [ClusterSeeds, Test("only_the_batches_directly_behind_a_retriable_error_are_retriable")], "A batch behind one with a retriable error gets OUT_OF_ORDER_SEQUENCE_NUMBER.";
+    LeaseAsLongAsSession = 756, [ClusterSeeds], "A lease lasts for broker.session.timeout.ms, and so outlives a lowered one.";
     FetchCheckedWithoutSession = 900, [ClusterSeeds, Test("a_revocation_reaches_a_fetch_session")], "A fetch is checked on the partitions that it names, not on those of its session.";
     ParkedFetchUnfiltered = 901, [ClusterSeeds, Test("a_revocation_reaches_a_parked_fetch")], "A parked fetch returns records after its client has lost the right to read them.";
     ExistenceCheckedFirst = 902, [ClusterSeeds, Test("a_hidden_topic_and_an_absent_one_answer_alike")], "A topic's existence is checked before the client's rights, which reveals hidden topics.";
@@ -392,6 +394,7 @@ bugs! {
     CompactionPassesStableOffset = 932, [TransactionSeeds, Test("compaction_ends_at_the_last_stable_offset")], "Compaction takes the batches of an open transaction for committed.";
     MarkerGoesBeforeAllCleaned = 933, [TransactionSeeds, Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
+    AbortsOfDataBatchesOnly = 935, [TransactionSeeds, Test("a_fetch_lists_every_aborted_transaction_that_overlaps_it")], "A fetch lists only the aborted transactions that have a data batch in its response.";
 
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";

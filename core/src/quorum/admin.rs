@@ -7,6 +7,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::{is_balancing, BALANCING_SINCE};
+use crate::image::timeouts::Timeout;
 use crate::image::{
     LevelRecord, MemberRecord, Record, Security, UnregisterRecord, FEATURE, LEVEL,
     TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC, TRANSACTION_FEATURE,
@@ -178,14 +179,7 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             node.0
         ));
     }
-    let lost = match level {
-        ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
-            "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
-        )),
-        1 => needs_level_2(view, next_voters).map(String::from),
-        _ => None,
-    };
-    if let Some(why) = lost.or_else(|| needs_level_4(view).filter(|_| level < BALANCING_SINCE)) {
+    if let Some(why) = lacked_by(view, level, next_voters) {
         return refuse(format!("level {level} has no {why}"));
     }
     let has_listeners = |it: &&MemberRecord| level < LISTENERS_SINCE && !it.listeners.is_empty();
@@ -213,6 +207,26 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
     Ok(members
         .chain([Record::Level(LevelRecord { level })])
         .collect())
+}
+
+/// A feature that the cluster uses, and that this level lacks.
+fn lacked_by(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
+    let image = view.image;
+    let timeout = image
+        .cluster_configs()
+        .iter()
+        .find_map(|it| Timeout::named(&it.key));
+    let lost = match level {
+        ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
+            "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
+        )),
+        ..Timeout::SINCE if timeout.is_some() => {
+            timeout.map(|it| format!("{}: delete that config first", it.name))
+        }
+        1 => needs_level_2(view, next_voters).map(String::from),
+        _ => None,
+    };
+    lost.or_else(|| needs_level_4(view).filter(|_| level < BALANCING_SINCE))
 }
 
 /// What of security, decommissioning, automatic rebalancing and recovery a downgrade would lose.

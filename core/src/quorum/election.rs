@@ -28,6 +28,7 @@ use std::collections::BTreeMap;
 
 use crate::contract::peer::{Address, Status, VoterSet};
 use crate::ids::NodeId;
+use crate::image::timeouts::BROKER_SESSION;
 use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -38,8 +39,8 @@ pub const STATUS_MS: u64 = 100;
 const FRESH_MS: u64 = 3 * STATUS_MS;
 /// How long a leader may be silent, and how long an election may take.
 const ELECTION_MS: u64 = 1_000;
-/// A broker that has not followed the controller for so long is fenced.
-pub const SESSION_MS: u64 = 1_500;
+/// The shortest broker session. Leases and the quorum's own checks last so long, whatever the cluster's config says.
+pub const SESSION_MS: u64 = BROKER_SESSION.min_ms;
 /// Voters become candidates this far apart, in the order of their ids. It is long enough for a vote to become durable.
 const STAGGER_MS: u64 = 60;
 
@@ -555,11 +556,11 @@ impl Election {
 
     /// On the leader: whether the session of `node` has expired. A broker gets time to learn of a new leader, and after
     /// its own pause the leader first reads what has arrived.
-    pub fn has_expired(&self, turn: &Turn, node: NodeId) -> bool {
+    pub fn has_expired(&self, turn: &Turn, node: NodeId, session_ms: u64) -> bool {
         let is_new =
-            matches!(self.role, Role::Leader { since } if within(Some(since), SESSION_MS, turn));
+            matches!(self.role, Role::Leader { since } if within(Some(since), session_ms, turn));
         let Some(peer) = self.peers.get(&node) else {
-            return !within(Some(self.awake_since), SESSION_MS, turn);
+            return !within(Some(self.awake_since), session_ms, turn);
         };
         let has_woken = peer.heard_at.is_some() && within(Some(self.awake_since), FRESH_MS, turn);
         !has_woken
@@ -569,7 +570,7 @@ impl Election {
                 } else {
                     peer.followed_at
                 },
-                SESSION_MS,
+                session_ms,
                 turn,
             )
     }

@@ -1,7 +1,7 @@
 //! Turns a broker's heartbeats into a read lease for its shards, and detects a stalled shard.
 //!
 //! A leader that is cut off does not learn that it was replaced. So a shard gives a response that claims to be current
-//! only for one session timeout after the last answered heartbeat, and only once it has the metadata that was committed
+//! only for the shortest session after the last answered heartbeat, and only once it has the metadata that was committed
 //! then. Committed records need no lease, as they never change. Neither do writes, which wait for the other replicas.
 //!
 //! Each shard replies to a lease with the state of its journal. If a shard does not reply or makes no progress, the
@@ -19,8 +19,8 @@ use crate::turn::Turn;
 
 /// Shards are told so often, ms, and at once where their lease might not last until then.
 const ROUND_MS: u64 = 500;
-/// A shard that has not got on in so many rounds stands still. They are counted, and not the time: a pause of the whole
-/// process is no shard's fault.
+/// A shard is stalled after so many rounds without progress, or after a broker session if that is longer. Rounds are
+/// counted instead of the time, because a pause of the whole process is no shard's fault.
 const STALLED_ROUNDS: u32 = 10;
 /// Messages that wait for one shard at most.
 const UNANSWERED_MAX: u32 = 32;
@@ -89,10 +89,12 @@ impl Lease {
                 turn.send_to_shard(shard, ShardMessage::Lease(self.until));
             }
         }
+        let rounds_max =
+            STALLED_ROUNDS.max(turn.image.broker_session_ms().div_ceil(ROUND_MS) as u32);
         let stalled = self
             .shards
             .iter()
-            .find(|(_, it)| it.rounds > STALLED_ROUNDS && !planted!(turn, StalledBrokerNotFenced));
+            .find(|(_, it)| it.rounds > rounds_max && !planted!(turn, StalledBrokerNotFenced));
         if std::mem::replace(&mut self.stalled, stalled.map(|it| *it.0)) != self.stalled {
             turn.out.notes.push(ShardEvent::Stalled(self.stalled));
         }
@@ -108,6 +110,10 @@ pub fn attest(turn: &mut Turn, writing: Option<u64>) {
 /// where the log ends or starts.
 pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool {
     use PartitionRequest::{Epoch, Fetch, Offset, Producers};
+    if matches!(what, Offset(_)) && !what.needs_leader(turn.config.node) {
+        // The answer claims only what this replica holds.
+        return replica.leader_epoch() < 0 && !replica.is_follower();
+    }
     if replica.leader_epoch() < 0 && what.needs_leader(turn.config.node) {
         return true;
     }

@@ -501,7 +501,9 @@ impl Member {
             return false;
         };
         let at = planted!(turn, LeaseFromResponseTime => turn.now.mono, else at);
-        let until = at.plus_millis(SESSION_MS);
+        let until = at.plus_millis(
+            planted!(turn, LeaseAsLongAsSession => turn.image.broker_session_ms(), else SESSION_MS),
+        );
         let is_informed = replica.leader_epoch() == self.election.vote().epoch
             && self.committed > replica.epoch_start();
         match self.election.status_of(leader.node) {

@@ -92,12 +92,12 @@ impl View<'_> {
             ..
         } = *self;
         let Some(process) = self.process(node) else {
-            return election.has_expired(turn, node);
+            return election.has_expired(turn, node, image.broker_session_ms());
         };
         let is_known = |other: &NodeId| {
             image.unfenced(*other).is_none()
                 || self.process(*other).is_some()
-                || election.has_expired(turn, *other)
+                || election.has_expired(turn, *other, image.broker_session_ms())
         };
         let has_other_folder = || {
             image

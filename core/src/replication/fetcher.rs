@@ -20,9 +20,6 @@ use crate::turn::Turn;
 pub const KEEPALIVE_MS: u64 = 200;
 /// And so often, once it has had nothing to say for as long: each keepalive wakes both shards.
 const QUIET_MS: u64 = 1_000;
-/// A session in which nothing is heard for so long is over, ms. Losses show sooner, by the answer to a keepalive. An answer that
-/// takes longer than this on the wire would be asked for again and again, and never be taken.
-const SILENCE_MS: u64 = 60_000;
 /// What has failed is tried again after so long, ms.
 const RETRY_MS: u64 = 250;
 /// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
@@ -420,8 +417,9 @@ impl Fetcher {
         let may_delay_watermarks =
             self.has_consumers_until <= now && turn.image.level() >= DELAYED_WATERMARKS_SINCE;
         for (leader, session) in &mut self.sessions {
-            let silence_ms = planted!(turn, SlowSessionRestart => 5_000, else SILENCE_MS);
-            if session.heard_at.plus_millis(silence_ms) <= now {
+            // Silence ends no session, because a response may take any time on a slow link. The response to a keepalive
+            // reveals a loss.
+            if planted!(turn, SlowSessionRestart) && session.heard_at.plus_millis(60_000) <= now {
                 session.restart(turn, &mut self.numbers);
             }
             if now < session.keepalive_at() && session.awaits_sync(storage, &self.partitions) {

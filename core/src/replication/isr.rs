@@ -18,6 +18,7 @@ use crate::contract::peer::*;
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId, PartitionId};
+use crate::image::timeouts::REPLICA_LAG;
 use crate::image::PartitionState;
 use crate::partition::Replica;
 use crate::storage::Storage;
@@ -26,9 +27,6 @@ use crate::turn::Turn;
 
 /// Partitions that wait for something are looked at, and their proposals sent again, so often, ms.
 const SWEEP_MS: u64 = 500;
-/// A replica that lacks what the leader had so many sweeps ago is out of sync (`replica.lag.time.max.ms`). They are
-/// counted, and not the time: a leader that stood still blames nobody for that.
-const LAG_SWEEPS: u64 = 10;
 
 /// What a partition waits for.
 #[derive(Clone, Debug, Default)]
@@ -163,6 +161,14 @@ impl InSync {
         }
     }
 
+    /// Whether `replica.lag.time.max.ms` has passed since that sweep. Sweeps are counted instead of the time, so that a
+    /// leader does not blame a follower for its own stall.
+    fn has_lag_passed(&self, turn: &Turn, since: u64) -> bool {
+        self.sweeps > since
+            && (self.sweeps - since - 1) * SWEEP_MS
+                >= REPLICA_LAG.millis(turn.image.cluster_configs())
+    }
+
     /// Takes what a partition waits for, if anything, out of the table.
     fn watch(&mut self, storage: &Storage, id: PartitionId) -> Watch {
         Watch {
@@ -231,7 +237,7 @@ impl InSync {
         if watch.proposal.is_none() {
             let late = watch
                 .awaited
-                .filter(|(since, _)| self.sweeps > since + LAG_SWEEPS)
+                .filter(|(since, _)| self.has_lag_passed(turn, *since))
                 .and_then(|(_, it)| lacks(it));
             counts = watch.propose(turn, replica, state, self.sweeps, late, progress);
             let returns = |it: &&mut IsrChange| self.gave_way.get(&id) == Some(&it.incarnation);
@@ -250,7 +256,7 @@ impl InSync {
         let state = Some(state).filter(|it| is_in_the_way(turn, replica, it));
         let since = watch.in_the_way_since.unwrap_or(self.sweeps);
         watch.in_the_way_since = state.map(|_| since);
-        if watch.proposal.is_none() && self.sweeps > since + LAG_SWEEPS {
+        if watch.proposal.is_none() && self.has_lag_passed(turn, since) {
             watch.proposal = state.map(|it| IsrChange {
                 id,
                 partition_epoch: it.partition_epoch,

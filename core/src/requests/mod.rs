@@ -53,6 +53,8 @@ pub(crate) struct Requests {
     /// The parts that have not started.
     queue: FairQueue<fair_queue::Queued>,
     commit_waiters: Waiters<(PartId, PartitionResult)>,
+    /// A shed request may be waiting for a partition that cannot commit.
+    must_check_shed: bool,
     blocked_batches: BlockedBatches,
     /// Small writes that may use the journal's reserve, and so do not wait behind batches. The first queue holds those
     /// that delete data, which wait for nothing else.
@@ -198,6 +200,7 @@ impl Requests {
         let request = self.by_caller.get(&caller).copied()?;
         if let Some(pending) = self.pending.get_mut(&request) {
             pending.is_shed = true;
+            self.must_check_shed = true;
             pending.is_cancelled |= all;
         }
         self.drop_lookups(turn, request, all);
@@ -267,6 +270,16 @@ impl Requests {
             lanes.for_each(|lane| lane.retain(|it| !by_caller(it)));
         }
         commit_waiters
+    }
+
+    /// Whether a large batch has let enough small ones pass, so that they wait for it now.
+    pub fn is_large_batch_due(&self) -> bool {
+        self.blocked_batches.is_large_due()
+    }
+
+    /// Counts a batch that has not had to wait.
+    pub fn batch_passed(&mut self, batch: &Batch) {
+        self.blocked_batches.passed(batch);
     }
 
     /// The next blocked batch of each class, with whether it is the large one.
@@ -419,6 +432,7 @@ impl Requests {
             next: _,
             next_work: _,
             grown: _,
+            must_check_shed: _,
         } = self;
         [
             ("reads", reads.len()),

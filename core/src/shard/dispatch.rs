@@ -319,6 +319,8 @@ impl Shard {
         self.image = Some(image);
         let turn = turn!(self, now, out);
         self.storage.report_applied(turn);
+        self.gateway.note_fencing(turn, first, records);
+        self.requests.recheck_shed();
         self.marker_sender.metadata_changed(turn);
         let released = self.verifier.metadata_changed(turn);
         self.resume_writes(now, released, out);

@@ -51,6 +51,14 @@ impl Shard {
         let Request::TxnOffsetCommit(commit) = &*request else {
             return self.groups.submit(id, Command::Client(request), caller);
         };
+        if commit.group_id.is_empty() {
+            return send_coordinator_response(
+                turn!(self, now, out),
+                caller,
+                id,
+                Err(ErrorCode::InvalidGroupId),
+            );
+        }
         let write = Write {
             transaction: TransactionRef {
                 id: commit.transactional_id.as_str().into(),

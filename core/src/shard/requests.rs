@@ -6,10 +6,11 @@ use crate::batch::{is_transactional, HEADER_LEN};
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
+use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requester, Requests};
-use crate::storage::Storage;
+use crate::storage::{AppendOutcome, Storage};
 use crate::time::Now;
 use crate::work::WorkResult;
 
@@ -270,6 +271,7 @@ impl Shard {
     }
 
     fn lacks_journal_space(&self, batch: &Batch, large: bool) -> bool {
+        let large = large && !self.requests.is_large_batch_due();
         self.storage
             .batch_must_wait(&self.config, batch.records.len(), large)
     }
@@ -277,10 +279,13 @@ impl Shard {
     fn run_or_block(&mut self, now: Now, what: Blocked, out: &mut Effects) {
         let is_behind =
             self.requests.is_behind(&what) && !planted!(self.config, SmallBatchOvertakesBlocked);
-        match is_behind || self.must_block(&what) {
-            true => self.requests.block(what),
-            false => self.run(now, what, out),
+        if is_behind || self.must_block(&what) {
+            return self.requests.block(what);
         }
+        if let Blocked::Batch(batch) = &what {
+            self.requests.batch_passed(batch);
+        }
+        self.run(now, what, out)
     }
 
     /// Runs the blocked writes that now fit in the journal.
@@ -342,6 +347,17 @@ impl Shard {
                 let Batch { id, records, .. } = &batch;
                 let admitted = batch.admitted.clone();
                 match self.storage.produce(turn, *id, records, admitted) {
+                    // The retries of a batch that cannot commit would fill the pool again.
+                    Some(AppendOutcome::Appended(it))
+                        if !it.fresh
+                            && !it.visible
+                            && self
+                                .storage
+                                .replica(*id)
+                                .is_some_and(Replica::is_under_min_isr) =>
+                    {
+                        self.requests.time_out_uncommitted(turn, batch.at, *id)
+                    }
                     Some(appending) => self.requests.produced(turn, &batch, appending),
                     None => {
                         let gone = PartitionRequest::Produce(bytes::Bytes::new());

@@ -3,6 +3,7 @@
 use super::dispatch::PARTS_IN_TURN;
 use super::{turn, Shard};
 use crate::contract::{Effects, Halt};
+use crate::partition::Replica;
 use crate::time::{Instant, Now};
 
 impl Shard {
@@ -52,6 +53,16 @@ impl Shard {
             self.gateway.report_congestion(turn!(self, now, out));
         }
         self.run_pending(now, 0, out);
+        let is_under_min_isr = |id| {
+            self.storage
+                .replica(id)
+                .is_some_and(Replica::is_under_min_isr)
+        };
+        self.requests
+            .time_out_shed(turn!(self, now, out), is_under_min_isr);
+        if !self.mailbox.is_empty() {
+            self.run_pending(now, 0, out);
+        }
     }
 
     /// When the driver must call `settle` again, even without input.

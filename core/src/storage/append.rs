@@ -87,10 +87,11 @@ impl Storage {
             log.is_duplicate(&validated) && !planted!(turn, DuplicateNeedsJournalSpace);
         let had_other_leader =
             leads_others || self.backlog.was_misdirected(validated.header().producer_id);
-        let is_early = had_other_leader
-            && log.may_have_overtaken(&validated)
-            && !planted!(turn, TrustUnknownSequenceAtOnce);
+        let is_early = had_other_leader && may_be_early(turn, log, &validated);
+        // A deposed leader lacks the batches that its successor has taken.
+        let may_be_deposed = leads_others && !turn.has_lease() && log.is_out_of_order(&validated);
         if let Some(error) = commit_error
+            .or(may_be_deposed.then(no_lease))
             .or(is_early.then(send_again))
             .filter(|_| !is_duplicate)
         {
@@ -343,6 +344,17 @@ fn cannot_commit(replica: &Replica) -> Option<AppendError> {
         _ => return None,
     };
     Some(AppendError::of_request(code, text))
+}
+
+/// Whether the producer's previous batch may have gone to another leader, or may still come.
+fn may_be_early(turn: &Turn, log: &Log, validated: &ValidatedBatch) -> bool {
+    (log.may_have_overtaken(validated) && !planted!(turn, TrustUnknownSequenceAtOnce))
+        || (log.is_behind_refusal(validated) && !planted!(turn, OutOfOrderBehindRefusal))
+}
+
+fn no_lease() -> AppendError {
+    let text = "the batch seems out of order, but another broker may lead by now";
+    AppendError::of_request(ErrorCode::NotLeaderOrFollower, text)
 }
 
 /// Every client retries after this code, and knows that nothing was appended.

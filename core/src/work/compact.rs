@@ -3,7 +3,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::compression::{compress, plain};
+use super::compression::{compress, compress_tightly, plain};
 use super::keys::{lasts, KeyMap};
 use super::{Filter, WorkResult, PLAIN_LOGGED_MAX};
 use crate::batch::*;
@@ -13,6 +13,9 @@ use crate::codec::Malformed;
 /// the topic's level does, and without a bound megabytes become gigabytes in memory. Leaving such a batch as it is
 /// would let a value outlive its tombstone, so the pass fails there.
 const GROWTH_MAX: (usize, usize) = (4, 16 << 20);
+/// Even the smallest journal takes a batch of this size. A larger one that has grown by half is compressed again with
+/// stronger settings, because a follower takes only twice the size that a producer may send.
+const REPLICABLE_BYTES: usize = 16 << 10;
 /// Records whose keys are looked up together: more than a processor has reads of memory under way.
 const KEYS_AT_ONCE: i32 = 64;
 
@@ -186,11 +189,12 @@ impl Filter {
             record_count: kept.len() as i32,
             ..*head
         };
-        Some(with_records(
-            front,
-            &head,
-            &compress(codec, &self.levels, &records).ok()?,
-        ))
+        let mut packed = compress(codec, &self.levels, &records).ok()?;
+        if packed.len() > (head.size + head.size / 2).max(REPLICABLE_BYTES) {
+            let tight = compress_tightly(codec, &self.levels, &records).ok()?;
+            packed = std::cmp::min_by_key(packed, tight, Vec::len);
+        }
+        Some(with_records(front, &head, &packed))
     }
 }
 
@@ -265,23 +269,55 @@ mod tests {
     }
 
     #[test]
-    fn a_job_fails_whose_batches_grow_by_many_megabytes_when_they_are_packed_again() {
-        let value = Vec::from_iter((0..251).cycle().take(1 << 20));
-        let records = [(Some(&b"a"[..]), Some(&value[..])), (Some(b"b"), None)];
-        let batch = build_nullable(BatchSpec::plain(NOW_MS), &records);
-        let head = BatchHeader {
-            attributes: 4,
-            ..parse_header(&batch).expect("a batch")
+    fn batches_do_not_grow_by_many_megabytes_at_a_low_level() {
+        let batch_of = |size| {
+            let value = Vec::from_iter((0..251).cycle().take(size));
+            let records = [(Some(&b"a"[..]), Some(&value[..])), (Some(b"b"), None)];
+            let batch = build_nullable(BatchSpec::plain(NOW_MS), &records);
+            let head = BatchHeader {
+                attributes: 4,
+                ..parse_header(&batch).expect("a batch")
+            };
+            let packed = compress(4, &Compression::DEFAULT, &batch[HEADER_LEN..]).expect("memory");
+            with_records(&batch, &head, &packed)
         };
-        let packed = compress(4, &Compression::DEFAULT, &batch[HEADER_LEN..]).expect("memory");
-        let batch = with_records(&batch, &head, &packed);
+        let batch = batch_of(1 << 20);
         let loose = Compression {
             zstd_level: -131_072,
             ..Compression::DEFAULT
         };
-        assert!(filtered(vec![batch.clone(); 32], Compression::DEFAULT).is_some());
-        assert!(filtered(vec![batch.clone(); 8], loose).is_some());
-        assert!(filtered(vec![batch; 32], loose).is_none());
+        let Some(WorkResult::Filtered { batches, .. }) = filtered(vec![batch.clone(); 32], loose)
+        else {
+            panic!("the job has failed");
+        };
+        assert!(batches.iter().all(|it| it.len() < 2 * batch.len()));
+        // Each of these stays too small to be compressed again, so the job fails.
+        assert!(filtered(vec![batch_of(15_000); 2_000], loose).is_none());
+    }
+
+    #[test]
+    fn a_batch_with_distant_repetitions_keeps_its_size() {
+        for (codec, distance) in [(2, 20_000), (3, 50_000), (4, 3 << 20)] {
+            let noise =
+                (0u32..distance / 4).flat_map(|it| crc32c::crc32c(&it.to_be_bytes()).to_be_bytes());
+            let value = Vec::from_iter(noise).repeat(4);
+            let batch = build_nullable(
+                BatchSpec::plain(NOW_MS),
+                &[(Some(b"a"), Some(&value)), (Some(b"b"), None)],
+            );
+            let head = BatchHeader {
+                attributes: codec,
+                ..parse_header(&batch).expect("a batch")
+            };
+            let packed = compress_tightly(codec, &Compression::DEFAULT, &batch[HEADER_LEN..])
+                .expect("memory");
+            let (rewritten, horizon) = passed(with_records(&batch, &head, &packed));
+            assert!(
+                horizon.is_some() && rewritten.len() < packed.len() * 8 / 5,
+                "codec {codec}"
+            );
+            assert!(unpack(&rewritten).expect("readable").1.len() > value.len());
+        }
     }
 
     #[test]

@@ -6,6 +6,8 @@ use std::io::{self, Cursor, Read, Write};
 
 use bytes::Bytes;
 use flate2::bufread::GzDecoder;
+use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+use zstd::zstd_safe::CParameter;
 
 use super::lz4::Lz4;
 use super::{bad, PLAIN_LOGGED_MAX};
@@ -84,30 +86,53 @@ pub fn compress(codec: i16, levels: &Compression, records: &[u8]) -> io::Result<
             let mut packer = flate2::write::GzEncoder::new(Vec::new(), level);
             packer.write_all(records).and_then(|()| packer.finish())
         }
-        2 => {
-            let (mut packed, mut packer) = (
-                [XERIAL_MAGIC, &[0, 0, 0, 1, 0, 0, 0, 1]].concat(),
-                snap::raw::Encoder::new(),
-            );
-            for block in records.chunks(32 << 10) {
-                let block = packer.compress_vec(block)?;
-                packed.extend((block.len() as u32).to_be_bytes().into_iter().chain(block));
-            }
-            Ok(packed)
-        }
-        3 => {
-            use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
-            let mut packer = FrameEncoder::with_frame_info(
-                FrameInfo::new().block_size(BlockSize::Max64KB),
-                Vec::new(),
-            );
-            packer
-                .write_all(records)
-                .and_then(|()| Ok(packer.finish()?))
-        }
+        2 => snappy_stream(records, 32 << 10),
+        3 => lz4_frame(records, BlockSize::Max64KB),
         4 => zstd::bulk::compress(records, levels.zstd_level),
         _ => Err(bad()),
     }
+}
+
+/// [`compress`] with settings that find the repetitions which a producer's strongest settings find.
+pub(super) fn compress_tightly(
+    codec: i16,
+    levels: &Compression,
+    records: &[u8],
+) -> io::Result<Vec<u8>> {
+    match codec {
+        2 => snappy_stream(records, 1 << 20),
+        3 => lz4_frame(records, BlockSize::Max4MB),
+        4 => {
+            let mut packer = zstd::bulk::Compressor::new(levels.zstd_level.max(15))?;
+            packer.set_parameter(CParameter::WindowLog(ZSTD_WINDOW_LOG_MAX))?;
+            packer.set_parameter(CParameter::EnableLongDistanceMatching(true))?;
+            packer.compress(records)
+        }
+        _ => compress(
+            codec,
+            &Compression {
+                gzip_level: 9,
+                ..*levels
+            },
+            records,
+        ),
+    }
+}
+
+fn snappy_stream(records: &[u8], block_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut packed = [XERIAL_MAGIC, &[0, 0, 0, 1, 0, 0, 0, 1]].concat();
+    let mut packer = snap::raw::Encoder::new();
+    for block in records.chunks(block_bytes) {
+        let block = packer.compress_vec(block)?;
+        packed.extend((block.len() as u32).to_be_bytes().into_iter().chain(block));
+    }
+    Ok(packed)
+}
+
+fn lz4_frame(records: &[u8], blocks: BlockSize) -> io::Result<Vec<u8>> {
+    let mut packer = FrameEncoder::with_frame_info(FrameInfo::new().block_size(blocks), Vec::new());
+    packer.write_all(records)?;
+    Ok(packer.finish()?)
 }
 
 /// gzip's members, one after the other. Producers write one; an empty one takes 20 bytes and the time that

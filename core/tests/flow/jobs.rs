@@ -228,7 +228,7 @@ fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
         assert_eq!(told(&answer).0, ErrorCode::RequestTimedOut);
         world.work();
         let answer = world.take_response(second).expect("an answer");
-        assert_eq!(told(&answer).0, ErrorCode::OutOfOrderSequenceNumber);
+        assert_eq!(told(&answer).0, ErrorCode::NotEnoughReplicas);
         for sequence in [0, 1] {
             let again = world.ask(2, produce("a", 0, 1, sequenced(sequence, sequence == 0)));
             assert_eq!(told(&again), (ErrorCode::None, i64::from(sequence) + 1));

@@ -348,3 +348,30 @@ fn a_tail_that_cannot_be_written_leaves_the_others_their_memory_and_no_more() {
         "{most}"
     );
 }
+
+#[test]
+fn small_batches_pass_a_large_one_only_until_they_have_had_their_share() {
+    let mut world = World::within(
+        1,
+        Limits {
+            tail_bytes: 256 << 10,
+            ..LIMITS
+        },
+    );
+    world.topic("a", 1);
+    // Write-behind does not keep up, so that only small requests may add to the tails.
+    world.stall_writes("topics/");
+    let large = (0..100).find_map(|_| {
+        let id = world.queue(0, produce("a", 0, -1, batch(70_000)), 100);
+        world.run();
+        world.take_response(id).is_none().then_some(id)
+    });
+    let passed = (1..=20).find(|_| {
+        assert_eq!(
+            produced(world.ask(1, produce("a", 0, -1, batch(10_000)))).0,
+            ErrorCode::None
+        );
+        world.take_response(large.expect("one waits")).is_some()
+    });
+    assert_eq!(passed, Some(13));
+}

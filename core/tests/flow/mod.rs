@@ -6,6 +6,7 @@ mod fetch_rounds;
 mod jobs;
 mod journal_space;
 mod parked;
+mod sequences;
 mod shard_messages;
 mod stalled;
 mod unread;

@@ -315,3 +315,19 @@ fn a_request_that_uses_up_the_room_and_trickles_is_given_up_and_not_those_it_kee
     world.pass(LIMITS.pressed_stall_ms * 3);
     assert_eq!(world.closes.len(), 1, "{kept_out:?} may go on");
 }
+
+#[test]
+fn a_steady_reader_with_a_large_receive_buffer_is_closed_only_once_it_stops() {
+    let mut world = World::start(1);
+    world.topic("a", 1);
+    world.ask(0, produce("a", 0, -1, batch(400_000)));
+    let request = || Request::Fetch(fetch("a", &[0], i32::MAX, 0));
+    (0..100).for_each(|_| drop(world.ask(1, request())));
+    world.nobody_reads = true;
+    world.ask(1, request());
+    assert!(world.shards[0].pools().fetches.is_nearly_full());
+    world.pass(4_000);
+    assert_eq!(world.closes, []);
+    world.pass(1_000);
+    assert_eq!(world.closes, [(ConnId(1), CloseReason::StalledReader)]);
+}

@@ -50,6 +50,15 @@ impl Broker {
     }
 
     pub(super) fn boot(&mut self, shards: u16) {
+        self.begin_boot(shards);
+        assert!(
+            self.failure().is_some() || self.is_ready(),
+            "every shard serves"
+        );
+    }
+
+    /// Starts the broker, as far as the disk lets it.
+    pub(super) fn begin_boot(&mut self, shards: u16) {
         self.starts += 1;
         self.wanted = shards;
         let files = self.disk.files.keys();
@@ -73,12 +82,8 @@ impl Broker {
             )
         }));
         if self.halts == vec![Halt::Again; self.shards.len()] {
-            return self.boot(shards);
+            self.begin_boot(shards);
         }
-        assert!(
-            self.failure().is_some() || self.is_ready(),
-            "every shard serves"
-        );
     }
 
     pub(super) fn pass(&mut self, millis: u64) {

@@ -7,6 +7,7 @@ mod client_commands;
 mod commands;
 mod disk_commands;
 
+use seedlog_core::disk::DiskRequest;
 use seedlog_core::planted::Bug;
 
 use crate::driver::assert_finds;
@@ -95,5 +96,31 @@ fn a_start_sets_aside_a_segment_whose_name_an_older_manifest_marks_for_removal()
 fn resharding_finishes_although_a_deleted_partition_cannot_be_removed() {
     assert_finds(Bug::FailedRemovalBlocksReshard, || {
         assert_story("removal_moves.txt")
+    });
+}
+
+#[test]
+fn resharding_survives_a_power_cut_while_the_old_shard_lags() {
+    assert_finds(Bug::ReshardBeforeManifestProved, || {
+        for writes in 0..8 {
+            let mut broker = Broker::start(2);
+            broker.verb("topic a partitions=4");
+            (0..4).for_each(|it| drop(broker.verb(&format!("produce a/{it} x"))));
+            let read = |broker: &mut Broker| {
+                Vec::from_iter((0..4).map(|it| broker.verb(&format!("fetch a/{it} from=0"))))
+            };
+            let before = read(&mut broker);
+            let seen = std::cell::Cell::new(0);
+            broker.stall_disk(move |it| {
+                matches!(it, DiskRequest::Write { file, .. } if file.contains("shard-1"))
+                    && seen.replace(seen.get() + 1) >= writes
+            });
+            broker.begin_boot(1);
+            broker.stall_disk(|_| false);
+            broker.disk.cut_power();
+            broker.boot(2);
+            assert_eq!(broker.failure(), None);
+            assert_eq!(read(&mut broker), before, "after {writes} writes");
+        }
     });
 }

@@ -96,3 +96,33 @@ fn offsets_of_an_unread_topic_can_be_deleted_during_a_rebalance() {
         ]
     );
 }
+
+#[test]
+fn a_group_can_be_deleted_after_its_last_offset() {
+    let mut broker = coordinator(&[]);
+    let topics = vec![TopicOffsetDelete {
+        name: "t".into(),
+        partitions: vec![PartitionIndex { index: 0 }],
+    }];
+    for _ in 0..2 {
+        assert_eq!(
+            ask!(broker, OffsetCommit, commit_of("t", None)).topics[0].partitions[0].error,
+            ErrorCode::None
+        );
+        ask!(
+            broker,
+            OffsetDelete,
+            OffsetDeleteRequest {
+                group_id: "g".into(),
+                topics: topics.clone()
+            }
+        );
+        broker.restart();
+    }
+    for wanted in [ErrorCode::None, ErrorCode::GroupIdNotFound] {
+        let request = DeleteGroupsRequest {
+            groups: vec!["g".into()],
+        };
+        assert_eq!(ask!(broker, DeleteGroups, request).groups[0].error, wanted);
+    }
+}

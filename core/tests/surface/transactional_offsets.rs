@@ -200,3 +200,18 @@ fn an_offset_is_refused_at_once_while_no_transaction_coordinator_exists() {
         ErrorCode::CoordinatorNotAvailable
     );
 }
+
+#[test]
+fn an_offset_needs_a_group_id() {
+    let broker = &mut broker();
+    let producer = Producer::start(broker, "x", false);
+    assert_eq!(producer.send_offset(broker, 1), OK);
+    let request = TxnOffsetCommitRequest {
+        group_id: String::new(),
+        ..producer.offsets_of(2)
+    };
+    assert_eq!(
+        ask!(broker, TxnOffsetCommit, request).topics[0].partitions[0].error,
+        ErrorCode::InvalidGroupId
+    );
+}

@@ -12,7 +12,7 @@ use seedlog_core::limits::Limits;
 use seedlog_core::metadata::shard_of;
 use seedlog_core::planted::Bug;
 
-use super::broker::{ask, named, Broker};
+use super::broker::{ask, fetch_of, named, Broker};
 use super::transactional::*;
 use crate::driver::assert_finds;
 
@@ -539,4 +539,39 @@ fn a_repeated_end_of_the_older_protocol_is_answered_only_after_a_commit() {
         call
     });
     assert!(matches!(broker.wait(call), Response::EndTxn(it) if it.error == OK));
+}
+
+#[test]
+fn a_fetch_lists_every_aborted_transaction_that_overlaps_it() {
+    assert_finds(Bug::AbortsOfDataBatchesOnly, || {
+        let broker = &mut broker();
+        let [mut outer, mut inner] = ["x", "y"].map(|it| Producer::start(broker, it, true));
+        assert_eq!([outer.write(broker, 0), inner.write(broker, 0)], [0, 1]);
+        let plain = broker.batch(&[Option::None], b"plain");
+        broker.produce("t", 0, &plain);
+        assert_eq!(
+            [inner.end(broker, false), outer.end(broker, false)],
+            [ErrorCode::None; 2]
+        );
+        broker.produce("t", 0, &plain);
+        let one_batch_from = |from| {
+            let request = FetchRequest {
+                isolation: 1,
+                max_bytes: 1,
+                ..fetch_of("t", &[(0, from)])
+            };
+            let told = ask!(broker, Fetch, request);
+            Vec::from_iter(
+                told.topics[0].partitions[0]
+                    .aborted
+                    .iter()
+                    .flatten()
+                    .map(|it| it.first_offset),
+            )
+        };
+        assert_eq!(
+            [0, 2, 3, 4, 5].map(one_batch_from),
+            [&[0][..], &[1, 0], &[1, 0], &[0], &[]]
+        );
+    });
 }

@@ -221,7 +221,7 @@ fn a_new_topic_of_an_old_name_knows_no_producer() {
             let told = broker.append(conn, A, &sequenced(id, sequence, 1));
             assert_eq!(told, (0, i64::from(sequence)), "round {round}");
         }
-        assert_eq!(broker.append(conn, A, &sequenced(id, 3, 1)), (45, -1));
+        assert_eq!(broker.append(conn, A, &sequenced(id, 4, 1)), (45, -1));
         assert_eq!(broker.delete(conn, &["a"]), told(&[("a", 0)]));
         assert_eq!(broker.append(conn, A, &sequenced(id, 2, 1)), (3, -1));
         if round == 1 {

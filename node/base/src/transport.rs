@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 
 use bytes::BufMut;
+use rustix::net::{sendmsg, SendFlags};
 use rustls::Connection;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
@@ -18,6 +19,22 @@ const SEND_BUFFER_BYTES: usize = 64 << 10;
 /// Gives rustls the reads and writes of a socket. They fail with `WouldBlock` instead of waiting.
 struct Nonblocking<'a>(&'a TcpStream);
 
+impl Nonblocking<'_> {
+    /// Asks the kernel even if tokio has not seen the socket become writable. That takes a third of its buffer, which hides
+    /// a slow reader's progress for seconds.
+    fn or_probe(&self, tried: io::Result<usize>, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match tried {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(sendmsg(
+                self.0,
+                slices,
+                &mut Default::default(),
+                SendFlags::NOSIGNAL,
+            )?),
+            other => other,
+        }
+    }
+}
+
 impl Read for Nonblocking<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.try_read(buffer)
@@ -26,11 +43,11 @@ impl Read for Nonblocking<'_> {
 
 impl Write for Nonblocking<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
+        self.or_probe(self.0.try_write(bytes), &[IoSlice::new(bytes)])
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(slices)
+        self.or_probe(self.0.try_write_vectored(slices), slices)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -230,14 +247,14 @@ impl Transport {
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self.tls {
             Some(_) => self.try_write_vectored(&[IoSlice::new(bytes)]),
-            None => self.tcp.try_write(bytes),
+            None => Nonblocking(&self.tcp).write(bytes),
         }
     }
 
     /// Writes a part of these slices. With TLS, the bytes are sent only once nothing is [unflushed](Self::unflushed).
     pub fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let Some(tls) = &self.tls else {
-            return self.tcp.try_write_vectored(slices);
+            return Nonblocking(&self.tcp).write_vectored(slices);
         };
         self.try_flush()?;
         tls.borrow_mut().writer().write_vectored(slices)

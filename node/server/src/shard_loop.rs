@@ -286,6 +286,10 @@ impl ShardLoop {
         }
         events.shrink_to(EVENTS_KEPT);
         self.events = events;
+        self.sockets.probe(
+            self.started + Duration::from_nanos(now.mono.0),
+            self.clients.values().map(|it| &*it.socket),
+        );
         for (conn, bytes) in self.sockets.take_sent() {
             self.shard.handle(now, Input::Sent { conn, bytes }, out);
         }
@@ -438,20 +442,6 @@ impl ShardLoop {
     fn poll_clients(&mut self, now: Now, out: &mut Effects) {
         let mut ready = self.sockets.take_ready();
         let later = ready.split_off(ready.len().min(CONNS_PER_TURN));
-        // Rotate the order of the kinds, because the first may use up a shared budget.
-        for kind in (0..KINDS.len()).map(|kind| (kind + self.turns as usize) % KINDS.len()) {
-            let blocked = match self.has_budget(kind) {
-                true => self.blocked[kind].len().min(CONNS_PER_TURN),
-                false => 0,
-            };
-            for conn in self.blocked[kind].drain(..blocked) {
-                if let Some(client) = self.clients.get(&conn) {
-                    let lists = client.socket.blocked.get();
-                    client.socket.blocked.set(lists & !(1 << kind));
-                    ready.push_back(conn);
-                }
-            }
-        }
         // Requeue the deferred connections now, so that they precede this turn's connections in the next turn.
         for conn in later {
             if let Some(client) = self.clients.get(&conn) {
@@ -459,13 +449,36 @@ impl ShardLoop {
                 client.socket.mark_ready();
             }
         }
-        for conn in ready {
-            self.poll_client(now, conn, out);
-            // Send responses early. The core releases a closed connection's memory, but its responses still occupy it
-            // here.
-            if out.replies.len() >= REPLIES_AT_ONCE {
-                self.send_responses(out);
+        // Connections that have waited for memory go first. Rotate the kinds, because the first may use up a shared budget.
+        let first = self.turns as usize;
+        for kind in (0..KINDS.len()).map(|kind| (kind + first) % KINDS.len()) {
+            for _ in 0..self.blocked[kind].len().min(CONNS_PER_TURN) {
+                if let Some(conn) = self.unblock(kind) {
+                    self.serve_client(now, conn, out);
+                }
             }
+        }
+        for conn in ready {
+            self.serve_client(now, conn, out);
+        }
+    }
+
+    /// Takes the connection that has waited longest for this budget, if some of it is free.
+    fn unblock(&mut self, kind: usize) -> Option<ConnId> {
+        if !self.has_budget(kind) {
+            return None;
+        }
+        let conn = self.blocked[kind].pop_front()?;
+        let lists = &self.clients.get(&conn)?.socket.blocked;
+        lists.set(lists.get() & !(1 << kind));
+        Some(conn)
+    }
+
+    fn serve_client(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
+        self.poll_client(now, conn, out);
+        // Send responses early. The core releases a closed connection's memory, but its responses still occupy it here.
+        if out.replies.len() >= REPLIES_AT_ONCE {
+            self.send_responses(out);
         }
     }
 

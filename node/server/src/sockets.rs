@@ -38,6 +38,8 @@ const SLICES: usize = 64;
 const JOINED_BYTES: usize = 512;
 /// The interval at which a connection that is not being read is polled for a disconnect.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Full sockets are tried at most this often.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// A client that has closed its sending side still gets its responses. It may also be gone, which only a write would
 /// reveal. After this many polls without progress it counts as gone.
 const POLLS_AFTER_EOF: u32 = 5;
@@ -78,6 +80,7 @@ pub struct ShardSockets {
     closing_bytes: Cell<usize>,
     /// Response bytes that sockets have accepted, in the core's accounting.
     sent: RefCell<Vec<(ConnId, u64)>>,
+    probe_at: Cell<Instant>,
     buffer: RefCell<Vec<u8>>,
 }
 
@@ -93,6 +96,7 @@ impl ShardSockets {
             overdraft: Cell::new(None),
             closing_bytes: Cell::new(0),
             sent: RefCell::default(),
+            probe_at: Cell::new(Instant::now()),
             buffer: RefCell::new(vec![0; READ_BYTES]),
         })
     }
@@ -110,6 +114,18 @@ impl ShardSockets {
     /// Whether sent bytes have yet to be reported to the core.
     pub fn has_sent(&self) -> bool {
         !self.sent.borrow().is_empty()
+    }
+
+    /// Writes to the full sockets, so that the core knows a slow reader's progress before it closes a stalled one.
+    pub fn probe<'a>(&self, now: Instant, sockets: impl Iterator<Item = &'a ClientSocket>) {
+        if now >= self.probe_at.get() {
+            self.probe_at.set(now + PROBE_INTERVAL);
+            for socket in sockets.filter(|it| it.unsent() > 0 && !it.lost.get()) {
+                if socket.write_some() {
+                    socket.mark_ready();
+                }
+            }
+        }
     }
 
     /// Takes the bytes sent since the last call.

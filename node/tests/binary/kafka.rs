@@ -27,10 +27,21 @@ macro_rules! call_at {
 }
 
 fn exchange(broker: &Broker, version: i16, request: &Request) -> Response {
+    exchange_edited(broker, version, request, |_| {})
+}
+
+fn exchange_edited(
+    broker: &Broker,
+    version: i16,
+    request: &Request,
+    edit: impl Fn(&mut [u8]),
+) -> Response {
     let mut stream = TcpStream::connect(&broker.address).expect("connected");
     let mut codec = Connection::new("test");
     codec.set_version(request.api().key, version);
-    stream.write_all(&codec.request(request).1).expect("sent");
+    let mut frame = codec.request(request).1.to_vec();
+    edit(&mut frame);
+    stream.write_all(&frame).expect("sent");
     loop {
         let mut chunk = [0; 4096];
         let size = stream.read(&mut chunk).expect("read");
@@ -153,6 +164,32 @@ fn a_follower_serves_consumers_that_know_of_followers(follower: &Broker) {
     assert_eq!(output.topics[0].partitions[0].error, ErrorCode::None);
 }
 
+fn a_follower_lists_offsets_for_the_debugging_replica_id(follower: &Broker) {
+    let listed = |replica_id: i32, timestamp| {
+        let query = PartitionOffsetQuery {
+            index: 0,
+            current_leader_epoch: -1,
+            timestamp,
+        };
+        let request = Request::ListOffsets(ListOffsetsRequest {
+            topics: vec![TopicOffsetQuery::new(named("t"), vec![query])],
+            ..Default::default()
+        });
+        // The struct has no replica id. It is the first field after the header.
+        let Response::ListOffsets(output) = exchange_edited(follower, 5, &request, |frame| {
+            frame[18..22].copy_from_slice(&replica_id.to_be_bytes())
+        }) else {
+            panic!("another response")
+        };
+        let found = &output.topics[0].partitions[0];
+        (found.error, found.offset)
+    };
+    assert_eq!(listed(-1, -1), (ErrorCode::NotLeaderOrFollower, -1));
+    for (timestamp, offset) in [(-1, 10), (-2, 0), (1, 0)] {
+        assert_eq!(listed(-2, timestamp), (ErrorCode::None, offset));
+    }
+}
+
 /// Produces a batch with this first sequence number, and returns the error code.
 fn send_from(broker: &Broker, topic: &str, producer: i64, sequence: i32) -> ErrorCode {
     let records = Some(records::build(
@@ -209,6 +246,89 @@ fn old_versions_of_update_features_reach_the_controller(broker: &Broker) {
     }
 }
 
+fn the_timeouts_are_configs_of_the_cluster_from_level_6(broker: &Broker) {
+    for (name, default, too_low) in [
+        ("broker.session.timeout.ms", "1500", "1499"),
+        ("replica.lag.time.max.ms", "5000", "999"),
+    ] {
+        let alter = |operation, value: &str| {
+            let configs = vec![ConfigChange {
+                name: name.into(),
+                operation,
+                value: Some(value.into()),
+            }];
+            let resources = vec![ConfigChanges {
+                resource_type: RESOURCE_BROKER,
+                resource_name: String::new(),
+                configs,
+            }];
+            call_at!(
+                broker,
+                1,
+                IncrementalAlterConfigs,
+                IncrementalAlterConfigsRequest {
+                    resources,
+                    validate_only: false
+                }
+            )
+            .results[0]
+                .error
+        };
+        assert_eq!(broker_config(broker, "1", name), default);
+        client(broker, &words("cluster downgrade --to 5"));
+        assert_eq!(alter(OPERATION_SET, "9000"), ErrorCode::InvalidConfig);
+        client(broker, &words("cluster upgrade"));
+        for wrong in [too_low, "600001", "soon"] {
+            assert_eq!(alter(OPERATION_SET, wrong), ErrorCode::InvalidConfig);
+        }
+        assert_eq!(alter(OPERATION_SET, "9000"), ErrorCode::None);
+        assert_eq!(broker_config(broker, "1", name), "9000");
+        assert!(client_refused(broker, &words("cluster downgrade --to 5")).contains(name));
+        assert_eq!(alter(OPERATION_DELETE, ""), ErrorCode::None);
+    }
+}
+
+#[test]
+fn a_gap_is_retriable_only_while_another_leader_can_explain_it() {
+    use ErrorCode::{NotEnoughReplicas, NotLeaderOrFollower, OutOfOrderSequenceNumber};
+    let data = scratch_dir("gaps");
+    let [one, two, three] = [1, 2, 3]
+        .map(|id| start_member(&data, 8750, id, ""))
+        .map(ready);
+    wait_for_output(&one, "cluster status", "up=1,2,3");
+    assert_eq!(create(&one, "t", &[1, 2, 3]), ErrorCode::None);
+    let until_error = |broker, sequence, wanted: ErrorCode| {
+        until(
+            || send_from(broker, "t", 7, sequence).name().into(),
+            |it| it == wanted.name(),
+        )
+    };
+    until_error(&one, 0, ErrorCode::None);
+    assert_eq!(send_from(&one, "t", 7, 2), OutOfOrderSequenceNumber);
+    client(&one, &words("cluster reassign t --replicas 2,1,3 --wait"));
+    client(&one, &words("cluster elect t"));
+    until_error(&two, 1, ErrorCode::None);
+    assert_eq!(
+        [3; 4].map(|it| send_from(&two, "t", 7, it)),
+        [
+            NotEnoughReplicas,
+            NotEnoughReplicas,
+            NotEnoughReplicas,
+            OutOfOrderSequenceNumber
+        ]
+    );
+    for sequence in 2..=5 {
+        until_error(&two, sequence, ErrorCode::None);
+    }
+    assert_eq!(send_from(&two, "t", 7, 7), OutOfOrderSequenceNumber);
+    // Without a lease, the broker cannot know whether a successor has the missing batch.
+    suspend(&one.process);
+    suspend(&three.process);
+    until_error(&two, 7, NotLeaderOrFollower);
+    drop((one, two, three));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
 #[test]
 fn three_brokers_respond_as_kafka_does() {
     let data = scratch_dir("answers");
@@ -221,10 +341,12 @@ fn three_brokers_respond_as_kafka_does() {
     assert_eq!(create(&brokers[0], "t", &[1, 2]), ErrorCode::None);
     produce(&brokers[0], 0..10);
     a_follower_serves_consumers_that_know_of_followers(&brokers[1]);
+    a_follower_lists_offsets_for_the_debugging_replica_id(&brokers[1]);
     an_only_replica_takes_an_unknown_producer_unless_it_has_refused_an_earlier_batch(&brokers[0]);
     brokers
         .iter()
         .for_each(old_versions_of_update_features_reach_the_controller);
+    the_timeouts_are_configs_of_the_cluster_from_level_6(&brokers[0]);
     assert_eq!(stop(&mut brokers.remove(1), "-KILL"), None);
     wait_for_output(&brokers[0], "cluster status", "fenced=2");
     assert_eq!(

@@ -27,6 +27,21 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into()
 }
 
+fn an_acknowledged_loss_is_no_longer_shown(survivor: &Broker) {
+    let shown = || {
+        let status = run(survivor, "cluster status");
+        ["t/2", "elsewhere/0"].map(|it| status.contains(&format!("data loss   {it}: broker 1")))
+    };
+    assert_eq!(shown(), [true, true]);
+    for (topic, wanted) in [("t", [false, true]), ("elsewhere", [false, false])] {
+        run(
+            survivor,
+            &format!("topic alter {topic} --delete-config seedlog.data.loss"),
+        );
+        assert_eq!(shown(), wanted);
+    }
+}
+
 fn a_new_topic_needs_a_lower_factor(survivor: &Broker) {
     for line in ["topic create new", "produce new"] {
         let refusal = client_refused(survivor, &words(line));
@@ -82,7 +97,7 @@ fn one_survivor_of_three_brings_back_all_that_it_held_and_grows_again() {
     produce(&survivor, 200..210);
     assert_eq!(consumed(&survivor, " -g g"), Vec::from_iter(100..210));
     assert_eq!(run(&survivor, "consume elsewhere --until-end"), "");
-    assert!(run(&survivor, "cluster status").contains("data loss   t/2: broker 1"));
+    an_acknowledged_loss_is_no_longer_shown(&survivor);
     a_new_topic_needs_a_lower_factor(&survivor);
     assert!(client_refused(&survivor, &words("cluster downgrade --to 3")).contains("recover"));
     for id in [2, 3] {

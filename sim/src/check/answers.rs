@@ -77,6 +77,7 @@ const TABLE: &[(Api, ErrorCode, Why)] = {
         (Produce, E::None, Why::Sound),
         (Produce, E::KafkaStorageError, Why::NoRoom),
         (Produce, E::OutOfOrderSequenceNumber, Why::Gap),
+        (Produce, E::NotEnoughReplicas, Why::Gap),
         (Produce, E::OutOfOrderSequenceNumber, Why::Overlap),
         (Produce, E::RequestTimedOut, Why::Slow),
         (Produce, E::RequestTimedOut, Why::Busy),

@@ -1,6 +1,6 @@
 //! Clients' connections to brokers. They carry Kafka's bytes through `net`, and last until a fault or a timeout ends them.
 
-use seedlog_core::api::Request;
+use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::CloseReason;
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::limits::Limits;
@@ -17,6 +17,8 @@ use crate::load::hello::Hello;
 
 /// The broker closes a connection that is idle for this long, by the fastest clock.
 const IDLE_US: u64 = Limits::DEFAULT.idle_ms * 980;
+/// The same after an AddOffsetsToTxn.
+const IDLE_AFTER_OFFSETS_US: u64 = 2_000 * 980;
 /// The broker closes a stalled connection at most so long after the stall has ended.
 const STALL_NOTICED_US: u64 = 700_000;
 /// No transaction stays open at one coordinator for longer.
@@ -72,6 +74,7 @@ impl World {
             is_cut,
             has_unanswered: false,
             has_response: false,
+            added_offsets_us: None,
         };
         self.connections.insert(conn, connection);
         self.findings.count("connected");
@@ -100,6 +103,9 @@ impl World {
         }
         let (correlation, bytes) = connection.codec.request(request);
         connection.used_us = self.now_us;
+        if matches!(request, Request::AddOffsetsToTxn(_)) {
+            connection.added_offsets_us.get_or_insert(self.now_us);
+        }
         connection.has_unanswered |= matches!(request, Request::Produce(it) if it.acks == 0);
         self.observe_request(client, (conn, CallId(correlation as u64)), node, request);
         self.show_request(conn, node, request);
@@ -139,6 +145,13 @@ impl World {
         }
         let responses = connection.codec.receive(bytes.clone());
         connection.has_response |= responses.as_ref().is_ok_and(|it| !it.is_empty());
+        if responses
+            .iter()
+            .flatten()
+            .any(|it| !matches!(it.1, Response::AddOffsetsToTxn(_)))
+        {
+            connection.added_offsets_us = None;
+        }
         let verdict = self.security.receive(conn, &bytes);
         self.inside(verdict)?;
         for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
@@ -179,6 +192,13 @@ impl World {
         let is_of_login = self.security.explains(place, conn, why, now);
         let (is_explained, counter) = match why {
             CloseReason::UnansweredFailure => (connection.has_unanswered, "closed-unanswered"),
+            CloseReason::Idle
+                if connection
+                    .added_offsets_us
+                    .is_some_and(|it| self.now_us > it + IDLE_AFTER_OFFSETS_US) =>
+            {
+                (true, "closed-after-offsets")
+            }
             CloseReason::Idle => (
                 self.now_us > connection.used_us + IDLE_US || is_stalled(link),
                 "closed-idle",

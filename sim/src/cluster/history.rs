@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
+use seedlog_core::api::AbortedTransaction;
 use seedlog_core::batch::{verify, BatchHeader, HEAD_LEN};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::work::plain;
@@ -63,6 +64,13 @@ pub enum Promise {
     Trimmed(PartitionId, i64),
     /// Every transaction below this offset is decided.
     Stable(PartitionId, i64),
+    /// These aborted transactions, and no others that begin at `log_start` or later, overlap these offsets.
+    Aborted {
+        id: PartitionId,
+        log_start: i64,
+        offsets: Range<i64>,
+        listed: Vec<AbortedTransaction>,
+    },
     /// No batch of this producer id is committed any more with an epoch below this one.
     Fenced(i64, i16),
     Topic(TopicChange),

@@ -9,13 +9,14 @@ use super::balance;
 use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::monitor::min_isr;
+use super::workload::BROKER_SESSION_MS;
 use super::world::{Event, World};
 
 const LOOK_EVERY_US: u64 = 50_000;
 /// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
 const CONTROLLER_WITHIN_US: u64 = 5_000_000;
-/// A controller that stands still may resign up to so late (L3). Its successor has the same five timeouts.
-const STALLED_US: u64 = 7_000_000;
+/// A stall is noticed after so long, or after a longer broker session.
+const STALL_MS: u64 = 5_000;
 /// A minority that is not dead has so long to unseat it.
 const FROZEN_FOR_US: u64 = 8_000_000;
 /// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
@@ -71,7 +72,7 @@ impl World {
             self.now_us - self.history.phase_since_us,
         );
         let known_us = spent_us.saturating_sub(if self.is_minority_stalled() {
-            STALLED_US
+            self.stall_noticed_us()
         } else {
             0
         });
@@ -120,6 +121,18 @@ impl World {
             ),
         };
         self.proceed(reached, next)
+    }
+
+    /// A controller that stands still may resign up to so late (L3). Its successor has the same five timeouts.
+    fn stall_noticed_us(&self) -> u64 {
+        let shards = self.nodes.iter().flat_map(|it| &it.shards);
+        let configs = shards
+            .filter_map(|it| it.image())
+            .flat_map(|it| it.cluster_configs());
+        let sessions = configs
+            .filter(|it| it.key == BROKER_SESSION_MS)
+            .filter_map(|it| it.value.parse().ok());
+        sessions.fold(STALL_MS, u64::max) * 1_000 + 2_000_000
     }
 
     /// Begins the next phase if the present one has `reached` its aim. Fails if that is overdue.
@@ -336,7 +349,7 @@ impl World {
             let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
             let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
                 || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
-            let is_due = has_copies && can_lead && !self.may_lack_memory(state.leader);
+            let is_due = has_copies && can_lead;
             require!(
                 !is_due || self.history.done.contains(&id),
                 "no-writes",
@@ -344,19 +357,6 @@ impl World {
             );
         }
         Ok(())
-    }
-
-    /// Requests hold their memory while they wait for a commit. In a small pool, those of a partition below min ISR can
-    /// keep out all others.
-    fn may_lack_memory(&self, node: NodeId) -> bool {
-        let is_stuck = |(id, state): (PartitionId, &PartitionState)| {
-            state.leader == node
-                && state.isr.len() < min_isr(self.monitor.newest(), id)
-                && self
-                    .replica(node, id)
-                    .is_some_and(|it| it.high_watermark() < it.log().end())
-        };
-        self.plan.small_pools > 0 && node.0 >= 0 && self.monitor.partitions().any(is_stuck)
     }
 
     fn all_is_read(&self) -> Verdict {

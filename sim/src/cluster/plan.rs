@@ -347,6 +347,10 @@ header! {
     security = 0, 0..=1;
     /// madsim schedules the shards as its tasks, and kills and starts the processes.
     tasks = 0, 0..=1;
+    /// Producers that react to errors as librdkafka does.
+    librdkafka = 0, 0..=4;
+    /// An operator keeps changing `broker.session.timeout.ms` and `replica.lag.time.max.ms`.
+    timeouts = 0, 0..=1;
 }
 
 impl Plan {

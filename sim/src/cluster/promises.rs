@@ -34,6 +34,19 @@ impl Promises {
     ) -> Verdict {
         match promise {
             Promise::Stable(id, offset) => transactions.check_stable(id, offset, monitor),
+            Promise::Aborted {
+                id,
+                log_start,
+                offsets,
+                listed,
+            } => {
+                let fold = transactions
+                    .fold(id)
+                    .filter(|it| offsets.end <= it.stable_at(it.end));
+                fold.map_or(Ok(()), |it| {
+                    it.check_aborted(id, log_start, offsets, listed)
+                })
+            }
             Promise::Fenced(producer, epoch) => {
                 transactions.fence(producer, epoch, monitor);
                 Ok(())

@@ -70,6 +70,8 @@ impl Plan {
                 9..=12 => 50,
                 _ => 0,
             },
+            librdkafka: draw.chance(1, 3).into(),
+            timeouts: draw.chance(1, 5).into(),
             ..Plan::default()
         }
     }

@@ -10,6 +10,7 @@ mod forwarding;
 mod full_disks;
 mod leaving;
 mod retention;
+mod timeouts;
 mod write_through;
 
 use seedlog_core::api::*;
@@ -164,10 +165,12 @@ fn of_config(verb: &str, nodes: &[NodeId]) -> Request {
         "throttle-followers" => ("follower.replication.throttled.replicas", "*"),
         "throttle-rate" => ("follower.replication.throttled.rate", "100"),
         "decommission" => ("broker.decommissioning", "true"),
+        "long-session" => ("broker.session.timeout.ms", "9000"),
+        "long-lag" => ("replica.lag.time.max.ms", "9000"),
         other => panic!("no such verb: {other}"),
     };
     let (resource_type, resource_name) = match verb {
-        "throttle-rate" => (RESOURCE_BROKER, String::new()),
+        "throttle-rate" | "long-session" | "long-lag" => (RESOURCE_BROKER, String::new()),
         "decommission" => (RESOURCE_BROKER, nodes[1].0.to_string()),
         _ => (RESOURCE_TOPIC, TOPIC.into()),
     };
@@ -563,15 +566,15 @@ fn a_throttled_follower_hears_that_what_it_has_is_committed() {
 }
 
 #[test]
-fn a_batch_that_takes_seven_seconds_on_the_wire_is_replicated() {
+fn a_batch_that_takes_seventy_seconds_on_the_wire_is_replicated() {
     let plan = plan_of("brokers 3");
     let end_of_follower = |bug| {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n0 n1"], 2_000);
-        world.links.us_per_byte = 900;
+        world.links.us_per_byte = 9_000;
         world.history.troubles.disturb(1, 1 << 50);
         world.verbs(&["need-one n0"], 500);
-        world.verbs(&["produce-much n0"], 25_000);
+        world.verbs(&["produce-much n0"], 100_000);
         world.replica_at(1).log().end()
     };
     assert_eq!([0, 740].map(end_of_follower), [1, 0]);

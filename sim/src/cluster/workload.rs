@@ -14,6 +14,7 @@ pub const TAG: &str = RETENTION_MS;
 pub const FIRST_TAG: u64 = 1_000_000_000;
 pub const RETENTION_MS: &str = "retention.ms";
 pub const RETENTION_BYTES: &str = "retention.bytes";
+pub const BROKER_SESSION_MS: &str = "broker.session.timeout.ms";
 /// Partitions of `__consumer_offsets`.
 pub const OFFSETS_PARTITIONS: u32 = 2;
 /// The session timeout of the groups that a scenario declares.

@@ -79,6 +79,8 @@ pub struct Connection {
     pub has_unanswered: bool,
     /// The broker has answered a request on it.
     pub has_response: bool,
+    /// When it sent an AddOffsetsToTxn, until a later request is answered.
+    pub added_offsets_us: Option<u64>,
 }
 
 /// What a client has sent on a connection since the fault `hold-request` has struck that.

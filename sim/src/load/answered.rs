@@ -193,6 +193,7 @@ impl Client {
             }
             ErrorCode::KafkaStorageError
             | ErrorCode::RequestTimedOut
+            | ErrorCode::NotEnoughReplicas
             | ErrorCode::OutOfOrderSequenceNumber
                 if idempotent =>
             {

@@ -14,6 +14,8 @@ use crate::turn::Turn;
 
 /// Under memory pressure, a connection must move this fraction of what it holds in each stall interval.
 const PACE_PART: u64 = 64;
+/// A reader never has to move more, because the broker has chosen the size of its response.
+const READ_PACE_MAX: u64 = 128 << 10;
 
 impl Gateway {
     pub fn connect(&mut self, turn: &mut Turn, conn: ConnId, origin: Origin) {
@@ -139,7 +141,8 @@ impl Gateway {
             return;
         };
         (connection.heard_at, connection.sent_at) = (turn.now.mono, turn.now.mono);
-        let least = least.max(connection.held() / PACE_PART);
+        connection.sent_bytes += bytes;
+        let least = least.max((connection.held() / PACE_PART).min(READ_PACE_MAX));
         connection.pace_out.moved(turn.now.mono, bytes, least);
         // The lane of these bytes is unknown until all have left, so the scarcest pool is credited first.
         let mut left = bytes;
@@ -163,6 +166,7 @@ impl Gateway {
         mut response: Response,
     ) {
         self.addresses(turn, conn).rewrite(&mut response);
+        self.note_added_offsets(turn, conn, &response);
         let Some(connection) = self
             .conns
             .get_mut(&conn)

@@ -2,6 +2,7 @@
 
 mod admission;
 mod events;
+mod lost_coordinator;
 pub(super) mod state;
 pub(super) mod timeouts;
 pub(super) mod work_list;

@@ -17,6 +17,12 @@ use crate::time::Instant;
 /// alone can absorb a few responses for a client that reads nothing.
 const PROVEN_ROUNDS: u32 = 8;
 
+/// The sizes to which Linux lets a socket's buffers grow by default.
+const SEND_BUFFER_MAX: u64 = 4 << 20;
+const RECEIVE_BUFFER_MAX: u64 = 32 << 20;
+/// A client that reads this fast does not count as stalled.
+const STEADY_BYTES_PER_MS: u64 = 512;
+
 /// The time since which fewer than [`Limits::pressed_pace_bytes`] have moved.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
@@ -91,6 +97,12 @@ pub struct Connection {
     pub(in crate::gateway) pace_out: Pace,
     /// When the connection is next checked for a timeout.
     pub(in crate::gateway) check_at: Instant,
+    /// All response bytes that the socket has taken.
+    pub(in crate::gateway) sent_bytes: u64,
+    /// Its last request was a successful AddOffsetsToTxn.
+    pub(in crate::gateway) has_added_offsets: bool,
+    /// When it counts as idle without a further request, if that is earlier than usual (`lost_coordinator.rs`).
+    pub(in crate::gateway) idle_at: Option<Instant>,
 }
 
 impl Connection {
@@ -123,6 +135,9 @@ impl Connection {
             pace_in: Pace::new(now),
             pace_out: Pace::new(now),
             check_at: Instant(u64::MAX),
+            sent_bytes: 0,
+            has_added_offsets: false,
+            idle_at: None,
         }
     }
 
@@ -150,18 +165,32 @@ impl Connection {
         self.receiving > 0 && !self.received && self.paused_until.is_none()
     }
 
+    /// The latest time at which a steady reader may still be reading what the socket has taken.
+    ///
+    /// TCP reports a reader's progress only when a sixteenth of its receive buffer is free. That buffer grows with what the
+    /// client reads, so a client that has read nothing gets no allowance.
+    fn may_have_read_at(&self) -> Instant {
+        let receive_buffer = self
+            .sent_bytes
+            .saturating_sub(SEND_BUFFER_MAX)
+            .min(RECEIVE_BUFFER_MAX);
+        self.pace_out
+            .since
+            .plus_millis(receive_buffer / 16 / STEADY_BYTES_PER_MS)
+    }
+
     /// The time since which the connection has held this kind of memory without progress.
     pub fn stalled_with(&self, held: Held) -> Option<Instant> {
         match held {
             Held::Request if self.is_receiving() => Some(self.pace_in.since),
             // A complete request waits for memory, or for its client to read.
             Held::Request => {
-                (self.receiving > 0 && self.unsent() > 0).then_some(self.pace_out.since)
+                (self.receiving > 0 && self.unsent() > 0).then(|| self.may_have_read_at())
             }
-            Held::Response(lane) => (self.unsent[lane] > 0).then_some(self.pace_out.since),
+            Held::Response(lane) => (self.unsent[lane] > 0).then(|| self.may_have_read_at()),
             Held::Waiting { produce } => {
                 let stalled = self.has_waiting(produce) && self.unsent() > 0;
-                stalled.then_some(self.pace_out.since)
+                stalled.then(|| self.may_have_read_at())
             }
         }
     }
@@ -186,6 +215,8 @@ impl Connection {
     pub fn push(&mut self, id: RequestId, request: Request, held: u64) {
         self.waiting_produces += usize::from(is_produce(&request));
         self.waiting_held += held;
+        self.has_added_offsets = false;
+        self.idle_at = None;
         self.waiting.push_back((id, request, held));
     }
 
@@ -210,7 +241,8 @@ impl Connection {
             .is_receiving()
             .then_some((request, CloseReason::StalledRequest));
         let reader = (self.unsent() > 0).then_some((reader, CloseReason::StalledReader));
-        let first = [login, request, reader].into_iter().flatten();
+        let early = self.idle_at.map(|at| (at, CloseReason::Idle));
+        let first = [early, login, request, reader].into_iter().flatten();
         first.fold(idle, |first, next| match next.0 < first.0 {
             true => next,
             false => first,

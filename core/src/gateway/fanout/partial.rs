@@ -1,7 +1,7 @@
 //! Collects the per-partition results of a request from the shards, and builds the response from them.
 
 use crate::api::*;
-use crate::batch::Marker;
+use crate::batch::{parse_header, sequence_after, BatchHeader, Marker};
 use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
@@ -23,6 +23,64 @@ pub enum PartitionApi {
     Markers,
 }
 
+/// A sequence of one producer in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sequence {
+    producer_id: i64,
+    producer_epoch: i16,
+    /// A checksum of the topic as the client names it, because the broker may not know the topic yet.
+    topic: u32,
+    partition: i32,
+    number: i32,
+}
+
+/// A batch of an idempotent producer in a Produce request.
+#[derive(Clone, Copy, Debug)]
+pub struct SequencedBatch {
+    pub slot: u32,
+    pub first: Sequence,
+    pub last: i32,
+}
+
+impl SequencedBatch {
+    /// `None` for any other operation.
+    pub fn of(
+        slot: u32,
+        topic: &TopicRef,
+        partition: i32,
+        part: &PartitionRequest,
+    ) -> Option<SequencedBatch> {
+        let PartitionRequest::Produce(batch) = part else {
+            return None;
+        };
+        let header = parse_header(batch).ok().filter(BatchHeader::has_producer)?;
+        let first = Sequence {
+            producer_id: header.producer_id,
+            producer_epoch: header.producer_epoch,
+            topic: crc32c::crc32c(if topic.id.is_zero() {
+                topic.name.as_bytes()
+            } else {
+                &topic.id.0
+            }),
+            partition,
+            number: header.base_sequence,
+        };
+        Some(SequencedBatch {
+            slot,
+            first,
+            last: header.last_sequence(),
+        })
+    }
+
+    /// The first sequence of the producer's next batch.
+    pub fn next(&self) -> Sequence {
+        Sequence {
+            number: sequence_after(self.last, 1),
+            ..self.first
+        }
+    }
+}
+
 /// A response under construction: its topics and slots in request order, and the results so far.
 #[derive(Clone, Debug)]
 pub struct PartialResponse {
@@ -38,9 +96,38 @@ pub struct PartialResponse {
     pub(in crate::gateway) transaction: Option<TransactionRef>,
     /// For WriteTxnMarkers, each marker's producer id and number of topics.
     pub(in crate::gateway) markers: Vec<(i64, usize)>,
+    pub(in crate::gateway) sequenced: Vec<SequencedBatch>,
 }
 
 impl PartialResponse {
+    /// The response to this request, without any slot yet.
+    pub fn new(request: &Request) -> PartialResponse {
+        PartialResponse {
+            api: PartitionApi::Produce,
+            topics: Vec::new(),
+            slots: Vec::new(),
+            error: ErrorCode::None,
+            committed: matches!(
+                request,
+                Request::Fetch(FetchRequest { isolation: 1, .. })
+                    | Request::ListOffsets(ListOffsetsRequest { isolation: 1, .. })
+            ),
+            transaction: match request {
+                Request::Produce(it) => TransactionRef::of_produce(it),
+                _ => None,
+            },
+            markers: match request {
+                Request::WriteTxnMarkers(it) => Vec::from_iter(
+                    it.markers
+                        .iter()
+                        .map(|it| (it.producer_id, it.topics.len())),
+                ),
+                _ => Vec::new(),
+            },
+            sequenced: Vec::new(),
+        }
+    }
+
     pub fn put(&mut self, slot: u32, part: PartitionResult) {
         if let Some(place) = self.slots.get_mut(slot as usize) {
             place.1 = Some(part);

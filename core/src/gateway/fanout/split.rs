@@ -1,10 +1,10 @@
 //! Splits a request into one part per partition. This is the only place that resolves topic names to partition ids.
 
-use super::partial::{PartialResponse, PartitionApi, Parts};
+use super::partial::{PartialResponse, PartitionApi, Parts, SequencedBatch};
 use super::validation::{deduplicated, time_refused, Deduplicated, RequestOptions, Topics};
 use crate::api::*;
 use crate::batch::Marker;
-use crate::contract::{PartitionRequest, TransactionRef};
+use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::image::{is_internal, Image};
@@ -110,29 +110,7 @@ fn aborts(request: WriteTxnMarkersRequest) -> Topics {
 /// already have their error in the response.
 pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
-    let mut partial = PartialResponse {
-        api: PartitionApi::Produce,
-        topics: Vec::new(),
-        slots: Vec::new(),
-        error: ErrorCode::None,
-        committed: matches!(
-            &request,
-            Request::Fetch(FetchRequest { isolation: 1, .. })
-                | Request::ListOffsets(ListOffsetsRequest { isolation: 1, .. })
-        ),
-        transaction: match &request {
-            Request::Produce(it) => TransactionRef::of_produce(it),
-            _ => None,
-        },
-        markers: match &request {
-            Request::WriteTxnMarkers(it) => Vec::from_iter(
-                it.markers
-                    .iter()
-                    .map(|it| (it.producer_id, it.topics.len())),
-            ),
-            _ => Vec::new(),
-        },
-    };
+    let mut partial = PartialResponse::new(&request);
     let mut routed = Parts::new();
     let Some((api, topics)) = partition_requests(request) else {
         return (partial, routed);
@@ -148,6 +126,9 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
         for (nth, (index, part)) in parts.into_iter().enumerate() {
             let slot = partial.slots.len() as u32;
             partial.slots.push((index, None));
+            partial
+                .sequenced
+                .extend(SequencedBatch::of(slot, &topic, index, &part));
             let refusal = match options.whole {
                 None if twice.contains(&(at, nth)) => Some(ErrorCode::InvalidRequest),
                 None => time_refused(&part),

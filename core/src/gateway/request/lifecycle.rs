@@ -488,6 +488,7 @@ impl Gateway {
 
     /// Responds now that all parts are in, or ends the round of a fetch.
     pub fn joined(&mut self, turn: &mut Turn, token: u64) {
+        self.retry_behind_refusals(turn, token);
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
@@ -532,16 +533,21 @@ impl Gateway {
 
     /// Sends the timeout response. The request may still take effect, and holds its memory until that is known.
     fn time_out(&mut self, turn: &mut Turn, token: u64) {
+        if let Some(Awaited::Partitions {
+            partial,
+            silent: false,
+        }) = self.in_flight.get_mut(&token).map(|it| &mut it.awaits)
+        {
+            partial.fill(ErrorCode::RequestTimedOut);
+            self.retry_behind_refusals(turn, token);
+        }
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
         let response = match &mut in_flight.awaits {
             // acks=0 has no response.
             Awaited::Partitions { silent: true, .. } => return,
-            Awaited::Partitions { partial, .. } => {
-                partial.fill(ErrorCode::RequestTimedOut);
-                partial.take()
-            }
+            Awaited::Partitions { partial, .. } => partial.take(),
             Awaited::Admin { late } => match late.take() {
                 Some(response) => *response,
                 // Closing is then the only way to tell the client.

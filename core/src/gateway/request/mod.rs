@@ -4,4 +4,5 @@ mod authorization;
 pub(super) mod in_flight;
 mod lifecycle;
 pub(super) mod purgatory;
+mod sequences;
 pub(super) mod shedding;

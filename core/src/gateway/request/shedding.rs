@@ -3,7 +3,7 @@
 //! Compressed batches and timestamp lookups wait for CPU jobs, and their requests hold pool memory meanwhile. A batch
 //! of 12 KB can take a second, so 128 of them could block every other producer for minutes. When a pool is nearly full,
 //! a request that has waited long for a heavy job gets REQUEST_TIMED_OUT. Light jobs cost in proportion to their bytes,
-//! and are not shed.
+//! and are not shed. A batch that waits for a partition below its min ISR gets the same error.
 
 use super::in_flight::Awaited;
 use crate::contract::ShardMessage;

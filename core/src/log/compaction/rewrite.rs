@@ -65,10 +65,10 @@ impl Log {
         ))
     }
 
-    /// Whether this batch's header must stay even without records, because it is its producer's last. A replica that
+    /// Whether this batch's header must stay even without records, because its producer may still retry it. A replica that
     /// has only the log learns the producer's state from it.
     pub(crate) fn keeps_header(&self, header: &BatchHeader) -> bool {
-        self.producers().last_is(header) && !planted!(self, CompactionDropsProducersLastBatch)
+        self.producers().remembers(header) && !planted!(self, CompactionDropsProducersLastBatch)
     }
 
     /// Adds batches to a replacement segment, and returns the writes. `None` if a header cannot be parsed.

@@ -16,12 +16,17 @@ use crate::batch::BatchHeader;
 use crate::error_code::ErrorCode;
 use crate::planted::Knobs;
 
+/// A new leader gives a retriable error this often for one gap. librdkafka's retries then span 0.7 s.
+const GAP_REFUSALS: u8 = 3;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProducerState {
     table: Producers,
     refused: Refused,
-    /// The partition may have had another leader.
-    is_shared: bool,
+    /// The log end at which this broker last took over, if the partition may have had another leader.
+    led_from: Option<i64>,
+    /// The end of the last gap in the offsets that this replica has copied from a compacted log.
+    gap_end: i64,
 }
 
 impl ProducerState {
@@ -44,15 +49,41 @@ impl ProducerState {
 
     /// Begins an epoch after another broker may have led. The refusals are void, because that leader may have accepted
     /// the retries.
-    pub fn lead_shared(&mut self) {
-        (self.is_shared, self.refused) = (true, Refused::default());
+    pub fn lead_shared(&mut self, log_end: i64) {
+        self.led_from = Some(log_end);
+        self.refused = Refused::default();
     }
 
     pub fn is_shared(&self) -> bool {
-        self.is_shared
+        self.led_from.is_some()
     }
 
-    /// Checks the sequence of a batch for a log that holds the offsets `kept`.
+    /// Records that the leader had compacted away the batches before this offset.
+    pub fn skipped_to(&mut self, offset: i64) {
+        self.gap_end = offset;
+    }
+
+    /// Whether the producer may have had batches that retention or compaction removed before this replica could copy them.
+    fn may_be_stale(&self, header: &BatchHeader, kept: OffsetRange) -> bool {
+        self.is_shared()
+            && self
+                .table
+                .is_beyond_deleted(header, kept.from.max(self.gap_end))
+    }
+
+    /// Whether a refusal explains the gap before this batch, and the gateway may not have seen that refusal.
+    pub fn is_behind_refusal(&self, header: &BatchHeader, kept: OffsetRange) -> bool {
+        if self.refused.has_before(header) {
+            return !self.table.knows_sequence(header.producer_id)
+                || self.may_be_stale(header, kept);
+        }
+        // librdkafka can send a batch to the new leader before it has queued the one again that the old leader refused.
+        self.led_from
+            .is_some_and(|it| self.table.follows_batch_below(header, it))
+            && self.refused.times(header) < GAP_REFUSALS
+    }
+
+    /// Checks the sequence of a batch for a log that holds all batches of the offsets `kept`.
     pub fn check_sequence(
         &self,
         header: &BatchHeader,
@@ -73,12 +104,7 @@ impl ProducerState {
             return out_of_order;
         }
         let check = self.table.check_sequence(header);
-        // A follower that restarted at its leader's log start has not seen the batches in the gap.
-        if check == out_of_order
-            && self.is_shared
-            && !overtakes
-            && self.table.is_beyond_deleted(header, kept.from)
-        {
+        if check == out_of_order && !overtakes && self.may_be_stale(header, kept) {
             return SequenceCheck::Next;
         }
         if let Some(wrong) = planted_check(knobs, &self.table, header, kept.to, check) {

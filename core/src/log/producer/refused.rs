@@ -15,6 +15,9 @@ use crate::limits::PRODUCERS_MAX;
 /// (`delivery.timeout.ms`).
 const TICKS_MAX: u32 = 36;
 
+/// A producer that retries only a later batch for this many scans has had the refused one acknowledged by another leader.
+const ABANDONED_TICKS: u32 = 2;
+
 /// The first batch that one producer must send again.
 #[derive(Clone, Copy, Debug)]
 struct Owed {
@@ -25,6 +28,27 @@ struct Owed {
     /// happened.
     serial: u64,
     tick: u32,
+    /// The lowest later sequence that was refused since this batch last came, and the scan of its first refusal.
+    later: Option<(i32, u32)>,
+    /// How often this batch was refused.
+    times: u8,
+}
+
+impl Owed {
+    /// Records the refusal of a later batch of the same epoch.
+    fn record_later(&mut self, refused: Owed) {
+        self.serial = refused.serial;
+        self.tick = refused.tick;
+        match self.later {
+            Some((lowest, _)) if comes_before(lowest, refused.sequence) => {}
+            Some((lowest, since)) if lowest == refused.sequence => {
+                if refused.tick.wrapping_sub(since) >= ABANDONED_TICKS {
+                    *self = refused;
+                }
+            }
+            _ => self.later = Some((refused.sequence, refused.tick)),
+        }
+    }
 }
 
 /// The refusals of one partition by producer id. If there are too many, the latest stay.
@@ -44,12 +68,24 @@ impl Refused {
             sequence: header.base_sequence,
             serial: self.serial,
             tick: self.ticks,
+            later: None,
+            times: 1,
         };
-        let owed = self.owed.entry(header.producer_id).or_insert(refused);
+        let owed = self.owed.entry(header.producer_id).or_insert(Owed {
+            times: 0,
+            ..refused
+        });
         match owed.epoch.cmp(&refused.epoch) {
-            Ordering::Less => *owed = refused,
-            Ordering::Equal if comes_before(refused.sequence, owed.sequence) => *owed = refused,
-            Ordering::Equal => (owed.serial, owed.tick) = (refused.serial, refused.tick),
+            Ordering::Equal if comes_before(owed.sequence, refused.sequence) => {
+                owed.record_later(refused)
+            }
+            Ordering::Equal if owed.sequence == refused.sequence => {
+                *owed = Owed {
+                    times: owed.times.saturating_add(1),
+                    ..refused
+                }
+            }
+            Ordering::Less | Ordering::Equal => *owed = refused,
             Ordering::Greater => {}
         }
         if self.owed.len() > PRODUCERS_MAX {
@@ -85,6 +121,13 @@ impl Refused {
         owed.is_some_and(|it| {
             (it.epoch, it.sequence) == (header.producer_epoch, header.base_sequence)
         })
+    }
+
+    /// How often this batch was refused, if it is the first that its producer must resend. Otherwise 0.
+    pub(super) fn times(&self, header: &BatchHeader) -> u8 {
+        let owed = self.owed.get(&header.producer_id);
+        owed.filter(|_| self.is_first(header))
+            .map_or(0, |it| it.times)
     }
 
     /// Ages the refusals by one retention scan, and forgets those that nobody has resent.

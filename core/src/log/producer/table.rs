@@ -69,10 +69,21 @@ impl Producers {
 
     /// Whether all known batches of the producer lie below `start`, and this batch is a later one.
     pub fn is_beyond_deleted(&self, header: &BatchHeader, start: i64) -> bool {
-        self.get(header.producer_id).is_some_and(|it| {
+        self.followed_by(header).is_some_and(|it| it.end() <= start)
+    }
+
+    /// Whether one of the producer's remembered batches lies below `offset`, and this batch is later than all of them.
+    pub(super) fn follows_batch_below(&self, header: &BatchHeader, offset: i64) -> bool {
+        let oldest = self.followed_by(header).and_then(|it| it.window().first());
+        oldest.is_some_and(|it| it.next_offset() <= offset)
+    }
+
+    /// The batch's producer, if the batch is later than all that it has appended.
+    fn followed_by(&self, header: &BatchHeader) -> Option<&Producer> {
+        self.get(header.producer_id).filter(|it| {
             let last = it.window().last().map_or(0, RememberedBatch::last_sequence);
             let is_later = header.base_sequence.wrapping_sub(last).wrapping_shl(1) > 0;
-            it.end() <= start && (is_later || header.producer_epoch > it.epoch())
+            is_later || header.producer_epoch > it.epoch()
         })
     }
 
@@ -94,11 +105,15 @@ impl Producers {
             .is_some_and(|it| it.end() <= marker.next_offset())
     }
 
-    /// Whether this is its producer's last batch before the tail.
-    pub(crate) fn last_is(&self, header: &BatchHeader) -> bool {
-        self.table
+    /// Whether this is one of its producer's last batches before the tail.
+    pub(crate) fn remembers(&self, header: &BatchHeader) -> bool {
+        let window = self
+            .table
             .get(&header.producer_id)
-            .is_some_and(|it| it.end() == header.next_offset())
+            .map_or(&[][..], Producer::window);
+        window
+            .iter()
+            .any(|it| it.next_offset() == header.next_offset())
     }
 
     /// The producers as DescribeProducers lists them.

@@ -57,6 +57,12 @@ impl AbortSearch {
         self.found.extend(aborted.filter(overlaps));
     }
 
+    /// The transactions that a complete search has found, in the order of their markers.
+    pub(crate) fn into_found(mut self) -> Vec<AbortedRange> {
+        self.found.sort_unstable_by_key(|it| it.marker_offset);
+        self.found
+    }
+
     /// The aborted transaction that a batch of the range belongs to. The search must be complete.
     pub fn range_of(&self, header: &BatchHeader) -> Option<AbortedRange> {
         let batch = (header.producer_id, header.base_offset);

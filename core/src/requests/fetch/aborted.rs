@@ -1,17 +1,18 @@
 //! Adds the aborted transactions to the result of a read_committed fetch. The consumer drops their batches itself.
 //!
-//! Only transactions with a batch among the records are listed, so the list is never longer than the batches. An index
-//! page that cannot be read fails the fetch: a list that lacked an entry would show aborted records.
+//! As in Kafka, the list has every aborted transaction that overlaps the records. librdkafka before 1.7 drops an entry at
+//! each abort marker, so it needs even those without a batch among them. An index page that cannot be read fails the
+//! fetch: a list that lacked an entry would show aborted records.
 
 use crate::api::{AbortedTransaction, PartitionFetched};
-use crate::batch::{headers_in, BatchHeader};
+use crate::batch::headers_in;
 use crate::contract::PartitionResult;
 use crate::log::{AbortSearch, Log, OffsetRange};
 use crate::requests::disk_reads::{AwaitsAborted, DiskRead, FetchRead, ReadFor};
 use crate::requests::{Isolation, Requests};
 use crate::turn::Turn;
 
-/// The offsets from the first transactional batch of a result to the last, markers aside. `None` if it needs no search.
+/// The offsets of a result. `None` if it needs no search.
 pub fn transactional_range(
     log: &Log,
     isolation: Isolation,
@@ -20,8 +21,7 @@ pub fn transactional_range(
     if isolation == Isolation::ReadUncommitted || !log.has_transactions() {
         return None;
     }
-    let is_data = |it: &BatchHeader| it.is_transactional() && !it.is_control();
-    let mut headers = headers_in(records).filter(is_data);
+    let mut headers = headers_in(records);
     let first = headers.next()?;
     Some(OffsetRange {
         from: first.base_offset,
@@ -64,14 +64,14 @@ impl Requests {
         let AwaitsAborted {
             mut part, search, ..
         } = awaiting;
-        let ranges = headers_in(&part.records).filter_map(|it| search.range_of(&it));
-        let mut aborted = Vec::from_iter(ranges.map(|it| AbortedTransaction {
+        let mut ranges = search.into_found();
+        if planted!(turn, AbortsOfDataBatchesOnly) {
+            ranges.retain(|range| headers_in(&part.records).any(|it| range.covers(&it)));
+        }
+        let aborted = Vec::from_iter(ranges.iter().map(|it| AbortedTransaction {
             producer_id: it.producer_id,
             first_offset: it.first_offset,
         }));
-        aborted.sort_unstable_by_key(|it| it.first_offset);
-        aborted.dedup();
-        aborted.shrink_to_fit();
         part.aborted = Some(aborted);
         self.done(turn, fetch.at, PartitionResult::Fetched(part));
     }

@@ -57,7 +57,7 @@ fn redirect(
             .then_some(None)
             .ok_or(ErrorCode::NotLeaderOrFollower);
     }
-    Requests::epoch_error(replica, epoch).map_or(Ok(()), Err)?;
+    Requests::epoch_error(replica.leader_epoch(), epoch).map_or(Ok(()), Err)?;
     let diverging = replica.diverging(fetch.last_fetched_epoch, fetch.fetch_offset)?;
     let follower = fetch.follower.filter(|it| {
         *it != turn.config.node

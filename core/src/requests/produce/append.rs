@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::validation::{shed_error, QueuedBatch, ToCheck};
 use crate::api::{PartitionProduced, RecordError};
 use crate::batch::{is_compressed, parse_header};
-use crate::contract::PartitionResult;
+use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
-use crate::ids::{ConnId, PartitionId, WorkId};
+use crate::ids::{ConnId, PartId, PartitionId, WorkId};
 use crate::log::{validate_checked, AppendError};
 use crate::partition::{Replica, Watermark};
 use crate::requests::pending::Batch;
@@ -166,6 +166,47 @@ impl Requests {
         let epoch = appended.leader_epoch;
         self.commit_waiters
             .park(id, Watermark { epoch, offset }, (at, part));
+    }
+
+    /// Makes [`Requests::time_out_shed`] look again, because a partition may have fallen below its min ISR.
+    pub fn recheck_shed(&mut self) {
+        self.must_check_shed = true;
+    }
+
+    /// Times out the batches of shed requests that wait for a partition below its min ISR. That wait has no bound, and
+    /// their requests hold memory that other partitions need.
+    pub fn time_out_shed(
+        &mut self,
+        turn: &mut Turn,
+        is_under_min_isr: impl Fn(PartitionId) -> bool,
+    ) {
+        if !std::mem::take(&mut self.must_check_shed) {
+            return;
+        }
+        for id in Vec::from_iter(
+            self.commit_waiters
+                .partitions()
+                .filter(|it| is_under_min_isr(*it)),
+        ) {
+            let shed = self.commit_waiters.withdraw(id, |(at, result)| {
+                matches!(result, PartitionResult::Produced(_))
+                    && self.pending.get(&at.request).is_some_and(|it| it.is_shed)
+            });
+            for (at, _) in shed {
+                self.time_out_uncommitted(turn, at, id);
+            }
+        }
+    }
+
+    /// Responds for a batch that is in the log of a partition below its min ISR. The error leaves its outcome open.
+    pub fn time_out_uncommitted(&mut self, turn: &mut Turn, at: PartId, id: PartitionId) {
+        let text = "the batch is appended, but fewer replicas are in sync than min.insync.replicas";
+        let result = PartitionRequest::Produce(Default::default()).failed(
+            id.index as i32,
+            ErrorCode::RequestTimedOut,
+            Some(text),
+        );
+        self.done(turn, at, result);
     }
 
     /// Counts bytes that a ledger has appended towards the fetches that wait for them.

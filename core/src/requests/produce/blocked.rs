@@ -1,7 +1,8 @@
 //! Queues the batches that wait for journal space, in two classes: those of small requests and those of large ones.
 //!
 //! The classes take turns by bytes. Large requests must leave some journal space to small ones, so one class can
-//! proceed while the other is still blocked.
+//! proceed while the other is still blocked. A stream of small requests could keep it so for ever. Once they have written
+//! as many bytes as the next large batch has, that batch may use their space, and they wait for it.
 
 use crate::ids::ConnId;
 use crate::requests::fair_queue::{FairQueue, Weighted, QUANTUM_BYTES};
@@ -15,6 +16,8 @@ pub struct BlockedBatches {
     large_is_next: bool,
     /// Bytes that the current class has taken in its turn.
     begun: usize,
+    /// The bytes that small requests have written while large ones waited, less those that the large ones have written.
+    lead: usize,
 }
 
 impl BlockedBatches {
@@ -41,32 +44,57 @@ impl BlockedBatches {
 
     /// Whether a new batch of this class must queue behind waiting ones.
     pub fn has_precedence(&self, large: bool) -> bool {
-        !self.small_requests.is_empty() || (large && !self.large_requests.is_empty())
+        !self.small_requests.is_empty()
+            || (large && !self.large_requests.is_empty())
+            || self.is_large_due()
+    }
+
+    /// Whether the next large batch goes before all small ones.
+    pub fn is_large_due(&self) -> bool {
+        self.large_requests
+            .front()
+            .is_some_and(|it| QUANTUM_BYTES + it.bytes() <= self.lead)
+    }
+
+    /// Counts a batch of a small request that is written.
+    pub fn passed(&mut self, batch: &Batch) {
+        if !self.large_requests.is_empty() {
+            self.lead += batch.bytes();
+        }
     }
 
     /// The next batch of each class, with the class whose turn it is first.
     pub fn fronts(&self) -> impl Iterator<Item = (bool, &Batch)> {
         let kinds = [self.large_is_next, !self.large_is_next].into_iter();
-        kinds.filter_map(|large| {
-            let of = if large {
-                &self.large_requests
-            } else {
-                &self.small_requests
-            };
-            Some((large, of.front()?))
-        })
+        kinds
+            .filter(|large| *large || !self.is_large_due())
+            .filter_map(|large| {
+                let of = if large {
+                    &self.large_requests
+                } else {
+                    &self.small_requests
+                };
+                Some((large, of.front()?))
+            })
     }
 
     /// Takes the next batch of this class.
     pub fn pop(&mut self, large: bool) -> Option<Batch> {
-        let batch = self.of(large).pop();
+        let batch = self.of(large).pop()?;
+        if self.large_requests.is_empty() {
+            self.lead = 0;
+        } else if large {
+            self.lead = self.lead.saturating_sub(batch.bytes());
+        } else {
+            self.passed(&batch);
+        }
         if large == self.large_is_next {
-            self.begun += batch.as_ref().map_or(0, Batch::bytes);
+            self.begun += batch.bytes();
             if self.begun >= QUANTUM_BYTES || self.of(large).is_empty() {
                 (self.large_is_next, self.begun) = (!large, 0);
             }
         }
-        batch
+        Some(batch)
     }
 
     pub fn len(&self) -> usize {

@@ -9,11 +9,11 @@ use crate::requests::Requests;
 impl Requests {
     /// The error for a client whose leader epoch is not the current one. Only -1 skips the check
     /// (`RequestUtils.getLeaderEpoch`).
-    pub fn epoch_error(replica: &Replica, current: i32) -> Option<ErrorCode> {
+    pub fn epoch_error(leader_epoch: i32, current: i32) -> Option<ErrorCode> {
         match current {
             -1 => None,
-            epoch if epoch < replica.leader_epoch() => Some(ErrorCode::FencedLeaderEpoch),
-            epoch if epoch > replica.leader_epoch() => Some(ErrorCode::UnknownLeaderEpoch),
+            epoch if epoch < leader_epoch => Some(ErrorCode::FencedLeaderEpoch),
+            epoch if epoch > leader_epoch => Some(ErrorCode::UnknownLeaderEpoch),
             _ => None,
         }
     }
@@ -21,7 +21,7 @@ impl Requests {
     /// Answers OffsetForLeaderEpoch.
     pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> PartitionResult {
         let index = replica.log().id().index as i32;
-        if let Some(code) = Self::epoch_error(replica, current) {
+        if let Some(code) = Self::epoch_error(replica.leader_epoch(), current) {
             return PartitionRequest::Epoch(current, asked).failed(index, code, None);
         }
         let (leader_epoch, end_offset) = replica.epoch_end(asked);

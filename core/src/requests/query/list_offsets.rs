@@ -34,9 +34,18 @@ impl Requests {
     ) {
         let failed = |code| PartitionResult::Offset(PartitionOffset::none(query.index, code));
         let found = |offset, epoch| offset_part(query.index, offset, -1, epoch);
-        let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
+        let for_any = query.epoch_for_any_replica();
+        // Only the metadata has a follower's epoch.
+        let leader_epoch = for_any
+            .and_then(|_| turn.image.partition(replica.log().id()))
+            .map_or(replica.leader_epoch(), |it| it.leader_epoch);
+        let wrong_epoch =
+            Self::epoch_error(leader_epoch, for_any.unwrap_or(query.current_leader_epoch));
         let timestamp = match (wrong_epoch, query.timestamp) {
             (Some(code), _) => Err(failed(code)),
+            (None, -1) if for_any.is_some() => {
+                Err(found(replica.log().durable_end(), leader_epoch))
+            }
             (None, -3 | -1..)
                 if replica.may_be_behind() && !planted!(turn, NewLeaderReportsStaleEnd) =>
             {
@@ -51,7 +60,7 @@ impl Requests {
             }
             (None, -2 | -4) => {
                 let oldest = replica.log().epochs().first();
-                let epoch = oldest.map_or(replica.leader_epoch(), |(epoch, _)| *epoch);
+                let epoch = oldest.map_or(leader_epoch, |(epoch, _)| *epoch);
                 let epoch = planted!(turn, EarliestOffsetCurrentEpoch => replica.leader_epoch(), else epoch);
                 Err(found(replica.log().start(), epoch))
             }

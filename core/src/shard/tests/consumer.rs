@@ -29,13 +29,13 @@ pub fn fetched(result: PartitionResult) -> PartitionFetched {
 /// The offsets of the records that the application gets from a response to a fetch at `position`, which advances.
 pub fn delivered(part: &PartitionFetched, position: &mut i64) -> Vec<i64> {
     assert_eq!(part.error, ErrorCode::None);
-    let mut listed = part.aborted.iter().flatten().peekable();
+    let mut listed = Vec::from_iter(part.aborted.iter().flatten());
     let (mut bytes, mut aborting) = (Bytes::from(part.records.concat()), BTreeSet::new());
     let mut offsets = Vec::new();
     while !bytes.is_empty() {
         let header = verify(&bytes).expect("a whole batch");
         let batch = bytes.split_to(header.size);
-        while let Some(next) = listed.next_if(|it| it.first_offset <= header.last_offset()) {
+        for next in listed.extract_if(.., |it| it.first_offset <= header.last_offset()) {
             aborting.insert(next.producer_id);
         }
         if header.is_control() {

@@ -614,3 +614,19 @@ fn a_marker_stays_until_all_replicas_have_compacted_past_it() {
         }
     });
 }
+
+#[test]
+fn compaction_keeps_the_headers_of_all_batches_that_a_producer_may_retry() {
+    let mut broker = leader(compacted());
+    for sequence in 0..7 {
+        assert!(broker.produce(&idempotent(1, 0, sequence, b"a")).is_ok());
+    }
+    broker.rest();
+    assert_eq!(broker.consume(0, 1 << 20), [6]);
+    let batches = broker.batches(0, usize::MAX);
+    let headers = batches.iter().flat_map(|it| parse_header(it));
+    assert_eq!(
+        Vec::from_iter(headers.map(|it| it.base_sequence)),
+        [2, 3, 4, 5, 6]
+    );
+}

@@ -62,6 +62,8 @@ pub struct Pass {
     phase: Phase,
     /// The next offset to read.
     next: i64,
+    /// The size of the largest batch that is being rewritten.
+    largest: u64,
     /// In a log with transactions: the aborted ones among the batches that are read next.
     aborts: Option<AbortSearch>,
     /// That read, while the search loads index pages.
@@ -89,6 +91,7 @@ impl Pass {
             phase: Phase::Index,
             next: first,
             aborts: None,
+            largest: 0,
             planned: None,
         }
     }
@@ -207,6 +210,7 @@ impl Pass {
                 room: self.capacity_left(config) as usize,
             };
         };
+        self.largest = batches.iter().map(|it| it.len() as u64).max().unwrap_or(0);
         let batches = batches.into_iter().filter_map(|batch| {
             let header = parse_bare_header(&batch).ok()?;
             self.next = header.next_offset();
@@ -265,6 +269,11 @@ impl Pass {
                 },
                 Phase::Rewrite(Some(Output { segment, .. })),
             ) => {
+                // A log that stays uncompacted is better than one that no follower can copy.
+                let most = config.replicated_batch_bytes_max();
+                if self.largest <= most && batches.iter().any(|it| it.len() as u64 > most) {
+                    return None;
+                }
                 let horizons = horizon_ms.into_iter().chain([segment.horizon_ms]);
                 segment.horizon_ms = horizons.filter(|it| *it >= 0).min().unwrap_or(-1);
                 return log.add_rewritten(segment, batches, config.limits.rows_per_page);

@@ -121,7 +121,7 @@ impl FetchedBatches {
         let id = self.response.position.id;
         while let Some((base, batch)) = self.batches.front() {
             if !storage.has_space_to_follow(turn, id, batch) {
-                let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
+                let fits = batch.len() as u64 <= turn.config.replicated_batch_bytes_max();
                 return Err(if fits {
                     Stall::NoSpace
                 } else {

@@ -21,7 +21,7 @@ type PartitionGauge = (
     fn(&Topic, &PartitionState, NodeId) -> bool,
 );
 
-const PARTITION_GAUGES: [PartitionGauge; 9] = [
+const PARTITION_GAUGES: [PartitionGauge; 8] = [
     (
         "cluster_partitions",
         "Partitions in the cluster",
@@ -46,11 +46,6 @@ const PARTITION_GAUGES: [PartitionGauge; 9] = [
         "cluster_reassigning_partitions",
         "Partitions that are being reassigned",
         |_, it, _| !it.target.is_empty(),
-    ),
-    (
-        "cluster_data_loss_partitions",
-        "Partitions that have had an unclean election",
-        |_, it, _| it.loss.is_some(),
     ),
     ("broker_replicas", "Replicas on this broker", |_, it, me| {
         it.replicas.contains(&me)
@@ -172,18 +167,30 @@ impl State {
         self.is_in_sync = image.unfenced(me).is_some()
             && ranges
                 .all(|it| it.state.isr.contains(&me) || !it.state.former_replicas().contains(&me));
-        let fenced = image
-            .members()
-            .values()
-            .filter(|it| it.fenced_at >= 0)
-            .count();
         self.gauges.extend(
             PARTITION_GAUGES
                 .iter()
                 .zip(sums)
                 .map(|(it, sum)| (it.0, (it.1, sum))),
         );
+        self.count_cluster(image);
+    }
+
+    fn count_cluster(&mut self, image: &Image) {
+        let fenced = image
+            .members()
+            .values()
+            .filter(|it| it.fenced_at >= 0)
+            .count();
+        let losses = image.topics().keys().flat_map(|it| image.data_losses(*it));
         self.gauges.extend([
+            (
+                "cluster_data_loss_partitions",
+                (
+                    "Partitions with an unclean election that nobody has acknowledged",
+                    losses.count() as i64,
+                ),
+            ),
             (
                 "cluster_nodes",
                 ("Registered nodes", image.members().len() as i64),

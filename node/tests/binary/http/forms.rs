@@ -87,6 +87,8 @@ fn a_produce_takes_the_forms_of_confluents_proxy() {
     ] {
         web.send("POST /topics/t/partitions/0", &body).ok();
     }
+    web.post("/topics/t", json!({"sensor": "door", "open": true}))
+        .fails(42206, "a body looks like");
     let with_schema =
         json!({"value_schema_id": 0, "records": [{"partition": 1.0, "value": "aGk"}]});
     web.post("/topics/t", with_schema.clone())

@@ -6,6 +6,7 @@ use seedlog_core::ids::PartitionId;
 
 use super::scene::Scene;
 use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::history::Promise;
 use crate::cluster::troubles::UNFIT_US;
 
 /// What a request depends on.
@@ -88,6 +89,41 @@ impl Scene<'_> {
             .get(&id)
             .is_some_and(|it| it.start_asked > 0);
         error == ErrorCode::NotEnoughReplicas && (is_trimmed || self.history.may_expire_producers())
+    }
+
+    /// The broker of the last call may have been a former leader within its lease, which lacks its successor's batches.
+    pub fn may_be_deposed(&self, id: PartitionId) -> bool {
+        !self.has_led(id)
+            && self
+                .history
+                .troubles
+                .may_have_former_leader(id, self.call.sent_us)
+    }
+
+    /// Judges OUT_OF_ORDER_SEQUENCE_NUMBER for a producer's oldest batch. As in Kafka, a replica that began behind a committed
+    /// batch cannot recognise its retry.
+    pub fn judge_refused_oldest(
+        &mut self,
+        id: PartitionId,
+        producer: i64,
+        sequence: i32,
+    ) -> Verdict {
+        if self.may_be_deposed(id) {
+            return Ok(());
+        }
+        let below = self.history.log(id).restarted_at;
+        require!(
+            below > 0,
+            "overtaken",
+            "{id:?} refuses {sequence}, the oldest batch of producer {producer}"
+        );
+        self.history.promises.push(Promise::Deleted {
+            id,
+            producer,
+            sequence,
+            below,
+        });
+        Ok(())
     }
 
     /// Judges the response to an InitProducerId without a transactional id, and returns the id if it has one.

@@ -10,6 +10,7 @@ mod consumer;
 mod creator;
 mod group_consumer;
 mod http;
+mod librdkafka;
 mod mixed;
 mod mover;
 mod operator;
@@ -21,6 +22,7 @@ mod scene;
 mod scripted;
 mod security_admin;
 mod tenant;
+mod timeouts;
 mod transactional;
 mod trimmer;
 mod unclean;
@@ -135,6 +137,20 @@ impl Client {
         }
         all.extend(Client::of_transactions(plan));
         all.extend(plan.workload.http.into_iter().flat_map(Client::of_http));
+        for nth in 0..plan.librdkafka {
+            all.push(Client::new(
+                format!("librdkafka {nth}"),
+                librdkafka::Librdkafka::default(),
+                1,
+            ));
+        }
+        if plan.timeouts > 0 {
+            all.push(Client::new(
+                "timeouts operator".into(),
+                timeouts::Timeouts,
+                10,
+            ));
+        }
         all
     }
 

@@ -25,6 +25,7 @@ pub struct Pipeliner {
     window: VecDeque<(i32, Record)>,
     /// How many of them have had their answer on this connection.
     answered: usize,
+    last_error: ErrorCode,
     unsent: Vec<Request>,
 }
 
@@ -54,6 +55,7 @@ impl Pipeliner {
     fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Verdict {
         let (id, is_first) = (self.route.id, self.answered == 0);
         let (sequence, record) = self.window[self.answered].clone();
+        let before = std::mem::replace(&mut self.last_error, told.error);
         let is_over = match told.error {
             ErrorCode::None => {
                 scene.findings.count("pipelined");
@@ -70,30 +72,18 @@ impl Pipeliner {
                 )?;
                 is_first
             }
-            // As in Kafka, a replica that began behind a committed batch cannot know it again.
-            ErrorCode::OutOfOrderSequenceNumber if is_first && scene.has_led(id) => {
-                let (producer, below) = (self.id.unwrap_or(-1), scene.history.log(id).restarted_at);
-                require!(
-                    below > 0,
-                    "overtaken",
-                    "{id:?} refuses {sequence}, the oldest batch of producer {producer}"
-                );
-                scene.history.promises.push(Promise::Deleted {
-                    id,
-                    producer,
-                    sequence,
-                    below,
-                });
-                true
+            ErrorCode::OutOfOrderSequenceNumber if is_first => {
+                scene.judge_refused_oldest(id, self.id.unwrap_or(-1), sequence)?;
+                !scene.may_be_deposed(id)
             }
+            ErrorCode::OutOfOrderSequenceNumber => {
+                require!(matches!(before, ErrorCode::None | ErrorCode::OutOfOrderSequenceNumber), "implausible", "{id:?}: sequence {sequence} is out of order only because the one before got {}", before.name());
+                false
+            }
+            ErrorCode::NotEnoughReplicas if !is_first => false,
             error if scene.has_forgotten_producer(id, error) => false,
             error => {
-                scene.allows(
-                    "Produce",
-                    Subject::Partition(id),
-                    error,
-                    &[ErrorCode::OutOfOrderSequenceNumber],
-                )?;
+                scene.allows("Produce", Subject::Partition(id), error, &[])?;
                 false
             }
         };

@@ -19,10 +19,7 @@ use crate::plan::Clock;
 /// A producer's way to one partition.
 #[derive(Clone, Default)]
 struct Lane {
-    epoch: i16,
     sequence: i32,
-    /// The offset after its last acknowledged batch; 0 before the first.
-    acknowledged_to: i64,
     /// The batch that is not acknowledged, and when it was made.
     records: Vec<Record>,
     made_in: Phase,
@@ -63,7 +60,7 @@ impl Producer {
             lane.records = (0..count).map(record).collect();
             lane.made_in = scene.history.phase;
         }
-        let producer = self.id.map(|id| (id, lane.epoch, lane.sequence));
+        let producer = self.id.map(|id| (id, 0, lane.sequence));
         PartitionProduce {
             index: id.index as i32,
             records: Some(records::build(&lane.records, producer)),
@@ -77,16 +74,7 @@ impl Producer {
         scene: &mut Scene,
     ) -> Verdict {
         let lane = self.lanes.entry(id).or_default();
-        // A former leader does not know the batches that its successor has taken.
-        if told.error == ErrorCode::OutOfOrderSequenceNumber && !scene.has_led(id) {
-            return Ok(());
-        }
-        // A leader that began anew behind the last batch may have refused a retry of it, and waits for that in vain. Kafka's
-        // clients then raise their epoch (KIP-360).
-        let is_unknown = (1..=scene.history.log(id).restarted_at).contains(&lane.acknowledged_to);
-        if told.error == ErrorCode::OutOfOrderSequenceNumber && self.is_idempotent && is_unknown {
-            (lane.epoch, lane.sequence, lane.acknowledged_to) = (lane.epoch + 1, 0, 0);
-            lane.records.clear();
+        if told.error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id) {
             return Ok(());
         }
         if !(self.is_idempotent && scene.has_forgotten_producer(id, told.error)) {
@@ -106,8 +94,7 @@ impl Producer {
             scene.history.goodput[at] = true;
         }
         lane.sequence += lane.records.len() as i32;
-        lane.acknowledged_to = told.base_offset + lane.records.len() as i64;
-        let promise = Promise::Committed(id, lane.acknowledged_to);
+        let promise = Promise::Committed(id, told.base_offset + lane.records.len() as i64);
         scene.history.promises.push(promise);
         if lane.made_in == scene.history.phase && lane.made_in != Phase::Chaos {
             scene.history.done.insert(id);

@@ -287,7 +287,7 @@ impl Scripted {
                 && scene.plan.small_pools > 0
                 && waits_us(request) > 0;
             let is_misled = matches!(subject, Subject::Partition(id) if scene.has_forgotten_producer(id, error)
-                || (error == OutOfOrderSequenceNumber && !scene.has_led(id)));
+                || (error == OutOfOrderSequenceNumber && scene.may_be_deposed(id)));
             let is_unheard = matches!(request, Request::Metadata(_))
                 && scene.explains(Subject::Group(Default::default()), error);
             if matches!(

@@ -1,8 +1,13 @@
 //! The transactions of one log, folded from its batches apart from the broker's code.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
+use seedlog_core::api::AbortedTransaction;
 use seedlog_core::batch::BatchHeader;
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::findings::{require, Verdict};
 
 /// The marker that has ended a batch's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +26,8 @@ pub struct Fold {
     batches: BTreeMap<i64, (i64, Option<End>)>,
     /// The last stable offset for each high watermark at which a transaction is open.
     held: BTreeMap<i64, i64>,
+    /// The aborted transactions by their markers' offsets.
+    aborted: BTreeMap<i64, AbortedTransaction>,
 }
 
 impl Fold {
@@ -29,6 +36,15 @@ impl Fold {
         let (offset, mut ended) = (head.base_offset, Vec::new());
         if let Some(is_commit) = marker {
             ended = self.open.remove(&head.producer_id).unwrap_or_default();
+            if let (Some(&first_offset), false) = (ended.first(), is_commit) {
+                self.aborted.insert(
+                    offset,
+                    AbortedTransaction {
+                        producer_id: head.producer_id,
+                        first_offset,
+                    },
+                );
+            }
             for base in &ended {
                 let batch = self.batches.range_mut(base..).next();
                 batch
@@ -55,6 +71,29 @@ impl Fold {
         let mut batches = self.batches.range(start.min(watermark)..watermark);
         let first = batches.find(|(_, (_, end))| end.is_none_or(|it| it.offset >= watermark));
         first.map_or(watermark, |(_, (base, _))| start.max(*base))
+    }
+
+    /// A fetch of these offsets lists what Kafka lists. A follower may not know a transaction from before its log start.
+    pub fn check_aborted(
+        &self,
+        id: PartitionId,
+        log_start: i64,
+        offsets: Range<i64>,
+        mut listed: Vec<AbortedTransaction>,
+    ) -> Verdict {
+        listed.retain(|it| it.first_offset >= log_start);
+        let ended_later = self.aborted.range(offsets.start..).map(|(_, it)| it);
+        let wanted = Vec::from_iter(
+            ended_later
+                .filter(|it| (log_start..offsets.end).contains(&it.first_offset))
+                .cloned(),
+        );
+        require!(
+            listed == wanted,
+            "answer-shape",
+            "{id:?}: a fetch of {offsets:?} lists {listed:?}, and not {wanted:?}"
+        );
+        Ok(())
     }
 
     /// Whether the record at this offset is committed; `None` while its transaction is open.

@@ -11,7 +11,7 @@ use seedlog_net::records::Record;
 use crate::cluster::clients::answers::Subject;
 use crate::cluster::clients::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{require, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::history::{Phase, Promise};
 
 pub const READ_COMMITTED: i8 = 1;
 /// As a position, it asks for the last stable offset.
@@ -141,6 +141,14 @@ impl Fetching {
         let records = scene
             .history
             .read_committed((id, from), told, scene.findings)?;
+        if next > from && !compacts {
+            scene.history.promises.push(Promise::Aborted {
+                id,
+                log_start: told.log_start_offset,
+                offsets: from..next,
+                listed: told.aborted.clone().unwrap_or_default(),
+            });
+        }
         if next > from {
             scene
                 .findings

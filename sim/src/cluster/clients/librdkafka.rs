@@ -1,0 +1,208 @@
+//! An idempotent producer that reacts to errors as librdkafka does.
+//!
+//! It has one epoch for all partitions, and up to five batches of each in flight. OUT_OF_ORDER_SEQUENCE_NUMBER for its
+//! oldest batch is fatal. For a later one it raises the epoch, and sends all unacknowledged records again from sequence 0.
+//! The rule `duplicated` then finds those that a leader already had.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::records::{self, Record};
+
+use super::answers::Subject;
+use super::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::{Phase, Promise};
+use crate::plan::Clock;
+
+const IN_FLIGHT_MAX: usize = 5;
+
+#[derive(Clone, Default)]
+struct Partition {
+    leader: NodeId,
+    /// One record for each batch, from the oldest unacknowledged one on.
+    queue: VecDeque<Record>,
+    /// The sequence of the oldest one.
+    sequence: i32,
+    /// The batches at the front of the queue that have failed in this call.
+    failed: usize,
+    /// The broker that has acknowledged the last batch, until a request goes to another one.
+    acknowledged_by: Option<NodeId>,
+    /// This call leaves out the oldest batch, because the old leader's thread has not queued it again yet.
+    skips_oldest: bool,
+}
+
+#[derive(Clone, Default)]
+pub struct Librdkafka {
+    id: Option<i64>,
+    epoch: i16,
+    must_raise_epoch: bool,
+    partitions: BTreeMap<PartitionId, Partition>,
+    unsent: Vec<Request>,
+}
+
+impl Librdkafka {
+    fn enqueue(&mut self, producer: i64, routes: &Routes, scene: &mut Scene) {
+        let time = Clock::default().wall_ms(scene.findings.now_us);
+        let lasting = scene.plan.workload.topic_names();
+        for route in routes.values().filter(|it| lasting.contains(&&it.name[..])) {
+            let partition = self.partitions.entry(route.id).or_default();
+            partition.leader = route.leader;
+            if scene.history.phase != Phase::Chaos {
+                continue;
+            }
+            // Its metadata may be of any age.
+            if scene.draw.chance(1, 4) {
+                partition.leader = scene.any_node();
+            }
+            for _ in partition.queue.len()..scene.draw.pick(&[0, 2, IN_FLIGHT_MAX]) {
+                let record = scene.history.record(route.id, 0, 20, time);
+                scene.history.sent_by(producer, &record);
+                partition.queue.push_back(record);
+            }
+        }
+    }
+
+    /// The request with the `nth` batch of each partition that this broker leads.
+    fn request(&self, node: NodeId, nth: usize) -> Option<Request> {
+        let led = self.partitions.iter().filter(|(_, it)| it.leader == node);
+        let topics = Vec::from_iter(led.filter_map(|(id, it)| {
+            let nth = nth + usize::from(it.skips_oldest);
+            let producer = (self.id?, self.epoch, it.sequence + nth as i32);
+            let batch = records::build(std::slice::from_ref(it.queue.get(nth)?), Some(producer));
+            Some(TopicProduce {
+                topic: TopicRef {
+                    id: id.topic,
+                    ..TopicRef::default()
+                },
+                partitions: vec![PartitionProduce {
+                    index: id.index as i32,
+                    records: Some(batch),
+                }],
+            })
+        }));
+        (!topics.is_empty()).then(|| {
+            Request::Produce(ProduceRequest {
+                acks: -1,
+                timeout_ms: 1_500,
+                by_id: true,
+                topics,
+                ..Default::default()
+            })
+        })
+    }
+
+    fn produced(
+        &mut self,
+        id: PartitionId,
+        told: &PartitionProduced,
+        scene: &mut Scene,
+    ) -> Verdict {
+        let (Some(producer), Some(partition)) = (self.id, self.partitions.get_mut(&id)) else {
+            return Ok(());
+        };
+        match told.error {
+            ErrorCode::None => {
+                scene.findings.count("librdkafka-acknowledged");
+                let record = Record {
+                    offset: told.base_offset,
+                    ..partition.queue[partition.failed].clone()
+                };
+                // It takes the earlier batches for written too.
+                partition.sequence += partition.queue.drain(..=partition.failed).count() as i32;
+                partition.failed = 0;
+                partition.acknowledged_by = Some(scene.call.node);
+                scene
+                    .history
+                    .promises
+                    .push(Promise::Committed(id, told.base_offset + 1));
+                return scene.history.acknowledged(id, &record);
+            }
+            ErrorCode::OutOfOrderSequenceNumber
+                if partition.failed == 0
+                    || (partition.skips_oldest && scene.may_be_deposed(id)) =>
+            {
+                scene.judge_refused_oldest(id, producer, partition.sequence)?;
+                *self = Librdkafka::default();
+                return Ok(());
+            }
+            ErrorCode::OutOfOrderSequenceNumber => self.must_raise_epoch = true,
+            ErrorCode::NotEnoughReplicas if partition.failed > 0 => {}
+            error if scene.has_forgotten_producer(id, error) => {}
+            error => scene.allows("Produce", Subject::Partition(id), error, &[])?,
+        }
+        partition.failed += 1;
+        Ok(())
+    }
+}
+
+impl Script for Librdkafka {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let Some(producer) = self.id else {
+            let is_chaos = scene.history.phase == Phase::Chaos;
+            return is_chaos.then(|| {
+                (
+                    scene.any_node(),
+                    Request::InitProducerId(Default::default()),
+                )
+            });
+        };
+        if std::mem::take(&mut self.must_raise_epoch) {
+            scene.findings.count("librdkafka-epoch-raised");
+            self.epoch += 1;
+            self.partitions.values_mut().for_each(|it| it.sequence = 0);
+        }
+        self.partitions.values_mut().for_each(|it| it.failed = 0);
+        self.enqueue(producer, routes, scene);
+        let waiting = self.partitions.values().filter(|it| !it.queue.is_empty());
+        let node = scene.any_of(waiting.map(|it| it.leader))?;
+        for partition in self.partitions.values_mut().filter(|it| it.leader == node) {
+            let has_moved = partition
+                .acknowledged_by
+                .take_if(|it| *it != node)
+                .is_some();
+            partition.skips_oldest =
+                has_moved && partition.queue.len() > 1 && scene.draw.chance(1, 2);
+            partition.failed = usize::from(partition.skips_oldest);
+        }
+        self.unsent = (1..IN_FLIGHT_MAX)
+            .filter_map(|nth| self.request(node, nth))
+            .collect();
+        Some((node, self.request(node, 0)?))
+    }
+
+    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+        self.unsent
+            .drain(..)
+            .map(|it| (scene.draw.pick(&[0, 1_000, 30_000, 100_000]), it))
+            .collect()
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        match response {
+            Response::InitProducerId(told) => self.id = scene.producer_id(&told)?,
+            Response::Produce(told) => {
+                for TopicProduced { topic, partitions } in &told.topics {
+                    for told in partitions {
+                        self.produced(
+                            PartitionId {
+                                topic: topic.id,
+                                index: told.index as u32,
+                            },
+                            told,
+                            scene,
+                        )?;
+                    }
+                }
+            }
+            other => return Err(unasked(&other)),
+        }
+        Ok(self.partitions.values().all(|it| it.failed == 0))
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase == Phase::Chaos || self.partitions.values().all(|it| it.queue.is_empty())
+    }
+}
