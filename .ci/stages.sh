@@ -96,7 +96,7 @@ stage clients all_but_pages "real clients" \
 
 stage power-short all_but_pages "power cuts on the real broker" 'power 120 --short'
 stage cluster-short all_but_pages "three brokers that are killed, paused, stopped and wiped in turn" 'test_build; broker; held 4 "kinds of faults" 600 .ci/cluster/run --short'
-stage transactions-short all_but_pages "transactions with a real client" 'broker; held 1 clients 600 .ci/transactions/run --short'
+stage transactions-short all_but_pages "transactions with a real client" 'broker; held 2 stories 600 .ci/transactions/run --short'
 stage security-short all_but_pages "logins and ACLs" 'broker; held 11 "logins and refusals" 600 .ci/security/run --short'
 
 stage power all_but_pages "power cuts on the real broker, and its flushes by the kernel's count" 'power 700'
@@ -123,7 +123,7 @@ stage security everything "ACL decisions against Kafka's, Kafka's admin tools, g
 stage ecosystem everything "Connect, Debezium, an S3 sink, MirrorMaker and Streams, while a broker dies" \
   'broker; held 4 stories 1200 .ci/ecosystem/run'
 stage transactions everything "real clients, and applications that process exactly once while brokers fail" \
-  'broker; held 14 "clients and stories" 1200 .ci/transactions/run'
+  'broker; held 19 "clients and stories" 1200 .ci/transactions/run'
 stage http all_but_pages "the HTTP API against its OpenAPI document, while brokers fail, and at its limits" \
   'broker; held 20 "checks and limits" 900 .ci/http/run'
 stage console all_but_pages "the console's pages in a browser" 'broker; held 17 steps 900 .ci/console/run'

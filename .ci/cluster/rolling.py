@@ -1,6 +1,7 @@
 """A rolling upgrade to the newest feature level and back, under real clients: rolling.py OLD NEW
 
-OLD has level 3 or 4. A second upgrade ends with a transaction, which rules out the way back.
+OLD has level 3, 4 or 5. A second upgrade ends with a transaction and a longer broker session, which
+rule out the way back.
 """
 
 import json
@@ -14,6 +15,7 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient
 from faults import settled_leaders
+from harness import wire
 from harness.broker import Broker
 from harness.cluster import Cluster
 from harness.process import attempt, free_port, wait_until
@@ -21,6 +23,9 @@ from history import judge
 from traffic import PARTITIONS, TOPIC, Traffic, settings
 
 NAMED_LISTENERS_SINCE = 4
+TRANSACTIONS_SINCE = 5
+SESSION = "broker.session.timeout.ms"
+ALTER_CONFIGS, BROKER = 33, 4
 
 
 class Rollout:
@@ -33,6 +38,7 @@ class Rollout:
         cluster.create("imports", 1)
         self.old_level: int = json.loads(self.seedlog("cluster status -o json").stdout)["feature_level"]
         self.traffic = Traffic(cluster.addresses)
+        self.committed = ""
 
     def seedlog(self, command: str, text: str = "") -> subprocess.CompletedProcess[str]:
         return attempt([self.new, *command.split(), "-b", self.brokers[0].addr], text, limit=120)
@@ -43,6 +49,20 @@ class Rollout:
     def transact(self, value: str) -> subprocess.CompletedProcess[str]:
         return self.seedlog("produce imports --transactional-id import", value)
 
+    def commit(self) -> None:
+        done = self.transact("committed")
+        assert done.returncode == 0, done
+        self.committed += "committed\n"
+        reading = "consume imports --until-end --isolation read_committed"
+        wait_until("the committed records alone", lambda: self.seedlog(reading).stdout == self.committed)
+
+    def lengthen_session(self) -> str | None:
+        """Returns the reason of a refusal."""
+        resource = bytes([BROKER]) + wire.text("") + wire.array([wire.text(SESSION) + wire.text("4000")])
+        with wire.Connection(self.brokers[0].port) as connection:
+            response = connection.call((ALTER_CONFIGS, 0, wire.array([resource]) + bytes(1)))
+        return str(response.text()) if response.take("8xh") else None
+
     def replace(self, broker: Broker, binary: str, options: list[str]) -> None:
         broker.stop(signal.SIGTERM)
         broker.binary, broker.options = binary, self.options[broker] + options
@@ -50,6 +70,8 @@ class Rollout:
         self.traffic.wait_until("its return", lambda: settled_leaders(self.brokers))
         self.traffic.goes_on(f"with {binary}")
         self.traffic.is_read(f"with {binary}")
+        if self.old_level >= TRANSACTIONS_SINCE:
+            self.commit()
 
 
 def advertised_ports(port: int) -> set[int]:
@@ -66,8 +88,10 @@ def upgrade(rollout: Rollout) -> None:
         rollout.replace(broker, rollout.new, ["--listener", f"inside://127.0.0.1:{ports[-1]}"])
     if rollout.old_level < NAMED_LISTENERS_SINCE:
         assert advertised_ports(ports[0]) == {ports[0]}, "level 3 has no named listeners"
-    refused = rollout.transact("early")
-    assert refused.returncode != 0 and "seedlog cluster upgrade" in refused.stderr, refused
+    if rollout.old_level < TRANSACTIONS_SINCE:
+        refused = rollout.transact("early")
+        assert refused.returncode != 0 and "seedlog cluster upgrade" in refused.stderr, refused
+    assert "seedlog cluster upgrade" in (why := str(rollout.lengthen_session())), why
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
     wait_until("the listeners of all brokers", lambda: advertised_ports(ports[0]) == set(ports))
     rollout.traffic.goes_on("at the newest level")
@@ -88,12 +112,11 @@ def upgrade_for_good(rollout: Rollout) -> None:
     for broker in rollout.brokers:
         rollout.replace(broker, rollout.new, [])
     wait_until("the newest level", lambda: rollout.changes_level("upgrade"))
-    done = rollout.transact("committed")
-    assert done.returncode == 0, done
-    reading = "consume imports --until-end --isolation read_committed"
-    wait_until("the committed record alone", lambda: rollout.seedlog(reading).stdout == "committed\n")
-    refused = rollout.seedlog(f"cluster downgrade --to {rollout.old_level}")
-    assert refused.returncode != 0 and "transaction" in refused.stderr, refused
+    rollout.commit()
+    assert (why := rollout.lengthen_session()) is None, why
+    for level, obstacle in (TRANSACTIONS_SINCE - 1, "transaction"), (TRANSACTIONS_SINCE, SESSION):
+        refused = rollout.seedlog(f"cluster downgrade --to {level}")
+        assert refused.returncode != 0 and obstacle in refused.stderr, refused
     rollout.traffic.goes_on("after a transaction")
 
 

@@ -65,7 +65,9 @@ class Traffic:
     def delivered(self, error, message, sent_at):
         if error:
             return self.failures.append(error)
-        self.events.append({"op": "ack", **placed(message)})
+        # librdkafka knows no offset for a batch whose success it infers from the next one's.
+        if message.offset() is not None:
+            self.events.append({"op": "ack", **placed(message)})
         self.times[message.partition()].append((sent_at, time.monotonic()))
 
     def consumer(self, more):
@@ -131,5 +133,6 @@ class Traffic:
 
         self.wait_until("the logs' ends", read)
         reader.close()
+        assert set(positions.values()) == {self.sent}, f"{self.sent} records each, but the logs end at {positions}"
         return self.events + [{"op": "end", "partition": index, "by": by}
                               for index in PARTITIONS for by in ("group", "reader")]

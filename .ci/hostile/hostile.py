@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 import cases
+import starvation
 from asks import answer, batch, connect, create, fetch, metadata, produce
 
 sys.path.append(str(Path(__file__).parents[1] / "clients"))
@@ -53,6 +54,8 @@ CASES = {
     "unread-metadata": (cases.unread_metadata, 192, dict(ORDINARY, crowded=60_000)),
     # 128 MiB of records, and as much that was given back and the allocator keeps.
     "unread-fetches": (cases.unread_fetches, 384, ORDINARY),
+    "steady-reader": (starvation.steady_reader, 384, ORDINARY),
+    "large-among-small": (starvation.large_among_small, 512, dict(ORDINARY, crowded=10_000, produces=False, options=("--shards", "1"))),
     "woken": (cases.woken, 384, dict(ORDINARY, options=("--journal-initial-bytes", "16777216", "--journal-max-bytes", "16777216"))),
     "one-byte-elements": (cases.one_byte_elements, 64, ORDINARY),
     "announced": (cases.announced, 256, ORDINARY),

@@ -1,6 +1,7 @@
 import java.io.*;
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.Future;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
@@ -44,6 +45,7 @@ public class Shell {
                     producer.commitTransaction();
                 }
             }
+            case "flood" -> flood(words[1], Integer.parseInt(words[2]), Integer.parseInt(words[3]), Integer.parseInt(words[4]));
             case "read" -> {
                 try (var consumer = consumer("unused")) {
                     consumer.assign(List.of(new TopicPartition(words[1], 0)));
@@ -56,6 +58,19 @@ public class Shell {
             default -> throw new IllegalArgumentException(words[0]);
         }
         return values;
+    }
+
+    static void flood(String topic, int partitions, int from, int to) throws Exception {
+        if (producer == null) {
+            Map<String, Object> config = Map.of("bootstrap.servers", brokers, "linger.ms", 1);
+            producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
+        }
+        var sent = new ArrayList<Future<RecordMetadata>>();
+        for (int number = from; number < to; number++) {
+            sent.add(producer.send(new ProducerRecord<>(topic, number % partitions, null, "" + number)));
+            if (number % 4 == 0) Thread.sleep(1);
+        }
+        for (var it : sent) it.get();
     }
 
     static KafkaConsumer<String, String> consumer(String group) {

@@ -1,7 +1,9 @@
 """The Python clients. The first argument names one, and shells.py describes the rest."""
 import asyncio
 import sys
+import time
 from collections.abc import Coroutine, Iterator
+from functools import cached_property
 from threading import Thread
 from typing import Any
 
@@ -14,6 +16,19 @@ WAIT = 60
 
 
 class Confluent:
+    @cached_property
+    def idempotent(self) -> confluent_kafka.Producer:
+        return confluent_kafka.Producer({"bootstrap.servers": BROKERS, "enable.idempotence": True, "linger.ms": 1})
+
+    def flood(self, topic: str, partitions: int, start: int, end: int) -> None:
+        errors = []
+        for number in range(start, end):
+            self.idempotent.produce(topic, str(number), partition=number % partitions,
+                                    on_delivery=lambda error, _: errors.append(error))
+            if number % 4 == 0:
+                time.sleep(0.001)
+        assert self.idempotent.flush(WAIT) == 0 and not any(errors), set(errors)
+
     def init(self) -> None:
         self.producer = confluent_kafka.Producer({"bootstrap.servers": BROKERS, "transactional.id": ID})
         self.producer.init_transactions(WAIT)
@@ -125,6 +140,10 @@ def obey(client: Confluent | KafkaPython | Aiokafka, words: list[str]) -> list[s
             client.begin()
             client.send_offset(group, topic, int(offset))
             client.commit()
+        case ["send_offset", group, topic, offset]:
+            client.send_offset(group, topic, int(offset))
+        case ["flood", topic, *numbers] if isinstance(client, Confluent):
+            client.flood(topic, *map(int, numbers))
         case ["read", topic, last]:
             read = client.values(topic)
             while last not in values:

@@ -8,6 +8,10 @@ any results, or "error" with the client's words:
   send TOPIC PARTITION VALUE  waits for the acknowledgement
   offset GROUP TOPIC OFFSET   a whole transaction that commits this offset for partition 0
   read TOPIC LAST             prints the values of partition 0 under read_committed, up to the value LAST
+
+The Python clients also have `send_offset`, which is `offset` within an open transaction. Three clients also have:
+
+  flood TOPIC PARTITIONS FROM TO  an idempotent producer spreads these numbers over the partitions, four a millisecond
 """
 import re
 import select

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -23,6 +25,25 @@ func (it *franz) start() (err error) {
 		_, _, err = it.producer.ProducerID(ctx)
 	}
 	return err
+}
+
+func (it *franz) flood(topic string, partitions, from, to int) (err error) {
+	if it.producer == nil {
+		it.producer, err = kgo.NewClient(kgo.SeedBrokers(it.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerLinger(time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond))
+		if err != nil {
+			return err
+		}
+	}
+	var first kgo.FirstErrPromise
+	for number := from; number < to; number++ {
+		record := kgo.Record{Topic: topic, Partition: int32(number % partitions), Value: []byte(strconv.Itoa(number))}
+		it.producer.Produce(ctx, &record, first.Promise())
+		if number%4 == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	return first.Err()
 }
 
 func (it *franz) begin() error {

@@ -32,6 +32,11 @@ func obey(it client, words []string) ([]string, error) {
 	case "offset":
 		offset, _ := strconv.ParseInt(words[3], 10, 64)
 		return nil, it.commitOffset(words[1], words[2], offset)
+	case "flood":
+		partitions, _ := strconv.Atoi(words[2])
+		from, _ := strconv.Atoi(words[3])
+		to, _ := strconv.Atoi(words[4])
+		return nil, it.(*franz).flood(words[1], partitions, from, to)
 	case "read":
 		return it.read(words[1], words[2])
 	}
