@@ -55,7 +55,7 @@ CASES = {
     # 128 MiB of records, and as much that was given back and the allocator keeps.
     "unread-fetches": (cases.unread_fetches, 384, ORDINARY),
     "steady-reader": (starvation.steady_reader, 384, ORDINARY),
-    "large-among-small": (starvation.large_among_small, 512, dict(ORDINARY, crowded=10_000, produces=False, options=("--shards", "1"))),
+    "large-among-small": (starvation.large_among_small, 768, dict(ORDINARY, crowded=10_000, produces=False, options=("--shards", "1"))),
     "woken": (cases.woken, 384, dict(ORDINARY, options=("--journal-initial-bytes", "16777216", "--journal-max-bytes", "16777216"))),
     "one-byte-elements": (cases.one_byte_elements, 64, ORDINARY),
     "announced": (cases.announced, 256, ORDINARY),

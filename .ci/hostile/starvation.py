@@ -37,7 +37,7 @@ def steady_reader(broker: Broker, _: bool) -> str:
 
 
 def large_among_small(broker: Broker, _: bool) -> str:
-    """Small requests to 10,000 partitions keep the journal full. No large request may time out."""
+    """Small requests to 10,000 partitions keep the request pool full. Large ones must get their turns."""
     has_ended = Event()
 
     def send_small(first: int) -> int:
@@ -53,11 +53,14 @@ def large_among_small(broker: Broker, _: bool) -> str:
     with ThreadPoolExecutor(100) as pool, connect(broker.port) as connection:
         small = pool.map(send_small, range(0, 10_000, 100))
         try:
-            errors, end = list[int](), time.monotonic() + 25
+            errors, end = list[int](), time.monotonic() + 15
             while time.monotonic() < end:
                 connection.sendall(frame(key, version, 1, body))
                 errors.append(produced(Reader(answer(connection)[1]))[0][1])
         finally:
             has_ended.set()
     assert not any(errors), f"large requests get the errors {set(errors)}"
-    return f"{len(errors)} large requests among {sum(small)} small ones"
+    sent = sum(small)
+    counted = f"{len(errors)} large requests among {sent} small ones"
+    assert len(errors) * 800 > sent, f"only {counted}"
+    return counted
