@@ -290,7 +290,13 @@ fn a_broker_and_a_command_read_pkcs12_stores_and_encrypted_keys() {
         &format!("security.protocol=SSL\n{trust}\nssl.keystore.location={SAMPLES}/aes.pem"),
     );
     site.write("secret", "secret\n");
-    site.write("server.properties", &format!("listeners=SSL://127.0.0.1:0\nssl.client.auth=required\n{trust}\nssl.keystore.type=PKCS12\nssl.keystore.location=openssl.p12"));
+    site.write(
+        "server.properties",
+        &format!(
+            "listeners=SSL://127.0.0.1:0\nssl.client.auth=required\n{trust}\n\
+             ssl.keystore.type=PKCS12\nssl.keystore.location=openssl.p12"
+        ),
+    );
     let files = "--tls-cert openssl.p12 --tls-key openssl.p12 --tls-client-ca trust.p12";
     let output = refused(&output_of(&mut site.command("mtls", files)));
     assert!(output.contains("set --tls-password-file"), "{output}");

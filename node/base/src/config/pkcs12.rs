@@ -26,8 +26,16 @@ impl Passwords {
         for password in given.chain(["".into()]) {
             match decrypt(&password) {
                 Ok(opened) => return Ok(opened),
-                Err(Error::UnsupportedEncryptionScheme | Error::UnsupportedMacAlgorithm | Error::UnsupportedContentType | Error::InvalidParameters) => {
-                    return Err(format!("the file's encryption is not supported; convert a store with {TO_PEM}, and a key with {TO_PKCS8}"))
+                Err(
+                    Error::UnsupportedEncryptionScheme
+                    | Error::UnsupportedMacAlgorithm
+                    | Error::UnsupportedContentType
+                    | Error::InvalidParameters,
+                ) => {
+                    return Err(format!(
+                        "the file's encryption is not supported; convert a store with \
+                         {TO_PEM}, and a key with {TO_PKCS8}"
+                    ))
                 }
                 // A wrong password can decrypt to any garbage.
                 Err(_) => {}
@@ -80,10 +88,17 @@ pub fn chain(store: &[u8], passwords: &Passwords) -> Result<Vec<CertificateDer<'
 
 /// The store's only key.
 pub fn key(store: &[u8], passwords: &Passwords) -> Result<PrivateKeyDer<'static>, String> {
-    match &passwords.open(|it| Pkcs12Archive::from_pkcs12(store, it))?.keys[..] {
+    match &passwords
+        .open(|it| Pkcs12Archive::from_pkcs12(store, it))?
+        .keys[..]
+    {
         [] => Err("the store has no private key".into()),
         [only] => Ok(PrivateKeyDer::Pkcs8(only.key.as_der().to_vec().into())),
-        _ => Err("the store has several private keys; remove the others with `keytool -delete -keystore STORE.p12 -alias NAME`".into()),
+        _ => Err(
+            "the store has several private keys; remove the others with \
+             `keytool -delete -keystore STORE.p12 -alias NAME`"
+                .into(),
+        ),
     }
 }
 

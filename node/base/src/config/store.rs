@@ -99,14 +99,18 @@ impl Store {
     pub fn read_with(name: &str, path: &Path, passwords: &Passwords) -> Result<Store, StoreError> {
         let subject = format!("{name}: {}", path.display());
         let bytes = match file::read(path, BYTES_MAX).as_deref() {
-Err(error) => Err(error.to_string()),
-Ok(bytes) if bytes.starts_with(&JKS_MAGIC) => Err(format!("the file is JKS; convert it with {TO_PKCS12}")),
-Ok(bytes) if pkcs12::is_store(bytes) => Ok(Secret::new(bytes)),
-// An ASN.1 sequence with a long or an indefinite length.
-Ok([0x30, 0x80..=0x84, ..]) => Err(format!("the file is neither PEM nor a whole PKCS12 store in DER; convert a certificate with \
-                 `openssl x509 -in CERT.der -out CERT.pem`, and a store with {TO_PEM}")),
-Ok(bytes) => Ok(Secret::new(as_pem(bytes).as_bytes())),
-};
+            Err(error) => Err(error.to_string()),
+            Ok(bytes) if bytes.starts_with(&JKS_MAGIC) => {
+                Err(format!("the file is JKS; convert it with {TO_PKCS12}"))
+            }
+            Ok(bytes) if pkcs12::is_store(bytes) => Ok(Secret::new(bytes)),
+            // An ASN.1 sequence with a long or an indefinite length.
+            Ok([0x30, 0x80..=0x84, ..]) => Err(format!(
+                "the file is neither PEM nor a whole PKCS12 store in DER; convert a certificate \
+                 with `openssl x509 -in CERT.der -out CERT.pem`, and a store with {TO_PEM}"
+            )),
+            Ok(bytes) => Ok(Secret::new(as_pem(bytes).as_bytes())),
+        };
         match bytes {
             Ok(bytes) => Ok(Store {
                 subject,

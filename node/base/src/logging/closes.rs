@@ -15,7 +15,10 @@ pub fn reason(why: CloseReason) -> &'static str {
         CloseReason::UnansweredFailure => {
             "a produce request with acks=0 failed, and closing is the only way to report that"
         }
-        CloseReason::Idle => "the client was idle for connections.max.idle.ms, or seemed to wait for a group coordinator that has left",
+        CloseReason::Idle => {
+            "the client was idle for connections.max.idle.ms, or seemed to wait for a \
+             group coordinator that has left"
+        }
         CloseReason::StalledRequest => "the client stalled in the middle of a request",
         CloseReason::StalledReader => "the client does not read its responses",
         CloseReason::LoginFailed => "the login failed",

@@ -77,7 +77,15 @@ impl Pipeliner {
                 !scene.may_be_deposed(id)
             }
             ErrorCode::OutOfOrderSequenceNumber => {
-                require!(matches!(before, ErrorCode::None | ErrorCode::OutOfOrderSequenceNumber), "implausible", "{id:?}: sequence {sequence} is out of order only because the one before got {}", before.name());
+                require!(
+                    matches!(
+                        before,
+                        ErrorCode::None | ErrorCode::OutOfOrderSequenceNumber
+                    ),
+                    "implausible",
+                    "{id:?}: {sequence} is out of order only because its predecessor got {}",
+                    before.name()
+                );
                 false
             }
             ErrorCode::NotEnoughReplicas if !is_first => false,
