@@ -164,9 +164,14 @@ impl Log {
             && self.check_sequence(validated) == SequenceCheck::Next
     }
 
-    /// Forgets the oldest refusals, because all logs together have too many.
-    pub(crate) fn forget_refusals(&mut self) {
-        self.producers.forget_refusals();
+    /// The number of batches that are remembered outside the producer table, until their retries come.
+    pub(crate) fn awaited_retries(&self) -> usize {
+        self.producers.awaited_retries()
+    }
+
+    /// Forgets some of those, because all logs together have too many.
+    pub(crate) fn forget_retries(&mut self) {
+        self.producers.forget_retries();
     }
 
     /// Forgets the oldest producers, because all logs together have too many.
@@ -224,7 +229,8 @@ impl Log {
         let identity = identity_checksum(self.cluster, self.id, self.generation, header);
         self.push_tail(header, self.generation, identity, [front, rest], 0);
         if !(planted!(self, DuplicateOfAbortedBatch) && header.aborts_transaction()) {
-            self.producers.appended(header, now_ms);
+            let epoch_start = self.epochs.last().map_or(0, |(_, start)| *start);
+            self.producers.appended(header, epoch_start, now_ms);
         }
         if header.is_transactional() && header.has_producer() {
             self.record_transactional(self.tail.len() - 1, header, now_ms);
@@ -408,6 +414,37 @@ mod tests {
         }
         assert_eq!(scan_after(&[&second, &third]), [true; 2]);
         assert_eq!(scan_after(&[&second, &third]), [false, true]);
+    }
+
+    #[test]
+    fn the_last_batches_of_an_old_leader_stay_duplicates_until_they_are_truncated_or_old() {
+        let mut log = log();
+        // Each batch has two records. The leader changes after the sixth.
+        for offset in (0..24).step_by(2) {
+            let bytes = batch(|it| {
+                it[7] = offset;
+                it[12..16].copy_from_slice(&(1 + i32::from(offset >= 12)).to_be_bytes());
+                it[53..57].copy_from_slice(&i32::from(offset).to_be_bytes());
+            });
+            log.append_replicated(offset.into(), &bytes, NOW_MS)
+                .expect("copied");
+        }
+        log.lead_shared();
+        let duplicates =
+            |log: &Log| [0, 2, 3, 10, 12].map(|it| log.is_duplicate(&sequenced(log, it)));
+        assert_eq!(duplicates(&log), [false, true, false, true, false]);
+        assert_eq!(
+            log.check_sequence(&sequenced(&log, 2)),
+            SequenceCheck::Duplicate(2, 4)
+        );
+        log.cut_tail(6);
+        log.rebuild_producers(NOW_MS);
+        assert_eq!(duplicates(&log), [true, true, false, false, false]);
+        assert_eq!(log.awaited_retries(), 2);
+        for _ in 0..40 {
+            log.expire_producers(0);
+        }
+        assert_eq!(log.awaited_retries(), 0);
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl Log {
     /// Rebuilds the producer table and the transactions from the last checkpoint and the tail. Producers in the tail
     /// count as seen now.
     pub(super) fn rebuild_producers(&mut self, now_ms: i64) {
-        self.producers.table_mut().rewind();
+        self.producers.rewind(self.log_end);
         let mut has_transactions = self.has_transactions();
         for header in self.tail.iter().filter_map(|it| it.producer_header()) {
             self.producers.table_mut().record(&header, now_ms);

@@ -304,8 +304,16 @@ fn every_saved_directory_is_exported() {
     {
         let name = entry.file_name().to_string_lossy().into_owned();
         let data = copy_of(&name, "exported");
-        let (records, notes) = exported(&data, "");
+        let (mut records, notes) = exported(&data, "");
         let wanted = match &name[..] {
+            "3-transactions" => {
+                let others = records.extract_if(.., |it| it["topic"] != "filler");
+                assert_eq!(
+                    Vec::from_iter(others.map(|it| it["value"].clone())),
+                    ["committed", "plain"].repeat(2)
+                );
+                vec![1..100, 100..101]
+            }
             // `migration.rs` lists the contents.
             "2-killed" => vec![13..20, 35..210, 0..200, 0..10],
             _ => vec![0..200, 200..201],

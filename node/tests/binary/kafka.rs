@@ -321,6 +321,8 @@ fn a_gap_is_retriable_only_while_another_leader_can_explain_it() {
         until_error(&two, sequence, ErrorCode::None);
     }
     assert_eq!(send_from(&two, "t", 7, 7), OutOfOrderSequenceNumber);
+    // The old leader's batch is no longer among the last five.
+    assert_eq!(send_from(&two, "t", 7, 0), ErrorCode::None);
     // Without a lease, the broker cannot know whether a successor has the missing batch.
     suspend(&one.process);
     suspend(&three.process);

@@ -1,6 +1,7 @@
-//! The idempotent producers of one partition: what each has appended (`table.rs`), and which refused batch each must
-//! send again first (`refused.rs`). Together they decide whether a batch's sequence fits.
+//! The idempotent producers of one partition: what each has appended (`table.rs`, `evicted.rs`), and which refused
+//! batch each must send again first (`refused.rs`). Together they decide whether a batch's sequence fits.
 
+mod evicted;
 mod planted;
 mod refused;
 mod table;
@@ -9,6 +10,7 @@ pub use crate::format::producer::{OpenTransaction, Producer, PRODUCER_WINDOW};
 pub use refused::Refused;
 pub use table::{Producers, SequenceCheck};
 
+use evicted::Evicted;
 use planted::planted_check;
 
 use super::segment::OffsetRange;
@@ -23,6 +25,7 @@ const GAP_REFUSALS: u8 = 3;
 pub(super) struct ProducerState {
     table: Producers,
     refused: Refused,
+    evicted: Evicted,
     /// The log end at which this broker last took over, if the partition may have had another leader.
     led_from: Option<i64>,
     /// The end of the last gap in the offsets that this replica has copied from a compacted log.
@@ -45,6 +48,11 @@ impl ProducerState {
     /// The number of producers that must resend a refused batch.
     pub fn refusals(&self) -> usize {
         self.refused.count()
+    }
+
+    /// The number of refusals and evicted batches.
+    pub fn awaited_retries(&self) -> usize {
+        self.refused.count() + self.evicted.count()
     }
 
     /// Begins an epoch after another broker may have led. The refusals are void, because that leader may have accepted
@@ -103,7 +111,7 @@ impl ProducerState {
         {
             return out_of_order;
         }
-        let check = self.table.check_sequence(header);
+        let check = self.check_known(header);
         if check == out_of_order && !overtakes && self.may_be_stale(header, kept) {
             return SequenceCheck::Next;
         }
@@ -111,6 +119,19 @@ impl ProducerState {
             return wrong;
         }
         check
+    }
+
+    /// Checks a batch against the table and the evicted batches.
+    fn check_known(&self, header: &BatchHeader) -> SequenceCheck {
+        let check = self.table.check_sequence(header);
+        if check != SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber) || !self.is_shared()
+        {
+            return check;
+        }
+        let original = self.evicted.original_of(header);
+        original.map_or(check, |it| {
+            SequenceCheck::Duplicate(it.base_offset, it.next_offset())
+        })
     }
 
     /// Whether nothing here shows that the producer's earlier batches have arrived.
@@ -125,35 +146,55 @@ impl ProducerState {
             && !self.refused.is_first(header)
     }
 
-    /// Records an appended batch.
-    pub fn appended(&mut self, header: &BatchHeader, now_ms: i64) {
-        if header.has_producer() {
-            self.table.record(header, now_ms);
+    /// Records an appended batch, whose leader epoch begins at the offset `epoch_start`.
+    pub fn appended(&mut self, header: &BatchHeader, epoch_start: i64, now_ms: i64) {
+        if !header.has_producer() {
+            return;
+        }
+        let id = header.producer_id;
+        if header.is_control() {
+            // A retry must not be acknowledged with an aborted offset.
+            self.evicted.forget(id);
+        } else {
             // A marker does not replace the batch that the producer must send again.
-            if !header.is_control() {
-                self.refused.forget(header.producer_id);
+            self.refused.forget(id);
+            let full = self
+                .table
+                .get(id)
+                .filter(|it| it.window().len() == PRODUCER_WINDOW);
+            if let Some(producer) = full.filter(|it| it.window()[0].base_offset < epoch_start) {
+                self.evicted
+                    .insert(id, producer.epoch(), producer.window()[0]);
             }
         }
+        self.table.record(header, now_ms);
+    }
+
+    /// Goes back to the state before the tail, which now ends at this offset.
+    pub fn rewind(&mut self, log_end: i64) {
+        self.table.rewind();
+        self.evicted.truncate(log_end);
     }
 
     /// Records a refused batch, unless it is a duplicate, which nothing has to wait for.
     pub fn refuse(&mut self, header: &BatchHeader) {
-        let is_duplicate = matches!(
-            self.table.check_sequence(header),
-            SequenceCheck::Duplicate(..)
-        );
+        let is_duplicate = matches!(self.check_known(header), SequenceCheck::Duplicate(..));
         if header.has_producer() && !is_duplicate {
             self.refused.record(header);
         }
     }
 
-    pub fn forget_refusals(&mut self) {
-        self.refused.forget_oldest();
+    /// Forgets the evicted batches, or else the oldest refusals.
+    pub fn forget_retries(&mut self) {
+        if std::mem::take(&mut self.evicted).count() == 0 {
+            self.refused.forget_oldest();
+        }
     }
 
     /// Ages the refusals, and expires producers as [`Producers::expire_unless`] does.
     pub fn expire(&mut self, before_ms: i64, is_open: impl Fn(i64) -> bool) -> Option<i64> {
         self.refused.tick();
+        self.evicted.tick();
         self.table.expire_unless(before_ms, is_open)
     }
 }

@@ -13,7 +13,7 @@ use crate::limits::PRODUCERS_MAX;
 
 /// A refusal is forgotten after this many retention scans. Clients retry within seconds, and give up after two minutes
 /// (`delivery.timeout.ms`).
-const TICKS_MAX: u32 = 36;
+pub(super) const TICKS_MAX: u32 = 36;
 
 /// A producer that retries only a later batch for this many scans has had the refused one acknowledged by another leader.
 const ABANDONED_TICKS: u32 = 2;

@@ -26,8 +26,8 @@ pub struct Index {
     pub(super) tail_bytes: usize,
     /// Entries of the producer tables.
     pub(super) producers: Counted,
-    /// Producers that must resend a refused batch.
-    pub(super) refusals: Counted,
+    /// See [`Log::awaited_retries`].
+    pub(super) retries: Counted,
     /// Batch index entries in memory.
     pub(super) cached: usize,
     /// The partitions that cache index entries, least recently read first.
@@ -81,7 +81,7 @@ impl Index {
         add(&mut self.tail_batches, summaries.map(|it| it.tail_batches));
         add(&mut self.tail_bytes, summaries.map(|it| it.tail_bytes));
         self.producers.shift(id, summaries.map(|it| it.producers));
-        self.refusals.shift(id, summaries.map(|it| it.refusals));
+        self.retries.shift(id, summaries.map(|it| it.retries));
         add(&mut self.cached, summaries.map(|it| it.cached));
         shift(
             &mut self.suspected,
@@ -131,7 +131,7 @@ pub struct Summary {
     tail_batches: usize,
     tail_bytes: usize,
     producers: usize,
-    refusals: usize,
+    retries: usize,
     /// Batch index entries in memory.
     cached: usize,
     last_read: Instant,
@@ -152,7 +152,7 @@ impl Summary {
             tail_batches: log.tail().len(),
             tail_bytes: log.tail_bytes() as usize,
             producers: log.evictable_producers(),
-            refusals: log.refusals(),
+            retries: log.awaited_retries(),
             cached: log.cached_index_pages().map(<[_]>::len).sum(),
             last_read: log.index_read_at(),
         }

@@ -260,7 +260,7 @@ impl Replicas {
         self.index().tail_bytes as u64
     }
 
-    /// Evicts cached index entries, producers and refusals that exceed the shard's limits.
+    /// Evicts cached index entries, producers and awaited retries that exceed the shard's limits.
     pub fn enforce_limits(&mut self, turn: &mut Turn) {
         let limits = &turn.config.limits;
         let entries = limits.row_bytes as usize / size_of::<BatchEntry>();
@@ -279,8 +279,8 @@ impl Replicas {
                 .into_iter()
                 .for_each(Log::clear_index_cache);
         }
-        while let Some(id) = self.index().refusals.most_beyond(producers) {
-            self.log_mut(&id).into_iter().for_each(Log::forget_refusals);
+        while let Some(id) = self.index().retries.most_beyond(producers) {
+            self.log_mut(&id).into_iter().for_each(Log::forget_retries);
         }
         let too_many = self.index.producers.sum > producers;
         while let Some(id) = self.index().producers.most_beyond(producers) {
