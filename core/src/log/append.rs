@@ -112,7 +112,7 @@ impl Log {
         self.producers.is_shared()
     }
 
-    pub(super) fn check_sequence(&self, validated: &ValidatedBatch) -> SequenceCheck {
+    pub(crate) fn check_sequence(&self, validated: &ValidatedBatch) -> SequenceCheck {
         self.check_sequence_of(validated.header())
     }
 
@@ -124,31 +124,21 @@ impl Log {
 
     fn check_sequence_of(&self, header: &BatchHeader) -> SequenceCheck {
         self.producers
-            .check_sequence(header, self.untouched(), &self.knobs)
+            .check_sequence(header, self.retained(), &self.knobs)
     }
 
-    /// The offsets from which neither retention nor compaction has removed a batch.
-    fn untouched(&self) -> OffsetRange {
+    /// The offsets that retention and DeleteRecords have left.
+    fn retained(&self) -> OffsetRange {
         OffsetRange {
-            from: self
-                .log_start
-                .max(self.pending_start)
-                .max(self.cleaned_to()),
+            from: self.log_start.max(self.pending_start),
             to: self.log_end,
         }
     }
 
-    /// Whether the batch's sequence does not fit.
-    pub(crate) fn is_out_of_order(&self, validated: &ValidatedBatch) -> bool {
-        self.check_sequence(validated)
-            == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
-    }
-
-    /// Whether the batch must wait for the retry of one that this leader or its predecessor has refused.
+    /// Whether a batch that is out of order must wait for the retry of one that this leader or its predecessor has refused.
     pub(crate) fn is_behind_refusal(&self, validated: &ValidatedBatch) -> bool {
         self.producers
-            .is_behind_refusal(validated.header(), self.untouched())
-            && self.is_out_of_order(validated)
+            .is_behind_refusal(validated.header(), self.retained())
     }
 
     /// Records a refusal with a retriable error, so that no later batch of the producer overtakes the retry.
@@ -459,10 +449,22 @@ mod tests {
             log.lead_shared();
             let next = sequenced(&log, 4);
             assert_eq!(
-                (log.may_have_overtaken(&next), log.is_out_of_order(&next)),
+                (
+                    log.may_have_overtaken(&next),
+                    !log.accepts_sequence(next.header())
+                ),
                 (is_unknown, !is_unknown)
             );
         }
+    }
+
+    #[test]
+    fn a_replica_that_has_seen_every_batch_detects_a_gap_after_compaction() {
+        let mut log = log();
+        log.lead_shared();
+        append(&mut log, &batch(|_| {})).expect("appended");
+        log.cleaner.adopt(1, log.log_end);
+        assert!(!log.accepts_sequence(sequenced(&log, 4).header()));
     }
 
     #[test]

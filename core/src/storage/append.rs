@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::log::{AppendError, Log, ValidatedBatch};
+use crate::log::{AppendError, Log, SequenceCheck, ValidatedBatch};
 use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -82,14 +82,29 @@ impl Storage {
         if planted!(turn, ProducerStateBeforeAppend) && !has_space {
             log.note_producer_early(records, &validated, turn.now.wall_ms);
         }
+        let sequence = log.check_sequence(&validated);
         // A duplicate needs no space. If it were refused, its retry would be acknowledged after later batches.
-        let is_duplicate =
-            log.is_duplicate(&validated) && !planted!(turn, DuplicateNeedsJournalSpace);
+        let is_duplicate = matches!(sequence, SequenceCheck::Duplicate(..))
+            && !planted!(turn, DuplicateNeedsJournalSpace);
         let had_other_leader =
             leads_others || self.backlog.was_misdirected(validated.header().producer_id);
-        let is_early = had_other_leader && may_be_early(turn, log, &validated);
+        let is_out_of_order =
+            sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
+        // The producer's previous batch may have gone to another leader, or may still come.
+        let is_early = match is_out_of_order {
+            true => {
+                (had_other_leader || log.is_shared())
+                    && log.is_behind_refusal(&validated)
+                    && !planted!(turn, OutOfOrderBehindRefusal)
+            }
+            false => {
+                had_other_leader
+                    && log.may_have_overtaken(&validated)
+                    && !planted!(turn, TrustUnknownSequenceAtOnce)
+            }
+        };
         // A deposed leader lacks the batches that its successor has taken.
-        let may_be_deposed = leads_others && !turn.has_lease() && log.is_out_of_order(&validated);
+        let may_be_deposed = is_out_of_order && leads_others && !turn.has_lease();
         if let Some(error) = commit_error
             .or(may_be_deposed.then(no_lease))
             .or(is_early.then(send_again))
@@ -344,12 +359,6 @@ fn cannot_commit(replica: &Replica) -> Option<AppendError> {
         _ => return None,
     };
     Some(AppendError::of_request(code, text))
-}
-
-/// Whether the producer's previous batch may have gone to another leader, or may still come.
-fn may_be_early(turn: &Turn, log: &Log, validated: &ValidatedBatch) -> bool {
-    (log.may_have_overtaken(validated) && !planted!(turn, TrustUnknownSequenceAtOnce))
-        || (log.is_behind_refusal(validated) && !planted!(turn, OutOfOrderBehindRefusal))
 }
 
 fn no_lease() -> AppendError {

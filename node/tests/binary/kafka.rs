@@ -323,6 +323,19 @@ fn a_gap_is_retriable_only_while_another_leader_can_explain_it() {
     assert_eq!(send_from(&two, "t", 7, 7), OutOfOrderSequenceNumber);
     // The old leader's batch is no longer among the last five.
     assert_eq!(send_from(&two, "t", 7, 0), ErrorCode::None);
+    // An only replica can have a predecessor too.
+    assert_eq!(create(&one, "u", &[1]), ErrorCode::None);
+    let until_stored = |broker, producer| {
+        until(
+            || send_from(broker, "u", producer, 0).name().into(),
+            |it| it == ErrorCode::None.name(),
+        )
+    };
+    until_stored(&one, 8);
+    client(&one, &words("cluster reassign u --replicas 3 --wait"));
+    // Another producer waits for the new leader, so that producer 8 is never refused there.
+    until_stored(&three, 9);
+    assert_eq!(send_from(&three, "u", 8, 2), NotEnoughReplicas);
     // Without a lease, the broker cannot know whether a successor has the missing batch.
     suspend(&one.process);
     suspend(&three.process);

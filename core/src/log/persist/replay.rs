@@ -137,6 +137,8 @@ impl Log {
             self.rebuild_producers(now_ms);
         }
         planted!(self, StartForgetsProducers => *self.producers.table_mut() = Default::default());
+        // No file says whether this replica or its leader has compacted a batch away.
+        self.producers.skipped_to(self.cleaned_to());
         self.open_through();
         self.advance_committed(self.log_start.max(self.tail_start()));
         self.forget_reusable_names();

@@ -66,9 +66,9 @@ impl ProducerState {
         self.led_from.is_some()
     }
 
-    /// Records that the leader had compacted away the batches before this offset.
+    /// Records that a leader may have compacted away batches below this offset before this replica could copy them.
     pub fn skipped_to(&mut self, offset: i64) {
-        self.gap_end = offset;
+        self.gap_end = self.gap_end.max(offset);
     }
 
     /// Whether the producer may have had batches that retention or compaction removed before this replica could copy them.
@@ -91,7 +91,7 @@ impl ProducerState {
             && self.refused.times(header) < GAP_REFUSALS
     }
 
-    /// Checks the sequence of a batch for a log that holds all batches of the offsets `kept`.
+    /// Checks the sequence of a batch for a log that holds the offsets `kept`.
     pub fn check_sequence(
         &self,
         header: &BatchHeader,
@@ -174,6 +174,7 @@ impl ProducerState {
     pub fn rewind(&mut self, log_end: i64) {
         self.table.rewind();
         self.evicted.truncate(log_end);
+        self.gap_end = self.gap_end.min(log_end);
     }
 
     /// Records a refused batch, unless it is a duplicate, which nothing has to wait for.
