@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use seedlog_sim::cluster::Plan;
 use serde_json::Value;
 
 fn scratch(name: &str) -> PathBuf {
@@ -70,6 +71,12 @@ fn a_campaign_groups_failures_by_rule_and_shrinks_the_first() {
         .map(|it| it["seeds"].as_array().expect("seeds").len());
     assert_eq!((code, failed.sum::<usize>()), (1, 2), "{seeds:?}");
     for (rule, failure) in failures {
+        for seed in failure["seeds"].as_array().expect("seeds") {
+            let kept = std::fs::read_to_string(folder.join(format!("kept/seeds/{seed}.sim")))
+                .expect("kept");
+            let drawn = Plan::of_seed(seed.as_u64().expect("a seed")).to_scenario();
+            assert_eq!(kept.parse().map(|it: Plan| it.to_scenario()), Ok(drawn));
+        }
         let text = std::fs::read_to_string(folder.join(format!("kept/{rule}.sim"))).expect("kept");
         assert!(
             text.starts_with(&format!("# fails {rule}")) && failure["scenario"] == text[..],

@@ -6,6 +6,7 @@ use seedlog_core::metadata::METADATA;
 use super::links::Trouble;
 use super::node::Node;
 use super::plan::{Fault, Kind, Target, UNTIL_END};
+use super::workload::CoordinatorKey;
 use super::world::{Event, World};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
@@ -127,6 +128,12 @@ impl World {
             Target::Follower => follower(partition(0, 0)),
             Target::LeaderOf { topic, index } => leader(partition(topic, index)),
             Target::FollowerOf { topic, index } => follower(partition(topic, index)),
+            Target::CoordinatorOf(key) => {
+                leader(Some(match &self.plan.workload.coordinator_keys()[key] {
+                    CoordinatorKey::Group(group) => self.history.troubles.home_of(group),
+                    CoordinatorKey::TransactionalId(id) => self.history.troubles.coordinator_of(id),
+                }))
+            }
             Target::Next(_) | Target::Member { .. } => None,
         }
     }

@@ -28,6 +28,16 @@ pub enum Witness {
     Marker,
 }
 
+impl Witness {
+    fn name(self) -> &'static str {
+        match self {
+            Witness::Coordinator => "its coordinator",
+            Witness::Reader => "a read_committed consumer",
+            Witness::Marker => "a marker",
+        }
+    }
+}
+
 /// A record that a copier has read: the copier's group, and the record's place.
 pub type Input = (&'static str, PartitionId, i64);
 
@@ -49,6 +59,8 @@ pub struct Transaction {
     /// A copier's offset, which is the input after the last that it has read.
     pub consumed_to: Option<Input>,
     outcome: Option<(bool, Witness)>,
+    /// The first of its records whose fate a witness has told.
+    first_told: Option<(PartitionId, i64)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -83,6 +95,8 @@ pub struct Outcomes {
     pub ids: BTreeMap<i64, String>,
     /// The producer ids and epochs that a timeout has fenced, in a transaction that a late Enlist has opened.
     pub fenced_by_late_enlist: BTreeSet<(i64, i16)>,
+    /// The records whose transactions a failed check is about, the earlier observation first.
+    pub disputed: Vec<(PartitionId, i64)>,
     processes: u64,
 }
 
@@ -178,14 +192,16 @@ impl Outcomes {
         }
         let before = match is_unasked {
             true => "its producer has not asked for a commit".into(),
-            false => format!("it is {} for the {:?}", word(known.0), known.1),
+            false => format!("{} has said that it is {}", known.1.name(), word(known.0)),
         };
         let text = format!(
-            "{} in transaction {number} of {} is {} for the {witness:?}, and {before}",
+            "{} in transaction {number} of {} is {} according to {}, but {before}",
             what(),
             transaction.id,
-            word(is_commit)
+            word(is_commit),
+            witness.name()
         );
+        self.disputed.extend(transaction.first_told);
         Err((rule_of(is_commit, witness), text))
     }
 
@@ -201,7 +217,12 @@ impl Outcomes {
         let before = write.as_ref().map_or(Some(true), |it| it.fate);
         if before == Some(!is_commit) {
             let (now, before) = (word(is_commit), word(!is_commit));
-            let text = format!("{} is {now} for the {witness:?}, and was {before}", what());
+            let text = format!(
+                "{} is {now} according to {}, but was {before}",
+                what(),
+                witness.name()
+            );
+            self.disputed.push((id, offset));
             return Err((rule_of(is_commit, witness), text));
         }
         let Some(write) = write.filter(|it| it.fate.is_none()) else {
@@ -218,6 +239,11 @@ impl Outcomes {
         }
         let number = write.transaction;
         self.decide(number, (is_commit, witness), what, findings)
+            .inspect_err(|_| self.disputed.push((id, offset)))?;
+        self.transactions[number]
+            .first_told
+            .get_or_insert((id, offset));
+        Ok(())
     }
 
     /// Whether this is committed, if anybody has told.

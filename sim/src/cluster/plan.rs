@@ -190,6 +190,8 @@ pub enum Target {
         topic: usize,
         index: u32,
     },
+    /// The last coordinator of a group or a transactional id, by its place in [`Workload::coordinator_keys`].
+    CoordinatorOf(usize),
     /// A consumer in one of the declared groups.
     Member {
         group: usize,

@@ -17,6 +17,8 @@ pub const RETENTION_BYTES: &str = "retention.bytes";
 pub const BROKER_SESSION_MS: &str = "broker.session.timeout.ms";
 /// Partitions of `__consumer_offsets`.
 pub const OFFSETS_PARTITIONS: u32 = 2;
+/// The groups without members that commit offsets of the standard topics.
+pub const COMMITTER_GROUPS: [&str; 2] = ["a", "b"];
 /// The session timeout of the groups that a scenario declares.
 pub const SESSION_MS: u64 = 10_000;
 /// Their heartbeat interval.
@@ -86,6 +88,15 @@ impl TransactionsPlan {
         id_expiration_ms: 604_800_000,
     };
 
+    /// The last two writers of each five share a transactional id.
+    pub fn writer_id(nth: u64) -> String {
+        format!("writer-{}", nth - u64::from(nth % 5 == 4))
+    }
+
+    pub fn copier_id(nth: u64) -> String {
+        format!("copier-{nth}")
+    }
+
     pub fn settings(&mut self) -> [Setting<'_>; 6] {
         let most = TransactionsPlan::DEFAULT;
         [
@@ -137,6 +148,20 @@ pub struct GroupPlan {
     pub start_ms: u64,
 }
 
+/// What FindCoordinator looks up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CoordinatorKey {
+    Group(String),
+    TransactionalId(String),
+}
+
+impl CoordinatorKey {
+    pub fn name(&self) -> &str {
+        let (CoordinatorKey::Group(name) | CoordinatorKey::TransactionalId(name)) = self;
+        name
+    }
+}
+
 /// What clients do in a run. Without declared topics they use the standard ones, and create and delete others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
@@ -174,6 +199,31 @@ impl Workload {
             true => vec![PLAIN, TRIMMED, KEYED],
             false => self.topics.iter().map(|it| &it.name[..]).collect(),
         }
+    }
+
+    /// The groups and transactional ids that a fault can name.
+    pub fn coordinator_keys(&self) -> Vec<CoordinatorKey> {
+        let group = |name: &str| CoordinatorKey::Group(name.into());
+        let mut keys = Vec::from_iter(self.groups.iter().map(|it| group(&it.name)));
+        if self.is_standard() {
+            keys.extend(COMMITTER_GROUPS.map(group));
+        }
+        if let Some(it) = self.transactions {
+            let groups =
+                TRANSACTION_GROUPS
+                    .into_iter()
+                    .zip([it.writers, it.copiers, it.classic_copiers]);
+            keys.extend(
+                groups
+                    .filter(|(_, members)| *members > 0)
+                    .map(|(name, _)| group(name)),
+            );
+            let writers = (0..it.writers).map(TransactionsPlan::writer_id);
+            let copiers = (0..it.copiers + it.classic_copiers).map(TransactionsPlan::copier_id);
+            keys.extend(writers.chain(copiers).map(CoordinatorKey::TransactionalId));
+        }
+        keys.dedup();
+        keys
     }
 
     /// The topic that is meant where a fault names none.

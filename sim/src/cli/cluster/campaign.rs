@@ -25,6 +25,8 @@ const SHRINK_BUDGET: Duration = Duration::from_secs(120);
 /// What a failure is grouped under if the run has broken no rule.
 const UNMET: &str = "unmet-expectation";
 
+const DEFAULT_OUT: &str = "failures";
+
 /// The flags of a campaign.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "campaign")]
@@ -42,6 +44,7 @@ pub struct Flags {
     #[arg(long, requires = "many")]
     pub json: bool,
     /// Shrink the first failure of each rule to RULE.sim in this directory. With --for, the default is `failures`.
+    /// The plan of each failing seed goes to its subdirectory `seeds`, or else to `failures/seeds`.
     #[arg(long, value_name = "DIR", requires = "many")]
     pub out: Option<PathBuf>,
     /// Write each seed's hash and verdict to this file. A campaign does not run seeds again that this build has held there.
@@ -293,6 +296,9 @@ impl Campaign<'_> {
                 outcome(found)
             };
             self.tell(&format!("seed {seed} {text:.300}"));
+            if self.story.is_none() {
+                self.keep_plan(seed, &text);
+            }
         }
         let line = hashes::line(seed, found);
         let expected = progress.expected.as_ref().map(|it| it.get(&seed));
@@ -316,9 +322,32 @@ impl Campaign<'_> {
         }
     }
 
+    /// Writes the plan of a failing seed at once, because another build may draw another plan from it.
+    fn keep_plan(&self, seed: u64, failure: &str) {
+        let plan = match self.shape {
+            Shape::Cluster => self.plan(seed).to_scenario(),
+            Shape::Alone => self.single_broker(seed).plan.to_text(),
+        };
+        let folder = self
+            .flags
+            .out
+            .as_deref()
+            .unwrap_or(Path::new(DEFAULT_OUT))
+            .join("seeds");
+        let file = folder.join(format!("{seed}.sim"));
+        let text = format!("# {failure:.200}\n{plan}");
+        // A campaign in a read-only directory goes on.
+        self.tell(
+            &match std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&file, &text)) {
+                Ok(()) => format!("  plan     {}", file.display()),
+                Err(error) => format!("  cannot write {}: {error}\n{text}", file.display()),
+            },
+        );
+    }
+
     /// Shrinks the first failure of a rule, prints its card, and returns the scenario that it has written.
     fn keep(&self, rule: &str, seed: u64) -> Result<Option<String>, String> {
-        let default = self.flags.time.map(|_| Path::new("failures"));
+        let default = self.flags.time.map(|_| Path::new(DEFAULT_OUT));
         let Some(folder) = self
             .flags
             .out

@@ -34,7 +34,7 @@ use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::plan::Plan;
 use super::tenancy::{Peer, TENANTS};
-use super::workload::HttpPlan;
+use super::workload::{HttpPlan, COMMITTER_GROUPS};
 use answers::Subject;
 pub use scene::Scene;
 use scene::{Call, LastCall, Route, Routes, Script};
@@ -104,7 +104,7 @@ impl Client {
             ));
         }
         if is_standard {
-            for group in ["a", "b"] {
+            for group in COMMITTER_GROUPS {
                 all.push(Client::new(
                     format!("committer {group}"),
                     committer::Committer::new(group),
@@ -175,7 +175,7 @@ impl Client {
         }
         for nth in 0..counts.copiers + counts.classic_copiers {
             let name = format!("copier {nth}");
-            let script = transactional::Copier::new(&name, nth, nth >= counts.copiers, plan);
+            let script = transactional::Copier::new(nth, nth >= counts.copiers, plan);
             all.push(Client::new(name, script, 1));
         }
         for nth in 0..counts.readers {

@@ -51,6 +51,9 @@ impl History {
         let mut delivered = Vec::new();
         for (record, is_delivered) in filter(told)? {
             let offset = record.offset;
+            self.outcomes
+                .disputed
+                .extend((offset >= stable).then_some((id, offset)));
             require!(
                 offset < stable,
                 "aborted-read",

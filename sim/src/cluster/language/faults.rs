@@ -115,13 +115,32 @@ fn target(line: &mut Line, plan: &Plan) -> Result<Target, TextError> {
             _ => Target::FollowerOf { topic, index },
         });
     }
+    if plan.is_sim_3 && word == "coordinator" {
+        return coordinator(line, plan);
+    }
     let role = ROLES.iter().find(|it| it.0 == word).map(|it| it.1);
     role.or(Cue::named(word).map(Target::Next)).ok_or_else(|| {
         let roles = ["n0"].into_iter().chain(ROLES.map(|it| it.0));
-        let roles = roles.chain(plan.is_sim_3.then_some("all"));
+        let roles = roles.chain(["all", "coordinator"].into_iter().filter(|_| plan.is_sim_3));
         let names = Vec::from_iter(roles.chain(Cue::ALL.iter().map(|it| it.name())));
         line.unknown(word, "target", &names)
     })
+}
+
+/// Reads `of NAME`.
+fn coordinator(line: &mut Line, plan: &Plan) -> Result<Target, TextError> {
+    let keys = plan.workload.coordinator_keys();
+    if keys.is_empty() {
+        return Err(line.error("this needs a group line, or the line `with transactions`"));
+    }
+    if !line.take("of") {
+        return Err(line.error("write `coordinator of GROUP` or `coordinator of ID`"));
+    }
+    let name = line.word("a group or a transactional id")?;
+    let names = Vec::from_iter(keys.iter().map(|it| it.name()));
+    let key = names.iter().position(|it| *it == name);
+    key.map(Target::CoordinatorOf)
+        .ok_or_else(|| line.unknown(name, "group or transactional id", &names))
 }
 
 fn member(line: &Line, plan: &Plan, name: &str, index: &str) -> Result<Target, TextError> {

@@ -25,6 +25,13 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
         ("at 2s crash leader of orders", 23, "such as orders/0"),
         ("at 2s crash orders/0", 13, "`leader of TOPIC/N`"),
         ("at 2s crash billing/4", 13, "from 0 to 3"),
+        ("at 2s crash coordinator of biling", 28, "'billing'?"),
+        ("at 2s crash coordinator of writer-0", 28, "one of billing"),
+        (
+            "at 2s crash coordinator billing",
+            13,
+            "`coordinator of GROUP`",
+        ),
         ("at 2s rot billing/0", 11, "only crash and stop"),
         ("at 2s cut n1 n1", 14, "another node"),
         ("at 2s cut n1 n3", 14, "n0 to n2"),
@@ -64,7 +71,7 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
 #[test]
 fn a_scenario_is_read_as_it_is_written() {
     let lines = "group late start=1.5s\nclients producers=3\nat 2s crash follower of orders/2 for 1s\n\
-                 at 4s cut n1 controller for 1500ms value 3\nat 5s stop billing/3\nat 6s power-loss all\n\
+                 at 4s cut coordinator of copier-1 controller for 1500ms value 3\nat 5s stop billing/3\nat 6s power-loss all\n\
                  at 7s pause all for 1s\nexpect fails lost\nexpect consumed >= 1\n\
                  with http restart_ms=0\nwith transactions\n";
     let plan = read(&format!("{HEAD}{lines}")).expect("it is valid");

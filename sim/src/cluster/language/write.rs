@@ -73,6 +73,10 @@ impl Plan {
             Target::Member { group, index } => {
                 format!("{}/{index}", self.workload.groups[group].name)
             }
+            Target::CoordinatorOf(key) => format!(
+                "coordinator of {}",
+                self.workload.coordinator_keys()[key].name()
+            ),
             Target::Same => "same".into(),
             Target::Next(cue) => cue.name().into(),
         }

@@ -20,6 +20,11 @@ impl Explanation {
         };
         let (at, seen) = (seconds(self.findings.now_us), seen.replace('\n', " "));
         lines.push(format!("  seen     {at} s: {seen:.SEEN_CHARS_MAX$}{more}"));
+        lines.extend(
+            self.disputed
+                .iter()
+                .map(|it| format!("  record   {}", it.text)),
+        );
         if let Some(event) = self.earlier.map(|it| &self.events[it]) {
             let (at, what) = (seconds(event.at_us), self.sentence(event));
             lines.push(format!("  earlier  {at} s: {what}"));

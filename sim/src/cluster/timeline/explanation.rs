@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use seedlog_core::group::partition_of;
 use seedlog_core::metadata::OFFSETS_TOPIC;
 
+use super::disputed::Disputed;
 use super::event::{seconds, Event, Lane, Timeline, METADATA_NAME};
 use crate::cluster::driver::run_until;
 use crate::cluster::facts::Fact;
@@ -25,6 +26,8 @@ pub struct Explanation {
     pub(super) events: Vec<Event>,
     /// The event that made the observation which the failure contradicts.
     pub(super) earlier: Option<usize>,
+    /// The transactional records that the failure is about.
+    pub(super) disputed: Vec<Disputed>,
     /// The partition or group to tell about.
     pub(super) subject: String,
 }
@@ -40,10 +43,19 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
         .monitor
         .contradicted
         .0
+        .take()
         .filter(|_| !options.clients_only);
-    let fact = world.history.contradicted.0.or(inside);
+    let fact = world.history.contradicted.0.take().or(inside);
     let fact = fact.filter(|_| world.findings.violation.is_some());
-    let earlier = fact.as_ref().and_then(|it| origin(&events, it));
+    let disputed = world.history.outcomes.disputed.iter();
+    let disputed =
+        Vec::from_iter(disputed.filter_map(|&(id, offset)| Disputed::at(&world, id, offset)));
+    let marker = disputed
+        .first()
+        .and_then(|it| origin(&events, it.marker.as_ref()?));
+    // A marker that fails the check is no earlier observation.
+    let marker = marker.filter(|it| events[*it].at_us < world.findings.now_us);
+    let earlier = marker.or_else(|| origin(&events, fact.as_ref()?));
     let mut explanation = Explanation {
         seed: plan.seed,
         nodes: world.nodes.len(),
@@ -51,6 +63,7 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
         findings: world.findings,
         events,
         earlier,
+        disputed,
         subject: first_partition(plan),
     };
     let group = match fact {

@@ -5,6 +5,7 @@
 mod calls;
 mod card;
 mod columns;
+mod disputed;
 mod event;
 mod explanation;
 mod messages;

@@ -22,7 +22,7 @@ impl Explanation {
     fn event_json(&self, event: &Event) -> Value {
         let to = event.to.map(|it| (self.row(it.lane), it.at_us));
         let until_us = event.until_us.map(|it| it.min(self.findings.now_us));
-        let replica = event.replica.map(|it| (it.leads, it.watermark));
+        let replica = event.replica.map(|it| (it.leads, it.watermark, it.end));
         json!([
             event.at_us,
             self.row(event.lane),

@@ -2,6 +2,7 @@
 
 use seedlog_core::planted::Bug;
 
+use super::event::Event;
 use super::explain;
 use crate::cluster::plan::Plan;
 use crate::cluster::{run, Options};
@@ -95,4 +96,54 @@ fn text_of_a_run_cannot_end_the_script_of_its_page() {
     run.findings.violation = Some(("lost", "<!--<script>".into()));
     assert!(run.html().contains("\\u003c/script>"));
     assert_eq!(tags(run.html()), before);
+}
+
+#[test]
+fn a_card_names_the_producer_and_the_marker_of_an_aborted_read() {
+    let options = Options {
+        bug: Bug::AbortsFromTailOnly.number(),
+        clients_only: true,
+        trace: false,
+    };
+    let plan: Plan = "sim 3\ntail_kib 8\ntopic orders\nwith transactions"
+        .parse()
+        .expect("it is valid");
+    let mut runs = (0..20).map(|seed| explain(&plan.with_seed(seed), options));
+    let run = runs.find(|it| it.findings.rule() == Some("aborted-read"));
+    let card = run.and_then(|it| it.card()).expect("the bug shows");
+    let (record, rest) = card
+        .split_once("its abort marker is at offset")
+        .expect(&card);
+    assert!(
+        record.contains("is from producer") && rest.contains("high watermark"),
+        "{card}"
+    );
+}
+
+#[test]
+fn a_fault_strikes_the_node_that_answers_as_the_coordinator() {
+    for (name, request) in [("billing", "OffsetCommit"), ("writer-0", "EndTxn")] {
+        let text = format!(
+            "sim 3\nbrokers 5\nduration 3s\ntopic orders\ngroup billing\n\
+             with transactions writers=2\nat 2900ms pause coordinator of {name}"
+        );
+        let run = explain(&text.parse().expect("it is valid"), Options::default());
+        let fault = run
+            .events
+            .iter()
+            .position(|it| it.until_us.is_some())
+            .expect("it strikes");
+        let is_request = |it: &&Event| {
+            run.lane_name(it.lane).replace(' ', "-").starts_with(name) && it.text.contains(request)
+        };
+        let last = run.events[..fault]
+            .iter()
+            .rfind(is_request)
+            .and_then(|it| it.to);
+        assert_eq!(
+            last.map(|it| it.lane),
+            Some(run.events[fault].lane),
+            "{name}"
+        );
+    }
 }

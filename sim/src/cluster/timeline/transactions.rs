@@ -41,7 +41,7 @@ pub fn subjects(request: &Request) -> Vec<String> {
     home.into_iter().chain(added(request)).collect()
 }
 
-fn outcome(is_commit: bool) -> &'static str {
+pub fn outcome(is_commit: bool) -> &'static str {
     match is_commit {
         true => "commit",
         false => "abort",

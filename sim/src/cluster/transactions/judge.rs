@@ -1,6 +1,7 @@
 //! The rules of transactions that need a look into the brokers.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use bytes::Bytes;
 use seedlog_core::batch::BatchHeader;
@@ -27,6 +28,16 @@ struct Seen {
     start: i64,
     stable: i64,
     watermark: i64,
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "last stable offset {} (log start {}, high watermark {})",
+            self.stable, self.start, self.watermark
+        )
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -131,10 +142,11 @@ impl Judge {
             require!(
                 marker.is_some() || least.is_none_or(|it| head.producer_epoch >= *it),
                 "fencing",
-                "{id:?}: offset {} is committed with epoch {} of producer {}, after InitProducerId has returned {least:?}",
+                "{id:?}: offset {} is committed with epoch {} of producer {}, after InitProducerId has returned epoch {}",
                 head.base_offset,
                 head.producer_epoch,
-                head.producer_id
+                head.producer_id,
+                least.unwrap_or(&0)
             );
             for base in fold.take(head, marker) {
                 let writes = writes_in(&commits.batches[&base], name == OFFSETS_TOPIC)?;
@@ -185,12 +197,17 @@ impl Judge {
 
     /// No transaction is left, in a partition or at a coordinator.
     pub fn all_have_ended(&self, monitor: &Monitor) -> Verdict {
-        let (open, unfinished) = (self.open(monitor).next(), self.ledgers.unfinished().next());
-        require!(
-            open.is_none() && unfinished.is_none(),
-            "hanging-transaction",
-            "(partition, producer, first offset) {open:?} is open, and {unfinished:?} is not complete"
-        );
+        if let Some((id, producer, first)) = self.open(monitor).next() {
+            let text = format!("{id:?}: no marker ends offset {first} of producer {producer}");
+            return Err(("hanging-transaction", text));
+        }
+        if let Some((name, it)) = self.ledgers.unfinished().next() {
+            let text = format!(
+                "{name}, producer {}, is not complete at its coordinator",
+                it.producer_id
+            );
+            return Err(("hanging-transaction", text));
+        }
         Ok(())
     }
 
@@ -211,7 +228,8 @@ impl Judge {
         require!(
             before.is_none_or(|it| it.stable <= seen.stable),
             "stable-offset",
-            "{id:?} on n{node} goes back from {before:?} to {seen:?}"
+            "{id:?} on n{node} goes back from {} to {seen}",
+            before.unwrap_or_default()
         );
         let (exact, decided) = (fold.stable_at(seen.watermark), fold.stable_at(fold.end));
         require!(
@@ -229,7 +247,7 @@ impl Judge {
         require!(
             (exact.max(log.start())..=most.max(seen.start)).contains(&seen.stable),
             "stable-offset",
-            "{id:?} on n{node} has {seen:?}, and its batches say {exact}"
+            "{id:?} on n{node} has {seen}, and its batches say {exact}"
         );
         Ok(())
     }

@@ -11,9 +11,9 @@ use crate::cluster::findings::{require, Verdict};
 
 /// The marker that has ended a batch's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct End {
-    offset: i64,
-    is_commit: bool,
+pub struct End {
+    pub offset: i64,
+    pub is_commit: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -94,6 +94,11 @@ impl Fold {
             "{id:?}: a fetch of {offsets:?} lists {listed:?}, and not {wanted:?}"
         );
         Ok(())
+    }
+
+    /// The marker that has ended the transaction of this batch.
+    pub fn marker_of(&self, head: &BatchHeader) -> Option<End> {
+        self.batches.get(&head.last_offset())?.1
     }
 
     /// Whether the record at this offset is committed; `None` while its transaction is open.

@@ -18,6 +18,7 @@ use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
 use crate::cluster::outcomes::Input;
 use crate::cluster::plan::Plan;
+use crate::cluster::workload::TransactionsPlan;
 use crate::cluster::workload::COPIER_SESSION_MS;
 
 #[derive(Clone)]
@@ -42,9 +43,9 @@ pub struct Copier {
 
 impl Copier {
     /// Every other one speaks v1.
-    pub fn new(name: &str, nth: u64, is_classic: bool, plan: &Plan) -> Copier {
+    pub fn new(nth: u64, is_classic: bool, plan: &Plan) -> Copier {
         let dialect = [Dialect::V2, Dialect::V1][(nth % 2) as usize];
-        let id = name.replace(' ', "-");
+        let id = TransactionsPlan::copier_id(nth);
         Copier {
             producer: Producer::new(&id, dialect, false),
             member: Member::new(&id, plan.workload.first_topic(), is_classic),

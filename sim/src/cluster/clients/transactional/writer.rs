@@ -8,7 +8,7 @@ use super::steps::{any_ending, Batch, Offset, Step};
 use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
-use crate::cluster::workload::TRANSACTION_GROUPS;
+use crate::cluster::workload::{TransactionsPlan, TRANSACTION_GROUPS};
 
 /// All writers commit offsets of this group, which has no members. So their pending offsets share one key.
 const GROUP: &str = TRANSACTION_GROUPS[0];
@@ -26,7 +26,7 @@ impl Writer {
     pub fn new(nth: u64, seed: u64) -> Writer {
         let v1 = [Dialect::V1, Dialect::V1, Dialect::Old][(seed % 3) as usize];
         let dialect = [v1, Dialect::V2, Dialect::Mixed, Dialect::V1, Dialect::V2][nth as usize % 5];
-        let id = format!("writer-{}", nth - u64::from(nth % 5 == 4));
+        let id = TransactionsPlan::writer_id(nth);
         Writer {
             producer: Producer::new(&id, dialect, dialect.adds_partitions()),
             began_in: Phase::Chaos,
