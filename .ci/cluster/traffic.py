@@ -1,6 +1,7 @@
 """An idempotent producer and the members of a group, which write down what they see."""
 import logging
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -133,6 +134,8 @@ class Traffic:
 
         self.wait_until("the logs' ends", read)
         reader.close()
-        assert set(positions.values()) == {self.sent}, f"{self.sent} records each, but the logs end at {positions}"
+        # The records of probes have higher values.
+        stored = Counter(it["partition"] for it in self.events if it.get("by") == "reader" and it["value"] < self.sent)
+        assert stored == dict.fromkeys(PARTITIONS, self.sent), f"{self.sent} records each, but the logs hold {stored}"
         return self.events + [{"op": "end", "partition": index, "by": by}
                               for index in PARTITIONS for by in ("group", "reader")]
