@@ -151,8 +151,8 @@ impl Connection {
         compat::request_to_write(&mut request, version);
         let mut writer = Writer::new(version, api.form(version));
         writer.tagged(&[]);
-        request.write(&mut writer);
-        let (correlation, frame) = self.frame((api.key, version), &writer.finish());
+        let pieces = compat::write_request(&mut request, writer);
+        let (correlation, frame) = self.frame((api.key, version), &pieces);
         if !matches!(request, Request::Produce(produce) if produce.acks == 0) {
             self.pending.insert(correlation, (api, version));
         }

@@ -3,14 +3,18 @@
 
 use std::mem::take;
 
+use bytes::Bytes;
 use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::{
     Client, FetchRequest, FetchResponse, LeavingMember, ListOffsetsRequest, PartitionMetadata,
     PartitionOffsetQuery, ProduceResponse, Request, Response, TopicToDelete,
 };
-use seedlog_core::codec::{Malformed, Reader, Wire};
+use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
+
+const CONSUMER_REPLICA_ID: i32 = -1;
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The `upgrade_type` that `allow_downgrade` of UpdateFeatures version 0 stands for.
 const SAFE_DOWNGRADE: i8 = 2;
@@ -51,6 +55,38 @@ pub(crate) fn read_request(key: i16, reader: &mut Reader) -> Result<Request, Mal
         query.set_replica_id(replica_id);
     }
     Ok(Request::ListOffsets(request))
+}
+
+/// Appends a request's body, as [`read_request`] decodes it, and returns the writer's pieces.
+pub(crate) fn write_request(request: &mut Request, mut writer: Writer) -> Vec<Bytes> {
+    let Request::ListOffsets(request) = request else {
+        request.write(&mut writer);
+        return writer.finish();
+    };
+    let mut replica_id = CONSUMER_REPLICA_ID;
+    for query in request.topics.iter_mut().flat_map(|it| &mut it.partitions) {
+        replica_id = take_replica_id(query);
+    }
+    let body = writer.apart(|it| request.write(it));
+    replica_id.write(&mut writer);
+    vec![writer.into_bytes(), body.slice(size_of_val(&replica_id)..)]
+}
+
+/// Undoes [`PartitionOffsetQuery::set_replica_id`], which shifts a debugging client's epoch below any consumer's.
+fn take_replica_id(query: &mut PartitionOffsetQuery) -> i32 {
+    let stored = |replica_id, current_leader_epoch| {
+        let mut query = PartitionOffsetQuery {
+            current_leader_epoch,
+            ..Default::default()
+        };
+        query.set_replica_id(replica_id);
+        query.current_leader_epoch
+    };
+    if query.current_leader_epoch >= stored(CONSUMER_REPLICA_ID, i32::MIN) {
+        return CONSUMER_REPLICA_ID;
+    }
+    query.current_leader_epoch -= stored(DEBUGGING_REPLICA_ID, 0);
+    DEBUGGING_REPLICA_ID
 }
 
 /// A broker has read this request.
@@ -248,9 +284,34 @@ fn special_time_is_unknown(timestamp: i64, version: i16) -> bool {
 #[cfg(test)]
 mod tests {
     use seedlog_core::api::*;
+    use seedlog_core::codec::Form;
     use seedlog_core::ids::NodeId;
 
     use super::*;
+
+    #[test]
+    fn list_offsets_is_encoded_with_the_replica_id_that_it_was_decoded_with() {
+        for (replica_id, epoch) in [(-1i32, 7), (-2, 7), (-2, -1)] {
+            let query = PartitionOffsetQuery {
+                current_leader_epoch: epoch,
+                ..Default::default()
+            };
+            let request = ListOffsetsRequest {
+                topics: vec![TopicOffsetQuery::new(TopicRef::default(), vec![query])],
+                ..Default::default()
+            };
+            let writer = Writer::new(5, Form::Classic);
+            let sent = [
+                &replica_id.to_be_bytes(),
+                &writer.apart(|it| request.write(it))[4..],
+            ]
+            .concat();
+            let mut reader = Reader::new(sent.clone().into(), 5, Form::Classic);
+            let mut decoded =
+                read_request(ListOffsetsRequest::API.key, &mut reader).expect("valid");
+            assert_eq!(write_request(&mut decoded, writer).concat(), sent);
+        }
+    }
 
     #[test]
     fn metadata_version_0_leaves_out_replicas_that_are_down() {
