@@ -65,28 +65,14 @@ pub(crate) fn write_request(request: &mut Request, mut writer: Writer) -> Vec<By
     };
     let mut replica_id = CONSUMER_REPLICA_ID;
     for query in request.topics.iter_mut().flat_map(|it| &mut it.partitions) {
-        replica_id = take_replica_id(query);
+        if let Some(epoch) = query.epoch_for_any_replica() {
+            query.current_leader_epoch = epoch;
+            replica_id = DEBUGGING_REPLICA_ID;
+        }
     }
     let body = writer.apart(|it| request.write(it));
     replica_id.write(&mut writer);
     vec![writer.into_bytes(), body.slice(size_of_val(&replica_id)..)]
-}
-
-/// Undoes [`PartitionOffsetQuery::set_replica_id`], which shifts a debugging client's epoch below any consumer's.
-fn take_replica_id(query: &mut PartitionOffsetQuery) -> i32 {
-    let stored = |replica_id, current_leader_epoch| {
-        let mut query = PartitionOffsetQuery {
-            current_leader_epoch,
-            ..Default::default()
-        };
-        query.set_replica_id(replica_id);
-        query.current_leader_epoch
-    };
-    if query.current_leader_epoch >= stored(CONSUMER_REPLICA_ID, i32::MIN) {
-        return CONSUMER_REPLICA_ID;
-    }
-    query.current_leader_epoch -= stored(DEBUGGING_REPLICA_ID, 0);
-    DEBUGGING_REPLICA_ID
 }
 
 /// A broker has read this request.

@@ -87,7 +87,8 @@ impl PartitionOffsetQuery {
     }
 
     /// The client's leader epoch, if any replica may answer.
-    pub(crate) fn epoch_for_any_replica(&self) -> Option<i32> {
+    #[doc(hidden)]
+    pub fn epoch_for_any_replica(&self) -> Option<i32> {
         let marked = self.current_leader_epoch;
         (marked < Self::ANY_REPLICA_BELOW).then(|| marked - i32::MIN - 2)
     }

@@ -6,8 +6,6 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use seedlog_core::api::Request;
-
 /// Voters that have just been started elect a controller within this time.
 const GRACE: Duration = Duration::from_secs(3);
 
@@ -47,29 +45,4 @@ pub(crate) fn has_lasted() -> bool {
         .as_ref()
         .is_some_and(|it| it.seen_at.elapsed() >= GRACE);
     is_old && is_ongoing()
-}
-
-/// Whether a broker would hold this request until there is a controller.
-pub(crate) fn needs_controller(request: &Request) -> bool {
-    use Request::*;
-    matches!(
-        request,
-        CreateTopics(_)
-            | DeleteTopics(_)
-            | CreatePartitions(_)
-            | ElectLeaders(_)
-            | AlterPartitionReassignments(_)
-            | ListPartitionReassignments(_)
-            | DescribeQuorum(_)
-            | UpdateFeatures(_)
-            | UnregisterBroker(_)
-            | AddRaftVoter(_)
-            | RemoveRaftVoter(_)
-            | CreateAcls(_)
-            | DeleteAcls(_)
-            | AlterClientQuotas(_)
-            | AlterUserScramCredentials(_)
-            | AlterConfigs(_)
-            | IncrementalAlterConfigs(_)
-    )
 }

@@ -217,7 +217,7 @@ impl Client {
         request: &Request,
         call: fn(&mut BrokerConnection, &Request) -> Result<Response, ClientError>,
     ) -> Result<Response, ClientError> {
-        if outage::needs_controller(request) {
+        if request.needs_controller() {
             wait_for_controller()?;
         }
         let response = match request {

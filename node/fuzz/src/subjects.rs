@@ -8,7 +8,10 @@ use crate::security::subject::{has_common_name, subject};
 /// The operator writes the rules. Longer ones only make runs slow.
 const RULES_BYTES_MAX: usize = 256;
 const UTF8_STRING: u8 = 0x0c;
+const UTC_TIME: u8 = 0x17;
 const SET: u8 = 0x31;
+const NULL: [u8; 2] = [5, 0];
+const NO_BITS: [u8; 3] = [3, 1, 0];
 const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
 
 pub fn run(input: &[u8]) {
@@ -39,8 +42,15 @@ fn fields(der: &[u8]) {
 
 /// The least that `subject` reads as a certificate, around the relative names of a subject.
 fn certificate(names: &[u8]) -> Vec<u8> {
-    let fields = [[5, 0].repeat(4), encoded(SEQUENCE, names)].concat();
-    encoded(SEQUENCE, &encoded(SEQUENCE, &fields))
+    let validity = encoded(SEQUENCE, &encoded(UTC_TIME, b"000101000000Z").repeat(2));
+    let fields = [
+        NULL.repeat(3),
+        validity,
+        encoded(SEQUENCE, names),
+        NULL.into(),
+    ];
+    let signed = encoded(SEQUENCE, &fields.concat());
+    encoded(SEQUENCE, &[&signed[..], &NULL, &NO_BITS].concat())
 }
 
 /// The text of a name can be read back, so no name can pass for another one, or for several attributes.

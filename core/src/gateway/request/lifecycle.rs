@@ -29,6 +29,37 @@ fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
     Some((producer_id, 1 + batches.count()))
 }
 
+/// The requests that the controller serves. As a pattern, it leaves the match in `route` exhaustive.
+macro_rules! controller_request {
+    () => {
+        Request::CreateTopics(_)
+            | Request::DeleteTopics(_)
+            | Request::CreatePartitions(_)
+            | Request::ElectLeaders(_)
+            | Request::AlterPartitionReassignments(_)
+            | Request::ListPartitionReassignments(_)
+            | Request::DescribeQuorum(_)
+            | Request::UpdateFeatures(_)
+            | Request::UnregisterBroker(_)
+            | Request::AddRaftVoter(_)
+            | Request::RemoveRaftVoter(_)
+            | Request::CreateAcls(_)
+            | Request::DeleteAcls(_)
+            | Request::AlterClientQuotas(_)
+            | Request::AlterUserScramCredentials(_)
+            | Request::AlterConfigs(_)
+            | Request::IncrementalAlterConfigs(_)
+    };
+}
+
+impl Request {
+    /// Whether a broker holds this request until there is a controller.
+    #[doc(hidden)]
+    pub fn needs_controller(&self) -> bool {
+        matches!(self, controller_request!())
+    }
+}
+
 impl Gateway {
     /// When a request with this `timeout_ms` gets REQUEST_TIMED_OUT.
     pub fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
@@ -49,23 +80,7 @@ impl Gateway {
             Request::DescribeQuorum(ref it) if *it != DescribeQuorumRequest::of_metadata() => {
                 self.fan_out(turn, in_flight, request)
             }
-            Request::CreateTopics(_)
-            | Request::DeleteTopics(_)
-            | Request::CreatePartitions(_)
-            | Request::ElectLeaders(_)
-            | Request::AlterPartitionReassignments(_)
-            | Request::ListPartitionReassignments(_)
-            | Request::DescribeQuorum(_)
-            | Request::UpdateFeatures(_)
-            | Request::UnregisterBroker(_)
-            | Request::AddRaftVoter(_)
-            | Request::RemoveRaftVoter(_)
-            | Request::CreateAcls(_)
-            | Request::DeleteAcls(_)
-            | Request::AlterClientQuotas(_)
-            | Request::AlterUserScramCredentials(_)
-            | Request::AlterConfigs(_)
-            | Request::IncrementalAlterConfigs(_) => self.change_metadata(turn, in_flight, request),
+            controller_request!() => self.change_metadata(turn, in_flight, request),
             Request::Fetch(request) => self.begin_fetch(turn, in_flight, request),
             Request::Produce(_)
             | Request::ListOffsets(_)

@@ -3,7 +3,7 @@
 use super::der::{elements, first_element, Element};
 
 /// The tags of the optional version and extensions.
-pub const VERSION: u8 = 0xa0;
+const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
 
 /// A certificate whose signature nobody has checked.
@@ -11,6 +11,7 @@ pub struct Certificate<'a> {
     /// It has neither a version nor extensions.
     pub is_version_1: bool,
     pub issuer: &'a [u8],
+    pub subject: Element<'a>,
     /// In the form of RFC 3339, so these compare as text.
     pub not_before: String,
     pub not_after: String,
@@ -34,7 +35,7 @@ impl<'a> Certificate<'a> {
         };
         let fields = elements(signed.value)?;
         let has_version = fields.first()?.tag == VERSION;
-        let [_serial, algorithm, issuer, validity, _subject, public_key, ref optional @ ..] =
+        let [_serial, algorithm, issuer, validity, subject, public_key, ref optional @ ..] =
             fields[usize::from(has_version)..]
         else {
             return None;
@@ -52,6 +53,7 @@ impl<'a> Certificate<'a> {
         Some(Certificate {
             is_version_1: !has_version && optional.is_empty(),
             issuer: issuer.value,
+            subject,
             not_before: rfc3339(not_before.value)?,
             not_after: rfc3339(not_after.value)?,
             public_key,

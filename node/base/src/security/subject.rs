@@ -3,8 +3,8 @@
 //! The subject follows Java's `X500Principal.getName`, so that ACLs and mapping rules written for Kafka still match.
 //! The crate `der` cannot do this job: it refuses string types and OIDs that Java accepts.
 
-use super::certificate::VERSION;
-use super::der::{elements, first_element, Element};
+use super::certificate::Certificate;
+use super::der::{elements, Element};
 
 const OBJECT_IDENTIFIER: u8 = 0x06;
 const UTF8_STRING: u8 = 0x0c;
@@ -96,23 +96,14 @@ fn distinguished_name(name: Element<'_>) -> Option<String> {
     Some(parts.collect::<Option<Vec<_>>>()?.join(","))
 }
 
-/// The subject follows the optional version, the serial number, the algorithm, the issuer and the validity.
-fn subject_field(certificate: &[u8]) -> Option<Element<'_>> {
-    let [certificate] = elements(certificate)?[..] else {
-        return None;
-    };
-    let fields = elements(first_element(certificate.value)?.value)?;
-    fields.into_iter().skip_while(|it| it.tag == VERSION).nth(4)
-}
-
 /// The subject of a certificate in DER, or `None` if it is malformed.
 pub fn subject(certificate: &[u8]) -> Option<String> {
-    distinguished_name(subject_field(certificate)?)
+    distinguished_name(Certificate::parse(certificate)?.subject)
 }
 
 /// Whether a CN of the certificate's subject is this host name.
 pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
-    let parts = subject_field(certificate).and_then(|it| elements(it.value));
+    let parts = Certificate::parse(certificate).and_then(|it| elements(it.subject.value));
     let pairs = parts
         .iter()
         .flatten()
@@ -127,6 +118,7 @@ pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
 mod tests {
     use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 
+    use super::super::der::first_element;
     use super::*;
 
     #[test]
