@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::deadlines::{Deadlines, Due, Schedule};
 use super::entry::{Entry, Key};
 use super::live::{GroupView, Live};
-use super::record::Record;
+use super::record::{Change, Record};
 use super::routing::{group_of, refusal, unfetched};
 use super::state::Groups;
 use super::step::Step;
@@ -19,6 +19,7 @@ use crate::batch::Marker;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
 use crate::ids::ProducerIdAndEpoch;
+use crate::image::TRANSACTIONS_TOPIC;
 use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, POLL_MS};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
@@ -215,10 +216,28 @@ impl<'a> Deciding<'a> {
         );
     }
 
+    /// Makes the response wait for a commit, which a former coordinator cannot get.
+    ///
+    /// Within its lease it would return an offset that its successor has replaced, and a transactional application
+    /// would copy records twice. The record is a tombstone for a key that no offset has.
+    fn confirm_leadership(&mut self) {
+        let turn = self.context.turn;
+        planted!(turn, FormerCoordinatorServesStableOffsets => return);
+        if turn.image.named(TRANSACTIONS_TOPIC).is_some() && !turn.image.is_only_node(turn.config) {
+            self.records.push(Record {
+                group: "".into(),
+                change: Change::Offset("".into(), 0, None),
+            });
+        }
+    }
+
     /// A request about some groups, or all.
     fn of_many(&mut self, request: &Request) -> Response {
         match request {
             Request::OffsetFetch(it) => {
+                if it.require_stable {
+                    self.confirm_leadership();
+                }
                 let offsets = !planted!(self.context.turn, OffsetFetchSeesUncommitted);
                 let groups = it.groups.iter().map(|query| {
                     match self.with(&query.group_id, offsets, |group, step| {

@@ -395,6 +395,7 @@ bugs! {
     MarkerGoesBeforeAllCleaned = 933, [TransactionSeeds, Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
     AbortsOfDataBatchesOnly = 935, [TransactionSeeds, Test("a_fetch_lists_every_aborted_transaction_that_overlaps_it")], "A fetch lists only the aborted transactions that have a data batch in its response.";
+    FormerCoordinatorServesStableOffsets = 936, [TransactionSeeds], "A former coordinator answers an OffsetFetch that requires stable offsets.";
 
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";
