@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use crate::cluster;
-use crate::plan::Plan;
-use crate::trace::file::is_trace;
+use crate::legacy::plan::Plan;
+use crate::legacy::trace::file::is_trace;
 
 /// The plan of a seed, or of a file.
 pub fn plan_of(what: &str) -> Result<Plan, String> {

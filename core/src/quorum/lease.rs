@@ -109,7 +109,7 @@ pub fn attest(turn: &mut Turn, writing: Option<u64>) {
 /// Whether this replica answers NOT_LEADER_OR_FOLLOWER: it does not lead, or it has no lease and the answer would tell
 /// where the log ends or starts.
 pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool {
-    use PartitionRequest::{Epoch, Fetch, Offset, Producers};
+    use PartitionRequest::{Delete, Epoch, Fetch, Offset, Producers};
     if matches!(what, Offset(_)) && !what.needs_leader(turn.config.node) {
         // The answer claims only what this replica holds.
         return replica.leader_epoch() < 0 && !replica.is_follower();
@@ -120,6 +120,7 @@ pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool 
     !turn.has_lease()
         && match what {
             Fetch(fetch) => !reads_committed_records(fetch, replica),
+            Delete(_) => !planted!(turn, DeleteRecordsNeedsNoLease),
             other => matches!(other, Offset(_) | Epoch(..) | Producers),
         }
 }

@@ -292,9 +292,28 @@ impl Server {
         Some(each.fold(log.durable_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
     }
 
+    /// Marks the followers whose positions are in this leader's log.
+    fn match_followers(&mut self, replica: &Replica) {
+        let states = self
+            .sessions
+            .values_mut()
+            .filter_map(|it| it.partitions.get_mut(&replica.log().id()));
+        for state in states.filter(|it| !it.has_matched && replica.leader_epoch() >= 0) {
+            state.has_matched = state
+                .log(Some(replica))
+                .is_some_and(|log| is_match(&judge(log, state.position, false)));
+        }
+    }
+
     /// This replica has changed, or what is known of its followers.
     pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
-        let (id, cleaned) = (replica.log().id(), self.cleaned_by_all(turn, replica));
+        let id = replica.log().id();
+        // An idle partition is not polled again, so a follower that matches now must count now.
+        if !planted!(turn, ReconnectedFollowerHoldsTombstones) {
+            self.match_followers(replica);
+        }
+        let cleaned = self.cleaned_by_all(turn, replica);
+        planted!(turn, ReconnectedFollowerHoldsTombstones => self.match_followers(replica));
         let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
         if replica.leader_epoch() < 0 {
             return learned;
@@ -306,7 +325,7 @@ impl Server {
             let Some(log) = state.log(Some(replica)) else {
                 continue;
             };
-            state.has_matched = state.has_matched || is_match(&judge(log, state.position, false));
+
             if state.is_open
                 && !state.is_queued
                 && (!state.has_matched || state.position.end < log.end())

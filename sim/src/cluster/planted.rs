@@ -2,9 +2,8 @@
 
 use seedlog_core::planted::{Bug, Finder};
 
-use super::driver::run;
-use super::plan::Plan;
-use super::shape::transaction_seeds;
+use super::scenario::plan::Plan;
+use super::world::driver::run;
 use super::world::Options;
 
 /// A bug that so many seeds do not show is missed.
@@ -31,7 +30,10 @@ pub fn all() -> Vec<Options> {
 pub fn seeds(bug: u16) -> Vec<u64> {
     let mut bugs = Bug::ALL.iter().filter(|it| it.number() == bug);
     match bugs.any(|it| it.finders().contains(&Finder::TransactionSeeds)) {
-        true => transaction_seeds().take(SEEDS_MAX as usize).collect(),
+        true => (0..)
+            .filter(|it| Plan::of_seed(*it).has_transactions())
+            .take(SEEDS_MAX as usize)
+            .collect(),
         false => (0..SEEDS_MAX).collect(),
     }
 }

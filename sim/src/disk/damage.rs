@@ -12,8 +12,8 @@ use super::file::{Change, File, SECTOR};
 use super::pages::Pages;
 use super::store::is_of_topic;
 use super::{path_of, SimDisk};
+use crate::choices::Choices;
 use crate::draws::{number_of, Draws};
-use crate::plan::Choices;
 
 /// A file that has decayed, what it held before, and which bytes cannot be had any more.
 #[derive(Clone, Debug)]

@@ -4,7 +4,8 @@ use seedlog_core::log::journal::{FILE_HEADER, FILE_PRELUDE, PAGE};
 use seedlog_core::shard::LOCAL_STORE;
 
 use super::SimDisk;
-use crate::plan::{Choices, Ending};
+use crate::choices::Choices;
+use crate::disk::faults::Ending;
 
 /// A header page: where the version stands, and the checksums, each over all bytes before it.
 const VERSION_AT: usize = 11;

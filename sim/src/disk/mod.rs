@@ -4,6 +4,7 @@
 mod damage;
 #[cfg(test)]
 mod extents;
+pub(crate) mod faults;
 mod file;
 mod journals;
 mod pages;
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use seedlog_core::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use seedlog_core::log::SegmentName;
 
-use crate::plan::FaultKind;
+use crate::disk::faults::FaultKind;
 pub use damage::Decayed;
 pub use file::SECTOR;
 use store::Store;

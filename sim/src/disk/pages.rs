@@ -130,7 +130,7 @@ impl Pages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Choices;
+    use crate::choices::Choices;
 
     #[test]
     fn pages_hold_what_a_vector_holds() {

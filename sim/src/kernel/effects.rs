@@ -10,9 +10,9 @@ use super::host::{Host, Parts};
 use super::machine::Event;
 use super::prompt;
 use super::sockets::Sockets;
+use super::trace::{short, words, Actor, Kind};
 use crate::disk::path_of;
 use crate::draws::number_of;
-use crate::trace::{short, words, Actor, Kind};
 
 pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     let machine = host.machine();

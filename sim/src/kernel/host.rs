@@ -3,15 +3,13 @@
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
 use seedlog_core::disk::{DiskRequest, DiskResult};
-use seedlog_core::ids::ConnId;
+use seedlog_core::ids::{ConnId, PartitionId};
 use seedlog_core::time::Now;
 
 use super::machine::{Event, Machine};
-use crate::check::groups::Broken;
-use crate::check::history::History;
+use super::trace::Trace;
 use crate::choices::Choices;
 use crate::draws::Draws;
-use crate::trace::Trace;
 
 /// What the kernel changes, borrowed together.
 pub struct Parts<'a> {
@@ -35,8 +33,14 @@ pub trait Host: Sized {
     fn violate(&mut self, rule: &'static str, text: String);
     /// The checks that look into shards are on.
     fn looks_inside(&self) -> bool;
-    /// What the clients of `load/` know.
-    fn load(&self) -> &History;
+    /// When a fetch at this isolation level could first read this offset here, from `from_us` on.
+    fn readable_us(&self, isolation: i8, at: (PartitionId, i64), from_us: u64) -> Option<u64>;
+
+    /// When the broker last removed a partition of this name.
+    fn removed_us(&self, topic: &str, index: i32) -> Option<u64>;
+
+    /// The base offset and the size of each known batch from this offset on.
+    fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)>;
     /// For how long the broker has stood still since then. `None` if a fault may explain any delay.
     fn stood_still_us(&self, since_us: u64) -> Option<u64>;
 
@@ -51,9 +55,11 @@ pub trait Host: Sized {
         None
     }
 
-    /// A shard has settled, and its effects are about to be carried out. `went_back` names a replica whose log start or
-    /// high watermark is below one that it had in any life.
-    fn settled(&mut self, shard: usize, out: &Effects, went_back: Option<Broken>);
+    /// A shard is about to handle this input.
+    fn handling(&mut self, _shard: usize, _input: &Input) {}
+
+    /// A shard has settled, and its effects are about to be carried out.
+    fn settled(&mut self, shard: usize, out: &Effects);
     /// The shard's turn is over.
     fn turned(&mut self, shard: usize);
     fn send_to_peer(&mut self, datagram: &Datagram);

@@ -2,7 +2,7 @@
 
 use seedlog_core::contract::{LoginCheck, LoginResult, TokenClaims};
 
-use crate::load::token;
+use crate::wire::token;
 
 /// Passwords are really hashed. Tokens have no signature.
 pub fn run(check: LoginCheck) -> LoginResult {

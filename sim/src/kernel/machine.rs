@@ -10,12 +10,11 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 use seedlog_core::work::WorkJob;
 
+use super::clock::Clock;
 use super::link::{Lent, Link};
-use super::marks::Monitor;
 use super::pending::Prompt;
+use super::trace::Actor;
 use crate::disk::SimDisk;
-use crate::plan::Clock;
-use crate::trace::Actor;
 
 /// What can be due on a connection.
 #[derive(Clone, Copy, Debug)]
@@ -124,7 +123,6 @@ pub struct Machine {
     pub slow_end: u64,
     /// The files whose bytes a fault has changed.
     pub changed: BTreeSet<String>,
-    pub monitor: Monitor,
     pub prompt: Prompt,
 }
 

@@ -2,9 +2,11 @@
 //!
 //! - `machine.rs`: a node's state and events; `host.rs`: what a world must supply; `queue.rs`: its events by time
 //! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects
+//! - `clock.rs`: a machine's clocks; `tasks.rs`: shards as madsim's tasks; `trace/`: the hash of a run
 //! - `link.rs`, `sockets.rs`, `logins.rs`: clients' connections
-//! - `marks.rs`, `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
+//! -  `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
 
+pub mod clock;
 mod effects;
 pub mod files;
 pub mod foreign;
@@ -12,7 +14,7 @@ mod host;
 mod link;
 mod logins;
 mod machine;
-mod marks;
+
 pub mod paths;
 mod pending;
 mod process;
@@ -21,6 +23,8 @@ pub mod queue;
 mod rest;
 mod rows;
 mod sockets;
+pub mod tasks;
+pub mod trace;
 
 use seedlog_core::limits::Limits;
 
@@ -28,7 +32,7 @@ pub use effects::count_fired;
 pub use host::{queue_input, Host, Parts};
 pub use link::Link;
 pub use machine::{Event, LinkEvent, Machine};
-pub use marks::Monitor;
+
 pub use process::{kill, panic_text, start, take, turn, waits_for_tasks, Step};
 pub use rest::unrest;
 pub use sockets::Sockets;

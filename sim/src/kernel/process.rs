@@ -4,19 +4,17 @@ use std::any::Any;
 
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Input, Note};
-use seedlog_core::ids::ShardId;
 use seedlog_core::shard::Shard;
 use seedlog_core::work;
 
 use super::effects::{carry_out, count_fired, end_disk_op};
 use super::host::{Host, Parts};
-use super::logins;
 use super::machine::{Event, LinkEvent, Machine};
-use super::rows;
 use super::sockets::Sockets;
+use super::trace::{short, Actor, Kind};
+use super::{logins, rows};
 use crate::choices::Choices;
 use crate::draws::Draws;
-use crate::trace::{short, Actor, Kind};
 
 /// A shard's indexes are built anew and compared every so many turns. A wrong entry stays until then.
 const CHECK_ALL_EVERY: u64 = 16;
@@ -52,8 +50,7 @@ pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
     });
     machine.threads = vec![Default::default(); configs.len()];
     let mut seeds = Choices::new(seed, "incarnation", life | (machine.index as u64) << 32);
-    let now_us = host.now_us();
-    host.parts().machine.monitor.begins(now_us);
+
     for (shard, config) in configs.into_iter().enumerate() {
         let mut out = Effects::default();
         let listeners = host.machine().listeners.clone();
@@ -73,7 +70,6 @@ pub fn kill(host: &mut impl Host, draws: &mut Draws) {
     machine.links.clear();
     machine.owed.clear();
     machine.prompt.clear();
-    machine.monitor.forget_hosts();
     machine.stopping_since = None;
     machine.disk.abandon(&open, draws);
     count_fired(host);
@@ -153,31 +149,32 @@ pub fn turn(host: &mut impl Host, shard: usize) {
 
 fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
     let (now, now_us) = (host.now(), host.now_us());
-    let Parts {
-        machine,
-        draws,
-        trace,
-    } = host.parts();
+    let Parts { machine, draws, .. } = host.parts();
     let (actor, mut draw) = (machine.actor(index), draws.of("turn", machine.key(index)));
     let size = if draw.chance(1, 3) {
         1
     } else {
         draw.between(1, 16)
     };
-    let (thread, shard) = (&mut machine.threads[index], &mut machine.shards[index]);
+    let (thread, shard) = (&mut machine.threads[index], &machine.shards[index]);
     thread.is_scheduled = false;
     machine.prompt.look(now_us, index, shard);
     if shard.appetite().large_bytes.contains(&0) {
         thread.full_us = now_us;
     }
     let mut out = Effects::default();
-    for input in thread.inbox.drain(..thread.inbox.len().min(size as usize)) {
+    for _ in 0..size {
+        let Some(input) = host.parts().machine.threads[index].inbox.pop_front() else {
+            break;
+        };
+        host.handling(index, &input);
+        let Parts { machine, trace, .. } = host.parts();
         trace.event(actor, Kind::Input, &input, || short(&input));
         machine.prompt.given(now_us, &input);
-        shard.handle(now, input, &mut out);
+        machine.shards[index].handle(now, input, &mut out);
         machine.inputs += 1;
     }
-    shard.settle(now, &mut out);
+    host.parts().machine.shards[index].settle(now, &mut out);
     out
 }
 
@@ -186,7 +183,6 @@ fn check(host: &mut impl Host, index: usize, out: &Effects) {
     let (now_us, looks_inside) = (host.now_us(), host.looks_inside());
     let machine = host.parts().machine;
     let (thread, shard) = (&mut machine.threads[index], &machine.shards[index]);
-    let went_back = machine.monitor.look(now_us, ShardId(index as u16), shard);
     machine.prompt.look(now_us, index, shard);
     thread.turns += 1;
     if looks_inside {
@@ -206,7 +202,7 @@ fn check(host: &mut impl Host, index: usize, out: &Effects) {
             );
         }
     }
-    host.settled(index, out, went_back);
+    host.settled(index, out);
 }
 
 /// Schedules the shard's next turn: at once if it has more inputs, and at its next deadline.

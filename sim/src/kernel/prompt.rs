@@ -3,23 +3,18 @@
 //! that does not wake it answers at `max_wait_ms`, which clients only notice as slowness. Nor does it hold
 //! more than was asked for.
 
-use seedlog_core::api::{
-    FetchRequest, FetchResponse, PartitionFetch, PartitionFetched, PerTopic, Response, TopicFetched,
-};
+use seedlog_core::api::*;
 use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
 use super::host::Host;
-use super::machine::Machine;
-use super::paths::part_of;
-use crate::check::history::History;
-use crate::check::part::Part;
-use crate::load::moment::SLOW_US;
 
 /// A response that nothing holds up comes within the time of so many disk operations. A Fetch of many partitions reads
 /// several segments in turn, and a shard has others to serve.
 const WITHIN_OPERATIONS: u64 = 30;
+/// A broker waits at least so long, whatever a request's timeout is.
+const TIMEOUT_MIN_MS: u64 = 5_000;
 
 fn rows(request: &FetchRequest) -> impl Iterator<Item = &PartitionFetch> {
     request.topics.iter().flat_map(|topic| &topic.partitions)
@@ -42,24 +37,19 @@ fn asked<'a>(
     })
 }
 
-/// Partitions asked for by name that are not there.
+/// The partitions that were asked for by name, and do not exist.
 fn unknown<'a>(
     request: &'a FetchRequest,
     response: &'a FetchResponse,
-) -> impl Iterator<Item = Part> + 'a {
+) -> impl Iterator<Item = (&'a str, i32)> {
     let topics = request.topics.iter().zip(&response.topics);
-    topics.flat_map(
-        |(
-            asked,
-            TopicFetched {
-                partitions: told, ..
-            },
-        )| {
-            let unknown = |one: &&PartitionFetched| one.error == ErrorCode::UnknownTopicOrPartition;
-            let parts = told.iter().filter(unknown);
-            parts.filter_map(|one| part_of(&format!("topics/{}-{}.", asked.topic.name, one.index)))
-        },
-    )
+    topics.flat_map(|(asked, told)| {
+        let unknown = told
+            .partitions
+            .iter()
+            .filter(|it| it.error == ErrorCode::UnknownTopicOrPartition);
+        unknown.map(|it| (&asked.topic.name[..], it.index))
+    })
 }
 
 /// Where each batch of an answer begins, and its bytes.
@@ -125,15 +115,13 @@ fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
 /// When the records of an answer had become as many as the client waits for. None if they are fewer,
 /// or it is not known since when they could be read.
 fn enough_at(
-    machine: &Machine,
+    host: &impl Host,
     request: &FetchRequest,
     response: &FetchResponse,
     begun: u64,
 ) -> Option<u64> {
     let came = batches(response).map(|(id, base, bytes)| {
-        let at = machine
-            .monitor
-            .readable(request.isolation, (id, base), begun)?;
+        let at = host.readable_us(request.isolation, (id, base), begun)?;
         Some((at, bytes))
     });
     reached(came.collect::<Option<Vec<_>>>()?, request.min_bytes as u64)
@@ -142,28 +130,19 @@ fn enough_at(
 /// The same of what could be read, as far as clients know which batches there are: an answer may hold
 /// less, as one read does not go beyond a segment.
 fn enough_there_at(
-    machine: &Machine,
-    history: &History,
+    host: &impl Host,
     request: &FetchRequest,
     response: &FetchResponse,
     begun: u64,
 ) -> Option<u64> {
     let mut came = Vec::new();
     for (row, (id, offset)) in rows(request).zip(asked(request, response)) {
-        let part = machine.monitor.part(id);
-        let known = part.and_then(|part| history.partitions.get(&part));
-        let sizes = known
-            .into_iter()
-            .flat_map(|known| known.sizes.range(offset..));
         let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
-        for (base, bytes) in sizes {
-            let Some(at) = machine
-                .monitor
-                .readable(request.isolation, (id, *base), begun)
-            else {
+        for (base, bytes) in host.batch_sizes(id, offset) {
+            let Some(at) = host.readable_us(request.isolation, (id, base), begun) else {
                 break;
             };
-            let counted = left.min(*bytes);
+            let counted = left.min(bytes);
             left -= counted;
             came.push((at, counted));
         }
@@ -184,11 +163,11 @@ fn check_timeout(host: &mut impl Host, shard: usize, (conn, call): (ConnId, Call
     let begun = machine
         .clock
         .mono(machine.prompt.begun(shard, conn, given_us));
-    let due = begun.plus_millis((SLOW_US / 1_000).max(timeout_ms as u64));
+    let due = begun.plus_millis(TIMEOUT_MIN_MS.max(timeout_ms as u64));
     let late_us = now_us.saturating_sub(machine.clock.when_us(due).max(paused_until));
     if late_us > WITHIN_OPERATIONS * machine.disk_us {
         let text = format!(
-            "{call:?} of {conn:?}: {} ms after its timeout",
+            "a Produce is answered {} ms after its timeout",
             late_us / 1_000
         );
         host.violate("late-timeout", text);
@@ -202,16 +181,16 @@ fn due_since(
     response: &FetchResponse,
     begun: u64,
 ) -> Option<u64> {
-    let (machine, monitor) = (host.machine(), &host.machine().monitor);
+    let machine = host.machine();
     let visible = match request.min_bytes > 1 {
         false => asked(request, response)
-            .filter_map(|at| monitor.readable(request.isolation, at, begun))
+            .filter_map(|at| host.readable_us(request.isolation, at, begun))
             .min(),
-        true => enough_at(machine, request, response, begun)
-            .or_else(|| enough_there_at(machine, host.load(), request, response, begun)),
+        true => enough_at(host, request, response, begun)
+            .or_else(|| enough_there_at(host, request, response, begun)),
     };
     let removed = unknown(request, response)
-        .filter_map(|part| monitor.removed(part).filter(|at| *at > begun));
+        .filter_map(|(topic, index)| host.removed_us(topic, index).filter(|at| *at > begun));
     // What a slow disk was given takes its time after that as well.
     let is_disk_well = |since: &u64| {
         *since
@@ -259,7 +238,10 @@ pub fn check(
     }
     let late_us = (now_us - since).saturating_sub(stood_us);
     if late_us > WITHIN_OPERATIONS * host.machine().disk_us {
-        let text = format!("{call:?} of {conn:?}: {} ms, {request:?}", late_us / 1_000);
+        let text = format!(
+            "a Fetch is answered {} ms after it could be",
+            late_us / 1_000
+        );
         host.violate("late-fetch", text);
     }
 }
@@ -268,10 +250,20 @@ pub fn check(
 mod tests {
     use super::*;
     use crate::kernel::pending::Prompt;
-    use crate::load::ops::fetch_request;
+
     use seedlog_core::api::{PerTopic, Request, TopicFetched};
     use seedlog_core::batch::{build_batch, BatchSpec};
     use seedlog_core::contract::Input;
+
+    fn fetch_request() -> FetchRequest {
+        FetchRequest {
+            topics: vec![PerTopic::new(
+                Default::default(),
+                vec![PartitionFetch::default()],
+            )],
+            ..Default::default()
+        }
+    }
 
     #[test]
     fn enough_is_there_when_the_last_batch_that_counts_came() {
@@ -289,7 +281,7 @@ mod tests {
         let given = |call| Input::Client {
             conn,
             call: CallId(call),
-            request: Request::Fetch(fetch_request((0, 0), 5, 200)),
+            request: Request::Fetch(fetch_request()),
             held: 100,
         };
         (1..=4).for_each(|call| prompt.given(10 * call, &given(call)));
@@ -324,7 +316,7 @@ mod tests {
         let batch = build_batch(spec, &[(None, &[7; 100])]);
         let size = batch.len() as i32;
         let over = |max_bytes: i32, parts: &[(i32, usize)]| {
-            let mut request = fetch_request((0, 0), 0, 200);
+            let mut request = fetch_request();
             request.max_bytes = max_bytes;
             let row = request.topics[0].partitions.remove(0);
             let mut told = Vec::new();

@@ -79,14 +79,14 @@ fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Optio
         );
         let size = row.size as usize;
         let said = (row.base, row.next, size, row.max_timestamp, row.seal);
-        (is != said).then(|| format!("{row:?}, and there stands {is:?}"))
+        (is != said).then(|| format!("the entry for offset {} differs from its batch", row.base))
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load::records::record;
+    use crate::wire::records::record;
     use seedlog_core::ids::{PartitionId, Uuid};
 
     use seedlog_net::records;

@@ -40,6 +40,9 @@ pub struct Flags {
     /// Run only the seeds that leave the remainder I when divided by N.
     #[arg(long, value_name = "I/N", value_parser = part, requires = "many")]
     pub part: Option<(u64, u64)>,
+    /// Run only the seeds that have this feature. Repeat it for seeds that have several.
+    #[arg(long, value_name = "FEATURE", value_parser = Plan::FEATURES, requires = "many")]
+    pub with: Vec<String>,
     /// Print one JSON object for each seed, then one for the whole campaign.
     #[arg(long, requires = "many")]
     pub json: bool,
@@ -62,7 +65,7 @@ impl Flags {
     /// They only name seeds, and a file of hashes.
     pub fn is_plain(&self) -> bool {
         let has_bounds = self.time.is_some() || self.part.is_some() || self.failures.is_some();
-        !(has_bounds || self.json || self.out.is_some())
+        !(has_bounds || self.json || self.out.is_some()) && self.with.is_empty()
     }
 }
 
@@ -139,6 +142,9 @@ impl Campaign<'_> {
 
     fn open(&self) -> Result<Progress, String> {
         let flags = self.flags;
+        if self.shape == Shape::Alone && !flags.with.is_empty() {
+            return Err("--with needs --shape cluster".into());
+        }
         if flags.hashes.is_some() && flags.expect.is_some() {
             return Err(
                 "--expect does not go with --hashes, which skips the seeds that have held".into(),
@@ -235,8 +241,11 @@ impl Campaign<'_> {
             return None;
         }
         let (index, parts) = flags.part.unwrap_or((0, 1));
+        let has_features = |seed| flags.with.iter().all(|it| self.plan(seed).has_feature(it));
         loop {
-            let seed = tally.left.find(|it| it % parts == index)?;
+            let seed = tally
+                .left
+                .find(|it| it % parts == index && has_features(*it))?;
             if !progress.hashes.as_ref().is_some_and(|it| it.has_held(seed)) {
                 return Some(seed);
             }
@@ -258,7 +267,10 @@ impl Campaign<'_> {
                 .set_message(format!("{} seeds, {} failed", tally.ran, tally.failures()));
             progress.bar.set_position(match self.flags.time {
                 Some(_) => progress.started.elapsed().as_secs(),
-                None => tally.ran + tally.held_before,
+                None => {
+                    (tally.left.start - self.flags.seeds.map_or(0, |it| it.0))
+                        / self.flags.part.map_or(1, |it| it.1)
+                }
             });
         }
     }
@@ -384,10 +396,11 @@ impl Campaign<'_> {
                 json!({ "seeds": seeds, "scenario": scenario }),
             );
         }
-        // A part sees only some remainders of the seed, and some shapes depend on those.
+        // The floors count on the usual mix of plans, which a part or a feature does not have.
         let is_judged = self.story.is_none()
             && self.shape == Shape::Cluster
             && self.flags.part.is_none()
+            && self.flags.with.is_empty()
             && tally.ran >= JUDGED_FROM;
         let short = Vec::from_iter(
             is_judged

@@ -9,11 +9,10 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::{Phase, Promise, TopicChange};
-use crate::cluster::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
 
 const LASTING: [&str; 3] = [PLAIN, TRIMMED, KEYED];
 const PASSING: [&str; 2] = ["x", "y"];
@@ -46,7 +45,7 @@ impl Admin {
         configs
     }
 
-    fn create(&mut self, name: &'static str, scene: &mut Scene) -> Request {
+    fn create(&mut self, name: &str, scene: &mut Scene) -> Request {
         let mut configs = self.configs(scene);
         configs.push(NewConfig::new("internal.segment.bytes", "16384"));
         if name == KEYED {
@@ -120,6 +119,12 @@ impl Admin {
 
     fn create_or_delete(&mut self, routes: &Routes, scene: &mut Scene) -> Request {
         let name = scene.draw.pick(&PASSING);
+        // No directory name can hold the longest topic name.
+        let name = &name.repeat(if scene.plan.mixed_clients > 0 && name == PASSING[0] {
+            249
+        } else {
+            1
+        })[..];
         let Some(route) = routes.values().find(|it| it.name == name) else {
             return self.create(name, scene);
         };
@@ -180,7 +185,7 @@ impl Script for Admin {
             }
             other => return Err(unasked(other)),
         };
-        scene.allows(counter, Subject::Controller, error, &[refusal])?;
+        scene.allows(error, &[refusal])?;
         if error == ErrorCode::None || error == refusal {
             self.made = LASTING.len().min(self.made + 1);
             self.served_in = scene.history.phase;

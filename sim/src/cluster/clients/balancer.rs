@@ -7,10 +7,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
+use crate::cluster::report::findings::Violation;
 
 /// The controller refuses a node that a topic needs or that is no member now, and any change while its journal is full.
 const REFUSALS: &[ErrorCode] = &[
@@ -99,7 +98,7 @@ impl Script for Balancer {
             return Err(unasked(&response));
         };
         let error = told.results[0].error;
-        scene.allows(self.counter, Subject::Controller, error, REFUSALS)?;
+        scene.allows(error, REFUSALS)?;
         if error == ErrorCode::None {
             scene.findings.count(self.counter);
         }

@@ -9,12 +9,11 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::facts::Fact;
-use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::Phase;
-use crate::cluster::workload::PLAIN;
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::PLAIN;
 
 #[derive(Clone, Default)]
 pub struct Committer {
@@ -124,13 +123,10 @@ impl Script for Committer {
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let home = scene.home_of(&self.group);
-        let mut subject = Subject::Group(home);
-        let (api, error) = match response {
+        let error = match response {
             Response::FindCoordinator(told) => {
-                subject = Subject::Coordinator(home);
                 self.asked = told.coordinators[0].node;
-                ("FindCoordinator", told.coordinators[0].error)
+                told.coordinators[0].error
             }
             Response::OffsetCommit(told) => {
                 let error = told.topics[0].partitions[0].error;
@@ -139,21 +135,19 @@ impl Script for Committer {
                     self.maybe.remove(&self.sent);
                     (self.stands, self.committed_in) = (self.sent, scene.history.phase);
                 }
-                ("OffsetCommit", error)
+                error
             }
             Response::OffsetFetch(told) => {
                 let group = &told.groups[0];
                 if group.error == ErrorCode::None {
                     self.read(group.topics[0].partitions[0].offset, scene)?;
                 }
-                ("OffsetFetch", group.error)
+                group.error
             }
             other => return Err(unasked(&other)),
         };
         self.coordinator = (error == ErrorCode::None).then_some(self.asked);
-        scene
-            .allows(api, subject, error, &[])
-            .map(|()| error == ErrorCode::None)
+        scene.allows(error, &[]).map(|()| error == ErrorCode::None)
     }
 
     fn is_done(&self, phase: Phase) -> bool {

@@ -9,14 +9,11 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::facts::Fact;
-use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::Phase;
-
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::{EARLIEST, LATEST};
 
 #[derive(Clone, Default)]
 pub struct Consumer {
@@ -49,7 +46,7 @@ impl Consumer {
             return Ok(());
         }
         if told.error != ErrorCode::None {
-            return scene.allows("Fetch", Subject::Partition(id), told.error, &[]);
+            return scene.allows(told.error, &[]);
         }
         // A fetch of committed records needs no lease. So a former leader may serve some that were deleted since, or
         // send the consumer to a follower for them.
@@ -66,7 +63,7 @@ impl Consumer {
             require!(
                 next <= told.high_watermark,
                 "implausible",
-                "{id:?}: read to {next} in {told:?}"
+                "{id:?}: a fetch reads up to {next}, beyond the high watermark"
             );
         }
         self.positions.insert(id, next);
@@ -238,7 +235,7 @@ impl Script for Consumer {
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         match response {
             Response::Fetch(told) => {
-                scene.allows("Fetch", Subject::Controller, told.error, &[])?;
+                scene.allows(told.error, &[])?;
                 let told = &told.topics[0].partitions[0];
                 self.fetched(told, scene)
                     .map(|()| told.error == ErrorCode::None)
@@ -247,14 +244,7 @@ impl Script for Consumer {
                 told if told.error == ErrorCode::None => {
                     self.listed(told.offset, scene).map(|()| true)
                 }
-                told => scene
-                    .allows(
-                        "ListOffsets",
-                        Subject::Partition(self.route.id),
-                        told.error,
-                        &[],
-                    )
-                    .map(|()| false),
+                told => scene.allows(told.error, &[]).map(|()| false),
             },
             other => Err(unasked(&other)),
         }

@@ -1,13 +1,12 @@
-//! A client that creates the topics that a scenario declares.
+//! A client that creates the topics that a scenario declares, or that other clients need.
 
 use seedlog_core::api::{CreateTopicsRequest, NewConfig, NewTopic, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
-use crate::cluster::workload::TopicPlan;
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::TopicPlan;
 
 /// Segments are small unless the scenario says otherwise, so that a short run rolls, compacts and repairs them.
 const SEGMENT_BYTES: (&str, &str) = ("internal.segment.bytes", "16384");
@@ -25,18 +24,17 @@ impl Creator {
     }
 }
 
-impl Script for Creator {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        let topic = self.missing.last()?;
+impl TopicPlan {
+    pub fn request(&self) -> Request {
         let mut configs =
-            Vec::from_iter(topic.configs.iter().map(|it| NewConfig::new(&it.0, &it.1)));
+            Vec::from_iter(self.configs.iter().map(|it| NewConfig::new(&it.0, &it.1)));
         if configs.iter().all(|it| it.name != SEGMENT_BYTES.0) {
             configs.push(NewConfig::new(SEGMENT_BYTES.0, SEGMENT_BYTES.1));
         }
         let topic = NewTopic {
-            name: topic.name.clone(),
-            partitions: topic.partitions as i32,
-            replication_factor: topic.replicas as i16,
+            name: self.name.clone(),
+            partitions: self.partitions as i32,
+            replication_factor: self.replicas as i16,
             assignments: Vec::new(),
             configs,
         };
@@ -45,7 +43,14 @@ impl Script for Creator {
             timeout_ms: 1_500,
             validate_only: false,
         };
-        Some((scene.any_node(), Request::CreateTopics(request)))
+        Request::CreateTopics(request)
+    }
+}
+
+impl Script for Creator {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        let topic = self.missing.last()?;
+        Some((scene.any_node(), topic.request()))
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
@@ -54,7 +59,7 @@ impl Script for Creator {
         };
         match told.topics[0].error {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(self.missing.pop()),
-            error => scene.allows("CreateTopics", Subject::Controller, error, &[])?,
+            error => scene.allows(error, &[])?,
         }
         Ok(false)
     }

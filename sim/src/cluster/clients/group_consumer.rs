@@ -8,14 +8,13 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::facts::Fact;
-use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::groups::Group;
+use crate::cluster::history::groups::Group;
+use crate::cluster::history::metadata::LEASE_US;
 use crate::cluster::history::Phase;
-use crate::cluster::troubles::LEASE_US;
-use crate::cluster::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
 
 /// A member stops using its partitions so long after it sent its last answered heartbeat. That is its session on the
 /// fastest clock, less the time for which a former coordinator may go on answering.
@@ -194,11 +193,11 @@ impl GroupConsumer {
     ) -> Verdict {
         let (now_us, until_us) = (scene.findings.now_us, self.asked_us + OWNS_US);
         match told.error {
-            // The answer to its farewell, or of a former coordinator.
-            _ if told.member_epoch < 0 || !self.is_current => return Ok(()),
+            // The answer to its farewell.
+            _ if told.member_epoch < 0 => return Ok(()),
             ErrorCode::None => {}
             error => {
-                let is_forgotten = error == ErrorCode::UnknownMemberId;
+                let is_forgotten = error == ErrorCode::UnknownMemberId && self.is_current;
                 require!(
                     !is_forgotten || now_us >= self.session.owns_until_us,
                     "member-lost",
@@ -228,7 +227,12 @@ impl GroupConsumer {
                 session.heartbeat_due_us = 0;
             }
         }
-        self.claim_partitions(scene)
+        // A member acts on the response of a former coordinator too, but that proves no ownership.
+        if self.is_current {
+            return self.claim_partitions(scene);
+        }
+        self.group(scene).revoke(self.index);
+        Ok(())
     }
 
     fn claim_partitions(&self, scene: &mut Scene) -> Verdict {
@@ -264,7 +268,7 @@ impl GroupConsumer {
                 self.session.positions.insert(id, Some(next));
                 return Ok(());
             }
-            error => return scene.allows("Fetch", Subject::Partition(id), error, &[]),
+            error => return scene.allows(error, &[]),
         };
         scene.findings.count_many("consumed", (next - from) as u64);
         self.session.positions.insert(id, Some(next));
@@ -291,9 +295,13 @@ impl GroupConsumer {
             },
             Response::OffsetFetch(told) => {
                 let group = &told.groups[0];
-                if group.error == ErrorCode::None && self.is_current {
+                if group.error == ErrorCode::None {
                     let offset = group.topics[0].partitions[0].offset;
-                    let verdict = self.group(scene).fetched(id, offset);
+                    let verdict = if self.is_current {
+                        self.group(scene).fetched(id, offset)
+                    } else {
+                        Ok(())
+                    };
                     let fact = || Fact::GroupOffset(self.group.clone(), id);
                     scene.history.contradicted.unless(verdict.is_ok(), fact);
                     verdict?;
@@ -352,24 +360,20 @@ impl Script for GroupConsumer {
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         if let Response::Fetch(told) = &response {
-            scene.allows("Fetch", Subject::Controller, told.error, &[])?;
+            scene.allows(told.error, &[])?;
             let told = &told.topics[0].partitions[0];
             return self
                 .heard_fetch(told, scene)
                 .map(|()| told.error == ErrorCode::None);
         }
-        let subject = match response {
-            Response::FindCoordinator(_) => Subject::Coordinator(scene.home_of(&self.group)),
-            _ => Subject::Group(scene.home_of(&self.group)),
-        };
         let error = self.heard_coordinator(response, scene)?;
         let is_out_of_date = OUT_OF_DATE.contains(&error);
         if is_out_of_date {
             self.session.heartbeat_due_us = 0;
         }
-        let is_there = self.is_current && (error == ErrorCode::None || is_out_of_date);
+        let is_there = error == ErrorCode::None || is_out_of_date;
         self.session.coordinator = is_there.then_some(self.asked);
-        scene.allows("A group consumer", subject, error, OUT_OF_DATE)?;
+        scene.allows(error, OUT_OF_DATE)?;
         Ok(is_there)
     }
 

@@ -11,11 +11,9 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::{Verdict, Violation};
 use crate::cluster::history::{Phase, Promise};
-use crate::plan::Clock;
+use crate::cluster::report::findings::{Verdict, Violation};
 
 const IN_FLIGHT_MAX: usize = 5;
 
@@ -45,7 +43,7 @@ pub struct Librdkafka {
 
 impl Librdkafka {
     fn enqueue(&mut self, producer: i64, routes: &Routes, scene: &mut Scene) {
-        let time = Clock::default().wall_ms(scene.findings.now_us);
+        let time = scene.wall_ms();
         let lasting = scene.plan.workload.topic_names();
         for route in routes.values().filter(|it| lasting.contains(&&it.name[..])) {
             let partition = self.partitions.entry(route.id).or_default();
@@ -129,9 +127,8 @@ impl Librdkafka {
                 return Ok(());
             }
             ErrorCode::OutOfOrderSequenceNumber => self.must_raise_epoch = true,
-            ErrorCode::NotEnoughReplicas if partition.failed > 0 => {}
-            error if scene.has_forgotten_producer(id, error) => {}
-            error => scene.allows("Produce", Subject::Partition(id), error, &[])?,
+
+            error => scene.allows(error, &[])?,
         }
         partition.failed += 1;
         Ok(())
@@ -142,12 +139,7 @@ impl Script for Librdkafka {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let Some(producer) = self.id else {
             let is_chaos = scene.history.phase == Phase::Chaos;
-            return is_chaos.then(|| {
-                (
-                    scene.any_node(),
-                    Request::InitProducerId(Default::default()),
-                )
-            });
+            return is_chaos.then(|| scene.ask_for_producer_id());
         };
         if std::mem::take(&mut self.must_raise_epoch) {
             scene.findings.count("librdkafka-epoch-raised");

@@ -2,13 +2,13 @@
 
 mod abuser;
 mod admin;
-mod answers;
-mod auditor;
 mod balancer;
 mod committer;
 mod consumer;
 mod creator;
+pub mod errors;
 mod group_consumer;
+pub mod groups;
 mod http;
 mod librdkafka;
 mod mixed;
@@ -17,30 +17,34 @@ mod operator;
 mod pipeliner;
 pub mod probes;
 mod producer;
+mod rescuer;
+mod roster;
 mod sasl;
 mod scene;
-mod scripted;
 mod security_admin;
 mod tenant;
 mod timeouts;
 mod transactional;
 mod trimmer;
 mod unclean;
+mod upgrader;
 
-use seedlog_core::api::{MetadataResponse, Request, Response};
-use seedlog_core::ids::PartitionId;
+use std::collections::VecDeque;
 
-use super::findings::{require, Verdict, Violation};
+use seedlog_core::api::table::{Api, ApiRequest};
+use seedlog_core::api::*;
+
+use super::history::tenancy::{Peer, TENANTS};
 use super::history::Phase;
-use super::plan::Plan;
-use super::tenancy::{Peer, TENANTS};
-use super::workload::{HttpPlan, COMMITTER_GROUPS};
-use answers::Subject;
-pub use scene::Scene;
+use super::report::findings::{require, Verdict, Violation};
+use super::scenario::plan::Plan;
+use super::scenario::workload::COMMITTER_GROUPS;
 use scene::{Call, LastCall, Route, Routes, Script};
 
+pub use scene::Scene;
+
 /// A client that waits so long has waited for longer than a healthy broker takes.
-const PATIENT_US: u64 = 1_500_000;
+pub const PATIENT_US: u64 = 1_500_000;
 /// A client with nothing to do looks again after this time.
 const POLL_US: u64 = 50_000;
 
@@ -60,8 +64,8 @@ pub struct Client {
     is_producing: bool,
     /// It does nothing before then, unless the faults end.
     naps_until_us: u64,
-    /// The responses to that call that have not come.
-    expected: usize,
+    /// The APIs of the responses to that call that have not come.
+    expected: VecDeque<&'static Api>,
     pub call: LastCall,
     /// How many connections it has opened.
     pub connections: u64,
@@ -78,165 +82,10 @@ impl Client {
             metadata_calls: 0,
             is_producing: false,
             naps_until_us: 0,
-            expected: 0,
+            expected: VecDeque::new(),
             call: LastCall::default(),
             connections: 0,
         }
-    }
-
-    /// The clients of a plan. A client's place among them keys its random draws.
-    pub fn all(plan: &Plan) -> Vec<Client> {
-        let (workload, is_standard) = (&plan.workload, plan.workload.is_standard());
-        let mut all = vec![match is_standard {
-            true => Client::new("admin".into(), admin::Admin::default(), 2),
-            false => Client::new("admin".into(), creator::Creator::new(&workload.topics), 1),
-        }];
-        // The standard workload has one more producer, which is not idempotent.
-        for nth in 0..workload.producers + u64::from(is_standard) {
-            let script = producer::Producer::new(nth < workload.producers);
-            all.push(Client::new(format!("producer {nth}"), script, 1));
-        }
-        for nth in 0..workload.consumers {
-            all.push(Client::new(
-                format!("consumer {nth}"),
-                consumer::Consumer::default(),
-                1,
-            ));
-        }
-        if is_standard {
-            for group in COMMITTER_GROUPS {
-                all.push(Client::new(
-                    format!("committer {group}"),
-                    committer::Committer::new(group),
-                    2,
-                ));
-            }
-            all.push(Client::new(
-                "trimmer".into(),
-                trimmer::Trimmer::default(),
-                6,
-            ));
-        }
-        all.extend(Client::of_header(plan));
-        for group in &workload.groups {
-            for index in 0..group.members {
-                let script = group_consumer::GroupConsumer::new(group, index);
-                all.push(Client::new(format!("{}/{index}", group.name), script, 1));
-            }
-        }
-        if plan.security > 0 {
-            let script = security_admin::SecurityAdmin::default();
-            all.push(Client::new("security admin".into(), script, 1));
-            for (nth, peer) in TENANTS.into_iter().enumerate() {
-                all.push(Client::new(
-                    format!("tenant {nth}"),
-                    tenant::Tenant::new(peer),
-                    1,
-                ));
-            }
-        }
-        all.extend(Client::of_transactions(plan));
-        all.extend(plan.workload.http.into_iter().flat_map(Client::of_http));
-        for nth in 0..plan.librdkafka {
-            all.push(Client::new(
-                format!("librdkafka {nth}"),
-                librdkafka::Librdkafka::default(),
-                1,
-            ));
-        }
-        if plan.timeouts > 0 {
-            all.push(Client::new(
-                "timeouts operator".into(),
-                timeouts::Timeouts,
-                10,
-            ));
-        }
-        all
-    }
-
-    /// The clients that the line `with http` adds.
-    fn of_http(plan: HttpPlan) -> Vec<Client> {
-        let requests = Client::new("http clients".into(), http::Requests::new(plan), 1);
-        let connections = (0..plan.connections).map(|nth| {
-            let script = http::ProxyConnection::default();
-            Client::new(format!("http connection {nth}"), script, 1)
-        });
-        std::iter::once(requests).chain(connections).collect()
-    }
-
-    /// The clients that the line `with transactions` adds.
-    fn of_transactions(plan: &Plan) -> Vec<Client> {
-        let (Some(counts), mut all) = (plan.workload.transactions, Vec::new()) else {
-            return Vec::new();
-        };
-        for nth in 0..counts.writers {
-            let script = transactional::Writer::new(nth, plan.seed);
-            all.push(Client::new(format!("writer {nth}"), script, 2));
-        }
-        for nth in 0..counts.copiers + counts.classic_copiers {
-            let name = format!("copier {nth}");
-            let script = transactional::Copier::new(nth, nth >= counts.copiers, plan);
-            all.push(Client::new(name, script, 1));
-        }
-        for nth in 0..counts.readers {
-            let script = transactional::Reader::new(nth == 0);
-            all.push(Client::new(format!("reader {nth}"), script, 1));
-        }
-        all
-    }
-
-    /// The clients that the plan's header keys add.
-    fn of_header(plan: &Plan) -> Vec<Client> {
-        let mut all = Vec::new();
-        for nth in 0..plan.pipeliners {
-            all.push(Client::new(
-                format!("pipeliner {nth}"),
-                pipeliner::Pipeliner::default(),
-                1,
-            ));
-        }
-        if plan.operator > 0 {
-            all.push(Client::new(
-                "operator".into(),
-                operator::Operator::default(),
-                1,
-            ));
-        }
-        if plan.mover > 0 {
-            all.push(Client::new(
-                "mover".into(),
-                mover::Mover::default(),
-                plan.mover,
-            ));
-        }
-        if plan.abuser > 0 {
-            all.push(Client::new("abuser".into(), abuser::Abuser::default(), 1));
-        }
-        if plan.unclean > 0 {
-            all.push(Client::new(
-                "unclean operator".into(),
-                unclean::Unclean::default(),
-                1,
-            ));
-        }
-        if plan.balancer > 0 {
-            let script = balancer::Balancer::default();
-            all.push(Client::new("balancer".into(), script, plan.balancer));
-        }
-        for (nth, script) in mixed::Mixed::all(plan).into_iter().enumerate() {
-            all.push(Client::new(format!("mixed {nth}"), script, 2));
-        }
-        if plan.mixed_clients > 0 {
-            all.push(Client::new(
-                "last reader".into(),
-                auditor::Auditor::new(plan),
-                1,
-            ));
-        }
-        for (name, script) in scripted::Scripted::all(plan) {
-            all.push(Client::new(name, script, 1));
-        }
-        all
     }
 
     /// Ends its process until `until_us`. The caller ends its connection.
@@ -253,7 +102,7 @@ impl Client {
     pub fn ask(&mut self, scene: &mut Scene) -> Option<Call> {
         if matches!(
             scene.history.phase,
-            Phase::Healed | Phase::Idle | Phase::Resting
+            Phase::Healed | Phase::Idle | Phase::Resting | Phase::Expiring
         ) {
             self.trusts_routes = false;
             return None;
@@ -318,7 +167,7 @@ impl Client {
         } else {
             0
         };
-        self.is_producing = matches!(first, Request::Produce(_)) && !self.script.is_numbered();
+        self.is_producing = matches!(first, Request::Produce(_)) && !self.script.is_private();
         let version = self.script.version();
         let mut requests = vec![(0, first, version)];
         if !is_metadata {
@@ -327,14 +176,29 @@ impl Client {
         }
         let is_answered =
             |request: &Request| !matches!(request, Request::Produce(it) if it.acks == 0);
-        self.expected = requests.iter().filter(|it| is_answered(&it.1)).count();
+        self.expected = requests
+            .iter()
+            .filter(|it| is_answered(&it.1))
+            .map(|it| it.1.api())
+            .collect();
         let timeout_us = self.script.timeout_us(scene);
         self.call.is_patient = timeout_us >= PATIENT_US;
         (requests, timeout_us)
     }
 
     pub fn expects_response(&self) -> bool {
-        self.expected > 0
+        !self.expected.is_empty()
+    }
+
+    pub fn awaited_api(&self) -> &'static Api {
+        self.expected
+            .front()
+            .copied()
+            .unwrap_or(&MetadataRequest::API)
+    }
+
+    pub fn check(&mut self, scene: &mut Scene) -> Verdict {
+        self.script.check(scene)
     }
 
     /// A response has come, or no more will. Once its call is over, returns the microseconds until the next.
@@ -343,19 +207,13 @@ impl Client {
         response: Option<Response>,
         scene: &mut Scene,
     ) -> Result<Option<u64>, Violation> {
-        self.expected = response.as_ref().map_or(0, |_| self.expected - 1);
-        let partitions = &scene.history.troubles.partitions;
-        let is_old = |it: &&Route| {
-            partitions
-                .get(&it.id)
-                .is_none_or(|now| now.leader_epoch != it.epoch)
-        };
-        scene.old_routes = self
-            .routes
-            .values()
-            .filter(is_old)
-            .map(|it| it.id)
-            .collect();
+        self.expected.drain(
+            ..if response.is_some() {
+                1
+            } else {
+                self.expected.len()
+            },
+        );
         match response {
             Some(Response::Metadata(told)) if self.metadata_calls > 0 => {
                 self.learn(&told, scene)?;
@@ -371,7 +229,7 @@ impl Client {
                 self.script.missed(scene);
             }
         }
-        Ok((self.expected == 0).then(|| self.pause_us(scene)))
+        Ok(self.expected.is_empty().then(|| self.pause_us(scene)))
     }
 
     fn pause_us(&self, scene: &mut Scene) -> u64 {
@@ -381,7 +239,8 @@ impl Client {
         }
         let pace_ms = match scene.history.phase {
             Phase::Chaos if self.script.is_done(Phase::Chaos) && scene.draw.chance(3, 4) => {
-                plan.pace_ms * self.slowness
+                // The fastest clients ignore the pace.
+                (plan.pace_ms * self.slowness).max(plan.pace_ms.min(20))
             }
             _ if self.trusts_routes => 2,
             _ => 50,
@@ -393,13 +252,13 @@ impl Client {
         self.routes.clear();
         self.trusts_routes = true;
         self.script.learn(told);
-        let is_numbered = self.script.is_numbered();
+        let is_private = self.script.is_private();
         let topics = told.topics.iter();
         let topics = topics.filter(|it| !it.is_internal && !scene.plan.is_of_tenants(it.name()));
-        for topic in topics.filter(|it| scene.plan.is_numbered(it.name()) == is_numbered) {
-            scene.allows("Metadata", Subject::Controller, topic.error, &[])?;
+        for topic in topics.filter(|it| scene.plan.is_private(it.name()) == is_private) {
+            scene.allows(topic.error, &[])?;
             for partition in topic.partitions.iter().filter(|it| it.leader.0 >= 0) {
-                let (leader, epoch) = (partition.leader, partition.leader_epoch);
+                let leader = partition.leader;
                 let host = told
                     .brokers
                     .iter()
@@ -410,23 +269,10 @@ impl Client {
                 require!(
                     is_usable,
                     "implausible",
-                    "{partition:?} among {:?}",
-                    told.brokers
+                    "Metadata names {leader:?} as a leader of {}, without its address or outside the ISR", topic.name()
                 );
-                let id = PartitionId {
-                    topic: topic.id,
-                    index: partition.index as u32,
-                };
-                let name = topic.name().to_string();
-                self.routes.insert(
-                    id,
-                    Route {
-                        id,
-                        name,
-                        leader,
-                        epoch,
-                    },
-                );
+                let route = Route::of(topic, partition);
+                self.routes.insert(route.id, route);
             }
         }
         Ok(())

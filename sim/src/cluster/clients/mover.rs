@@ -9,19 +9,16 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{Verdict, Violation};
 use crate::cluster::history::{Phase, Promise};
+use crate::cluster::report::findings::{Verdict, Violation};
+use crate::cluster::scenario::workload::UNSYNCED;
 
 const TIMEOUT_MS: i32 = 1_500;
 /// Bytes a second at which what a run writes is still copied well within a phase.
 const RATES: [&str; 2] = ["150000", "600000"];
 /// What a controller may say to any of these.
-const NOT_NOW: &[ErrorCode] = &[
-    ErrorCode::ThrottlingQuotaExceeded,
-    ErrorCode::UnknownTopicOrPartition,
-];
+const NOT_NOW: &[ErrorCode] = &[ErrorCode::UnknownTopicOrPartition];
 
 #[derive(Clone, Default)]
 pub struct Mover {
@@ -39,11 +36,7 @@ pub struct Mover {
 impl Mover {
     fn reassign(&mut self, name: String, replicas: &[NodeId], scene: &mut Scene) -> Request {
         let mut target = Vec::from_iter((0..scene.plan.holders() as i32).map(NodeId));
-        // With one replica, a numbered topic's `flush.messages` would give up durability.
-        let least = scene
-            .plan
-            .least_copies
-            .max(1 + u64::from(scene.plan.is_numbered(&name)));
+        let least = scene.plan.least_copies;
         let count = scene.draw.between(least, 4) as usize;
         target.sort_by_cached_key(|_| scene.draw.below(1 << 20));
         match scene.draw.chance(1, 5) {
@@ -70,12 +63,7 @@ impl Mover {
             ErrorCode::NoReassignmentInProgress,
         ];
         let refusals = [NOT_NOW, &refusals[..=usize::from(self.target.is_none())]].concat();
-        scene.allows(
-            "AlterPartitionReassignments",
-            Subject::Reassignment,
-            error,
-            &refusals,
-        )?;
+        scene.allows(error, &refusals)?;
         let open = self.open.entry(self.id).or_default();
         *open -= u64::from(error != ErrorCode::RequestTimedOut);
         if error != ErrorCode::None {
@@ -143,7 +131,7 @@ impl Script for Mover {
         let (name, replicas) = self.partitions[&self.id].clone();
         let request = match scene.draw.below(8) {
             // The mixed clients write more than the rates would let a follower copy within a phase.
-            0 if !scene.plan.is_numbered(&name) => throttle(name, scene),
+            0 if scene.plan.mixed_clients == 0 => throttle(name, scene),
             1 | 2 => {
                 let topics = scene.draw.chance(1, 2).then(|| {
                     vec![TopicElections {
@@ -164,7 +152,8 @@ impl Script for Mover {
 
     fn learn(&mut self, told: &MetadataResponse) {
         self.partitions.clear();
-        for topic in &told.topics {
+        // A second replica would end the opt-out.
+        for topic in told.topics.iter().filter(|it| it.name() != UNSYNCED) {
             for it in &topic.partitions {
                 let id = PartitionId {
                     topic: topic.id,
@@ -182,20 +171,19 @@ impl Script for Mover {
                 self.reassigned(told.topics[0].partitions[0].error, scene)?
             }
             Response::ElectLeaders(told) => {
-                scene.allows("ElectLeaders", Subject::Controller, told.error, &[])?;
+                scene.allows(told.error, &[])?;
                 for it in told.topics.iter().flat_map(|it| &it.partitions) {
                     match it.error {
                         ErrorCode::None => scene.findings.count("preferred-elected"),
                         ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => {}
-                        error => {
-                            scene.allows("ElectLeaders", Subject::Controller, error, NOT_NOW)?
-                        }
+                        error => scene.allows(error, NOT_NOW)?,
                     }
                 }
             }
-            Response::IncrementalAlterConfigs(told) => told.results.iter().try_for_each(|it| {
-                scene.allows("a throttle", Subject::Controller, it.error, NOT_NOW)
-            })?,
+            Response::IncrementalAlterConfigs(told) => told
+                .results
+                .iter()
+                .try_for_each(|it| scene.allows(it.error, NOT_NOW))?,
             other => return Err(unasked(&other)),
         }
         Ok(true)

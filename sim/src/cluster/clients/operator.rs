@@ -9,10 +9,9 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::{Phase, Promise};
+use crate::cluster::report::findings::Violation;
 
 #[derive(Clone, Default)]
 pub struct Operator {
@@ -35,10 +34,6 @@ impl Script for Operator {
         if scene.history.phase != Phase::Chaos {
             return None;
         }
-        scene
-            .history
-            .troubles
-            .disturb_quorum(scene.findings.now_us + 5_000_000);
         let away = (0..plan.holders() as i32)
             .map(NodeId)
             .filter(|it| !self.brokers.contains(it));
@@ -87,12 +82,7 @@ impl Script for Operator {
             }
             other => return Err(unasked(other)),
         };
-        scene.allows(
-            counter,
-            Subject::Controller,
-            error,
-            &[refusal, ErrorCode::InvalidRequest],
-        )?;
+        scene.allows(error, &[refusal, ErrorCode::InvalidRequest])?;
         if error == ErrorCode::None {
             scene.findings.count(counter);
         }

@@ -8,12 +8,10 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::workload::{PLAIN, TRIMMED};
-use crate::plan::Clock;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::{PLAIN, TRIMMED};
 
 #[derive(Clone, Default)]
 pub struct Pipeliner {
@@ -39,10 +37,7 @@ impl Pipeliner {
     }
 
     fn fill(&mut self, producer: i64, scene: &mut Scene) {
-        let (id, time) = (
-            self.route.id,
-            Clock::default().wall_ms(scene.findings.now_us),
-        );
+        let (id, time) = (self.route.id, scene.wall_ms());
         let next = self.sequences.entry(id).or_default();
         for _ in 0..scene.draw.between(2, 5) {
             let record = scene.history.record(id, 0, 20, time);
@@ -88,10 +83,9 @@ impl Pipeliner {
                 );
                 false
             }
-            ErrorCode::NotEnoughReplicas if !is_first => false,
-            error if scene.has_forgotten_producer(id, error) => false,
+
             error => {
-                scene.allows("Produce", Subject::Partition(id), error, &[])?;
+                scene.allows(error, &[])?;
                 false
             }
         };
@@ -113,12 +107,7 @@ impl Script for Pipeliner {
             self.route = scene.any_of(lasting)?.clone();
             match self.id.filter(|_| scene.draw.chance(2, 3)) {
                 Some(id) => self.fill(id, scene),
-                None => {
-                    return Some((
-                        scene.any_node(),
-                        Request::InitProducerId(Default::default()),
-                    ))
-                }
+                None => return Some(scene.ask_for_producer_id()),
             }
         }
         // Its metadata may be of any age.

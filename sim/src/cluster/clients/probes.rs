@@ -1,20 +1,20 @@
 //! A request of each API with which a tenant tests its rights. An allowed one disturbs no other client.
 
-use seedlog_core::api::table::CORE_APIS;
 use seedlog_core::api::*;
+use seedlog_core::batch::into_transactional;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records::{self, Record};
 
 use super::scene::Scene;
-use crate::cluster::tenancy::{GROUPS, PASSING, TAG};
-use crate::plan::Clock;
+use crate::cluster::history::tenancy::{GROUPS, PASSING, TAG, TRANSACTIONAL_IDS};
 
 /// No user, group member or feature has this name, and no node this id.
 const NOBODY: &str = "nobody";
 const NO_NODE: NodeId = NodeId(99);
+const NO_PRODUCER: i64 = 1 << 50;
 const TIMEOUT_MS: i32 = 1_000;
 
-fn named(topic: &str) -> TopicRef {
+pub fn named(topic: &str) -> TopicRef {
     TopicRef {
         name: topic.into(),
         ..TopicRef::default()
@@ -68,7 +68,7 @@ pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> R
 pub fn produce(topic: TopicRef, scene: &mut Scene) -> Request {
     let (serial, width) = (next_serial(scene), scene.draw.between(20, 600) as usize);
     let record = Record {
-        timestamp: Clock::default().wall_ms(scene.findings.now_us),
+        timestamp: scene.wall_ms(),
         value: Some(format!("{serial:width$}").into()),
         ..Record::default()
     };
@@ -101,13 +101,6 @@ pub fn fetch(topic: TopicRef, fetch_offset: i64, max_wait_ms: i32) -> FetchReque
     }
 }
 
-/// The APIs that tenants probe. Those of transactions are left out, because tenants have no transactional ids.
-/// `core/tests/security/transactions.rs` tests their rights.
-pub fn probed_keys() -> impl Iterator<Item = i16> {
-    let keys = CORE_APIS.iter().map(|it| it.key);
-    keys.filter(|key| !matches!(key, 24..=28 | 65 | 66))
-}
-
 /// A request of this API about this topic, as far as the API names one. `None` for the APIs of the login.
 pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Request> {
     let mut request = Request::empty(key)?;
@@ -126,6 +119,7 @@ pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Re
             make_harmless(other);
         }
     }
+    name_transaction(&mut request, group, topic, scene);
     Some(request)
 }
 
@@ -238,6 +232,58 @@ fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) 
                 partitions: vec![PartitionIndex { index: 0 }],
             });
         }
+        _ => {}
+    }
+}
+
+/// Requests of producers name a producer id that no transactional id has, so no transaction begins.
+fn name_transaction(request: &mut Request, group: &str, topic: &str, scene: &mut Scene) {
+    // Two probes that differ only in their topic must get equal responses, so nothing is drawn here.
+    let is_transactional = group == GROUPS[1];
+    let id = TRANSACTIONAL_IDS[usize::from(is_transactional)].to_string();
+    match request {
+        Request::FindCoordinator(it) if is_transactional => (it.key_type, it.keys) = (1, vec![id]),
+        Request::InitProducerId(it) if is_transactional => {
+            (it.transactional_id, it.transaction_timeout_ms) = (Some(id), TIMEOUT_MS)
+        }
+        Request::Produce(it) if is_transactional => {
+            it.transactional_id = Some(id);
+            let batch = records::build(
+                &[Record {
+                    timestamp: scene.wall_ms(),
+                    ..Record::default()
+                }],
+                Some((NO_PRODUCER, 0, 0)),
+            );
+            it.topics[0].partitions[0].records = Some(into_transactional(&batch, NO_PRODUCER, 0));
+        }
+        Request::AddPartitionsToTxn(it) => {
+            (it.transactional_id, it.producer_id) = (id, NO_PRODUCER);
+            it.topics.push(TxnTopic {
+                name: topic.into(),
+                partitions: vec![0],
+            });
+        }
+        Request::AddOffsetsToTxn(it) => {
+            (it.transactional_id, it.producer_id, it.group_id) = (id, NO_PRODUCER, group.into())
+        }
+        Request::TxnOffsetCommit(it) => {
+            (it.transactional_id, it.producer_id, it.group_id) = (id, NO_PRODUCER, group.into());
+            it.topics.push(TxnTopicCommit {
+                name: topic.into(),
+                partitions: vec![Default::default()],
+            });
+        }
+        Request::EndTxn(it) => (it.transactional_id, it.producer_id) = (id, NO_PRODUCER),
+        Request::DescribeTransactions(it) => it.transactional_ids = vec![id],
+        Request::WriteTxnMarkers(it) => it.markers.push(WritableTxnMarker {
+            producer_id: NO_PRODUCER,
+            topics: vec![WritableTxnTopic {
+                name: NOBODY.into(),
+                partitions: vec![0],
+            }],
+            ..Default::default()
+        }),
         _ => {}
     }
 }

@@ -10,11 +10,10 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{Verdict, Violation};
 use crate::cluster::history::{Phase, Promise};
-use crate::plan::Clock;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{Verdict, Violation};
 
 /// A producer's way to one partition.
 #[derive(Clone, Default)]
@@ -49,7 +48,7 @@ impl Producer {
         lane.counted = counts.then_some(scene.history.goodput.len());
         scene.history.goodput.extend(counts.then_some(false));
         if lane.records.is_empty() || !self.is_idempotent {
-            let time = Clock::default().wall_ms(scene.findings.now_us);
+            let time = scene.wall_ms();
             let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
             let count = scene.draw.between(1, 3);
             let record = |_| {
@@ -74,12 +73,14 @@ impl Producer {
         scene: &mut Scene,
     ) -> Verdict {
         let lane = self.lanes.entry(id).or_default();
-        if told.error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id) {
+        if told.error == ErrorCode::OutOfOrderSequenceNumber
+            && scene
+                .findings
+                .excuses(Excuse::FormerLeader, scene.may_be_deposed(id))
+        {
             return Ok(());
         }
-        if !(self.is_idempotent && scene.has_forgotten_producer(id, told.error)) {
-            scene.allows("Produce", Subject::Partition(id), told.error, &[])?;
-        }
+        scene.allows(told.error, &[])?;
         match told.error {
             ErrorCode::None => {}
             ErrorCode::NotEnoughReplicas => {
@@ -112,10 +113,7 @@ impl Script for Producer {
             return None;
         }
         if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 15)) {
-            return Some((
-                scene.any_node(),
-                Request::InitProducerId(Default::default()),
-            ));
+            return Some(scene.ask_for_producer_id());
         }
         let first = scene.any_due(routes)?;
         let mut topics: Vec<TopicProduce> = Vec::new();
@@ -158,7 +156,7 @@ impl Script for Producer {
                 self.id.get_or_insert(told.producer_id);
             }
             Response::InitProducerId(told) => {
-                scene.allows("InitProducerId", Subject::Controller, told.error, &[])?;
+                scene.allows(told.error, &[])?;
                 is_well = false;
             }
             Response::Produce(told) => {

@@ -8,11 +8,10 @@ use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
 use seedlog_core::secret::Secret;
 
 use super::scene::Scene;
-use crate::cluster::findings::Verdict;
+use crate::cluster::history::tenancy::{password_of, USERS};
 use crate::cluster::history::Phase;
-use crate::cluster::tenancy::{password_of, USERS};
-use crate::load::token;
-use crate::plan::Clock;
+use crate::cluster::report::findings::Verdict;
+use crate::wire::token;
 
 /// A broker allows one login a second, by its own clock.
 const RENEWAL_PAUSE_US: u64 = 1_100_000;
@@ -68,7 +67,7 @@ impl Sasl {
             true if is_renewal => other,
             _ => self.user,
         };
-        let now_ms = Clock::default().wall_ms(scene.findings.now_us);
+        let now_ms = scene.wall_ms();
         let salt = scene.history.tenancy.salts.get(user).cloned();
         let secret = match (self.mechanism, errs(scene, 8)) {
             (Mechanism::OAuthBearer, false) => token::issue(user, now_ms + MONTH_MS),

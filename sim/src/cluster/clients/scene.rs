@@ -1,5 +1,6 @@
 //! What a client works with, and what each kind of client does.
 
+use seedlog_core::api::table::Api;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -7,10 +8,12 @@ use seedlog_core::api::*;
 use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use crate::choices::Choices;
-use crate::cluster::findings::{Findings, Violation};
+use crate::cluster::history::tenancy::Peer;
 use crate::cluster::history::{History, Phase};
-use crate::cluster::plan::Plan;
-use crate::cluster::tenancy::Peer;
+use crate::cluster::report::findings::{Findings, Verdict, Violation};
+use crate::cluster::scenario::plan::Plan;
+use crate::kernel::clock::Clock;
+use crate::kernel::trace::words;
 
 /// A partition with a leader, as Metadata has told it.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +25,18 @@ pub struct Route {
 }
 
 impl Route {
+    pub fn of(topic: &TopicMetadata, partition: &PartitionMetadata) -> Route {
+        Route {
+            id: PartitionId {
+                topic: topic.id,
+                index: partition.index as u32,
+            },
+            name: topic.name().into(),
+            leader: partition.leader,
+            epoch: partition.leader_epoch,
+        }
+    }
+
     pub fn by_id(&self) -> TopicRef {
         TopicRef {
             id: self.id.topic,
@@ -52,6 +67,22 @@ impl Route {
             topics,
             ..Default::default()
         })
+    }
+
+    pub fn fetch(&self, offset: i64, max_bytes: i32) -> FetchRequest {
+        let partition = PartitionFetch {
+            index: self.id.index as i32,
+            fetch_offset: offset,
+            max_bytes,
+            ..Default::default()
+        };
+        FetchRequest {
+            min_bytes: 1,
+            max_bytes,
+            by_id: true,
+            topics: vec![TopicFetch::new(self.by_id(), vec![partition])],
+            ..Default::default()
+        }
     }
 
     pub fn delete_before(&self, offset: i64) -> Request {
@@ -136,6 +167,11 @@ impl Clone for Box<dyn Script> {
 pub trait Script: Boxed + Send {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
 
+    /// Runs before each step, for a rule that no response triggers.
+    fn check(&mut self, _scene: &mut Scene) -> Verdict {
+        Ok(())
+    }
+
     /// Who it is, if the judge of security follows its connections.
     fn peer(&self) -> Option<Peer> {
         None
@@ -177,8 +213,8 @@ pub trait Script: Boxed + Send {
     /// Its client has fetched metadata.
     fn learn(&mut self, _told: &MetadataResponse) {}
 
-    /// It uses the numbered topics, and no others.
-    fn is_numbered(&self) -> bool {
+    /// It uses private topics, and no others.
+    fn is_private(&self) -> bool {
         false
     }
 
@@ -222,8 +258,8 @@ pub struct Scene<'a> {
     pub history: &'a mut History,
     pub findings: &'a mut Findings,
     pub call: LastCall,
-    /// The partitions of which this client has an outdated leader epoch.
-    pub old_routes: Vec<PartitionId>,
+    /// The API of the response that is being judged.
+    pub api: &'static Api,
 }
 
 impl Scene<'_> {
@@ -241,6 +277,24 @@ impl Scene<'_> {
         (self.any_node(), Request::FindCoordinator(request))
     }
 
+    pub fn find_transaction_coordinator(&mut self, id: &str) -> Call {
+        let request = FindCoordinatorRequest {
+            key_type: 1,
+            keys: vec![id.into()],
+            ..Default::default()
+        };
+        (self.any_node(), Request::FindCoordinator(request))
+    }
+
+    pub fn ask_for_producer_id(&mut self) -> Call {
+        (self.any_node(), Request::InitProducerId(Default::default()))
+    }
+
+    /// The time by the clients' clocks.
+    pub fn wall_ms(&self) -> i64 {
+        Clock::default().wall_ms(self.findings.now_us)
+    }
+
     pub fn fetch_metadata(&mut self) -> Call {
         let request = MetadataRequest {
             topics: None,
@@ -251,12 +305,12 @@ impl Scene<'_> {
 
     /// The partition that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
-        self.history.troubles.home_of(group)
+        self.history.metadata.home_of(group)
     }
 
     /// The partition that holds this transactional id.
     pub fn coordinator_of(&self, id: &str) -> PartitionId {
-        self.history.troubles.coordinator_of(id)
+        self.history.metadata.coordinator_of(id)
     }
 
     /// Transactional producers work in this phase.
@@ -283,26 +337,23 @@ impl Scene<'_> {
 
     /// What this broker answers from now on must be up to date.
     pub fn must_be_current(&self, id: PartitionId, node: NodeId) -> bool {
-        self.history
-            .troubles
-            .must_be_current(id, node, self.findings.now_us)
+        !self
+            .history
+            .metadata
+            .may_be_deposed(id, node, self.findings.now_us)
     }
 
     /// The broker of the last call has led this partition in one epoch throughout that call.
     pub fn has_led(&self, id: PartitionId) -> bool {
         self.history
-            .troubles
+            .metadata
             .has_led(id, self.call.node, self.call.sent_us)
-    }
-
-    /// It has also had no reason not to serve it.
-    pub fn is_steady(&self, id: PartitionId) -> bool {
-        self.history
-            .troubles
-            .is_steady(id, self.call.node, self.call.sent_us)
     }
 }
 
 pub fn unasked(response: &Response) -> Violation {
-    ("implausible", format!("nobody asked for {response:?}"))
+    (
+        "implausible",
+        format!("nobody asked for \"{}\"", words::told(response)),
+    )
 }

@@ -6,13 +6,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
 
-use super::answers::Subject;
 use super::probes::{new_topic, set_configs};
 use super::scene::{Call, Routes, Scene, Script};
 use crate::choices::Choices;
-use crate::cluster::findings::Violation;
+use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
-use crate::cluster::tenancy::*;
+use crate::cluster::report::findings::Violation;
 
 /// It deletes an ACL when it has created so many.
 const ACLS_MAX: usize = 14;
@@ -121,12 +120,22 @@ fn acl(resource: AclResourceType, name: &str, permission: AclPermission) -> AclB
 }
 
 fn draw_acl(draw: &mut Choices) -> AclBinding {
-    let resource = draw.pick(&[Topic, Topic, Topic, Topic, Group, Group, Cluster]);
+    let resource = draw.pick(&[
+        Topic,
+        Topic,
+        Topic,
+        Topic,
+        Group,
+        Group,
+        AclResourceType::TransactionalId,
+        Cluster,
+    ]);
     let name = match (resource, draw.below(8)) {
         (Cluster, _) => CLUSTER_RESOURCE,
         (_, 0) => "*",
         (Topic, 1 | 2) => draw.pick(&TOPICS),
-        (_, 1 | 2) => draw.pick(&GROUPS),
+        (Group, 1 | 2) => draw.pick(&GROUPS),
+        (_, 1 | 2) => draw.pick(&TRANSACTIONAL_IDS),
         _ => draw.pick(&PREFIXES),
     };
     let operation = match (resource, draw.chance(1, 2)) {
@@ -144,6 +153,7 @@ fn draw_acl(draw: &mut Choices) -> AclBinding {
             AlterConfigs,
         ]),
         (Group, _) => draw.pick(&[Read, Delete, Describe]),
+        (AclResourceType::TransactionalId, _) => draw.pick(&[Write, Describe]),
         _ => draw.pick(&[
             Create,
             Delete,
@@ -269,12 +279,7 @@ impl Script for SecurityAdmin {
             _ => &[],
         };
         for error in &errors {
-            scene.allows(
-                "a change of security",
-                Subject::Controller,
-                *error,
-                refusals,
-            )?;
+            scene.allows(*error, refusals)?;
         }
         let is_set_up = scene.history.tenancy.is_set_up;
         let pause_us = if is_set_up { 200_000 } else { 5_000 };

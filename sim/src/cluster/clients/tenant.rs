@@ -2,6 +2,7 @@
 //!
 //! It judges nothing itself, because the right response depends on the metadata that the broker had.
 
+use seedlog_core::api::table::CORE_APIS;
 use std::collections::{BTreeMap, VecDeque};
 
 use seedlog_core::api::table::ApiRequest;
@@ -9,12 +10,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::probes::{fetch, probe, probed_keys, produce};
+use super::probes::{fetch, probe, produce};
 use super::sasl::{errs, Sasl};
 use super::scene::{Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
+use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
-use crate::cluster::tenancy::*;
+use crate::cluster::report::findings::Violation;
 
 /// After the faults, it must get so many responses.
 const SERVED_LEAST: u64 = 5;
@@ -54,7 +55,7 @@ pub struct Tenant {
 fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
     let leader = scene
         .history
-        .troubles
+        .metadata
         .partitions
         .get(&id)
         .map(|it| it.leader);
@@ -64,7 +65,7 @@ fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
 
 /// Names a topic by its id or by its name.
 fn refer_to(topic: &str, scene: &mut Scene) -> TopicRef {
-    let id = scene.history.troubles.partition(topic, 0).topic;
+    let id = scene.history.metadata.partition(topic, 0).topic;
     match id.is_zero() || scene.draw.chance(1, 2) {
         true => TopicRef {
             name: topic.into(),
@@ -97,9 +98,9 @@ impl Tenant {
     fn plan_steps(&mut self, scene: &mut Scene) {
         let (topic, group) = (scene.draw.pick(&TOPICS[..3]), scene.draw.pick(&GROUPS));
         let count = scene.draw.between(2, 10) as usize;
-        let leader = leader_of(scene.history.troubles.partition(topic, 0), scene);
+        let leader = leader_of(scene.history.metadata.partition(topic, 0), scene);
         let coordinator = leader_of(scene.home_of(group), scene);
-        let any_api = |scene: &mut Scene| scene.any_of(probed_keys()).unwrap_or(0);
+        let any_api = |scene: &mut Scene| scene.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
         let steps;
         (self.node, steps) = match scene.draw.below(18) {
             0..=2 => (leader, vec![Step::Produce(topic); count]),

@@ -3,11 +3,10 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::answers::Subject;
 use super::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
-use crate::cluster::workload::BROKER_SESSION_MS;
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::BROKER_SESSION_MS;
 
 const VALUES: [(&str, [&str; 3]); 2] = [
     (BROKER_SESSION_MS, ["1500", "3000", "7000"]),
@@ -48,7 +47,7 @@ impl Script for Timeouts {
             return Err(unasked(&response));
         };
         let error = told.results[0].error;
-        scene.allows("IncrementalAlterConfigs", Subject::Controller, error, &[])?;
+        scene.allows(error, &[])?;
         scene
             .findings
             .count_many("timeouts-changed", (error == ErrorCode::None).into());

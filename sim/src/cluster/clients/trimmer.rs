@@ -4,11 +4,11 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use super::answers::Subject;
 use super::scene::{unasked, usual_timeout_us, Call, Routes, Scene, Script};
-use crate::cluster::findings::{require, Violation};
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::workload::TRIMMED;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::scenario::workload::TRIMMED;
 
 #[derive(Clone, Default)]
 pub struct Trimmer {
@@ -42,28 +42,20 @@ impl Script for Trimmer {
         let (told, (id, offset)) = (told.topics[0].partitions[0], self.asked);
         if told.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
-            let later = (!scene.has_led(id)).then_some(ErrorCode::OffsetOutOfRange);
-            // It waits for the transaction's marker, until it times out or is shed.
-            let unstable = [ErrorCode::RequestTimedOut, ErrorCode::OffsetNotAvailable];
-            let unstable = unstable.into_iter().filter(|_| self.may_be_open);
-            let refusals = Vec::from_iter(later.into_iter().chain(unstable));
-            return scene
-                .allows(
-                    "DeleteRecords",
-                    Subject::Partition(id),
-                    told.error,
-                    &refusals,
-                )
-                .map(|()| false);
+            let later = scene
+                .may_be_deposed(id)
+                .then_some(ErrorCode::OffsetOutOfRange);
+            return scene.allows(told.error, later.as_slice()).map(|()| false);
         }
         require!(
             told.low_watermark >= offset,
             "undeleted",
-            "{id:?}: {told:?} for {offset}"
+            "{id:?} starts at {} after a deletion up to {offset}",
+            told.low_watermark
         );
         scene.findings.count("records-deleted");
-        // Below the min ISR a deletion does not wait for an eligible replica that is down, which may lead later.
-        if scene.history.troubles.partitions[&id].elr_until_us < scene.call.sent_us {
+        let had_elr = scene.history.metadata.partitions[&id].elr_until_us >= scene.call.sent_us;
+        if !scene.findings.excuses(Excuse::DeletionWithElr, had_elr) {
             let log = scene.history.log(id);
             log.start_acked = log.start_acked.max(offset);
             scene.history.promises.push(Promise::Trimmed(id, offset));

@@ -1,33 +1,45 @@
-//! An operator who forces unclean elections in a topic of its own, and writes to that topic.
+//! The writer of the topic in which unclean elections are forced. In a plan with transactions, each record has one.
 //!
-//! Such an election may lose any earlier record. What is acknowledged afterwards must stay.
+//! Such an election may lose any earlier record or marker, and an abort by hand takes a record from its transaction.
+//! Any other record that was committed must be read. A record whose commit was never sent must not be.
 
 use seedlog_core::api::*;
+use seedlog_core::batch::into_transactional;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
-use super::answers::Subject;
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::Phase;
-use crate::cluster::workload::UNCLEAN;
-use crate::load::ops::fetch_request;
-use crate::load::records::{record, values};
-use crate::plan::Clock;
+use super::errors::first_error;
+use super::scene::{Call, Route, Routes, Scene, Script};
+use crate::cluster::history::transactions::delivered;
+use crate::cluster::history::{number_of, records_of, Phase};
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::UNCLEAN;
+use crate::wire::records::record;
+
+const ID: &str = "unclean";
+
+#[derive(Clone, Default)]
+struct Written {
+    offset: Option<i64>,
+    producer: (i64, i16),
+    may_be_read: bool,
+    /// Once it is committed: the last unclean election before it was sent.
+    owed_since: Option<Option<i64>>,
+}
 
 #[derive(Clone, Default)]
 pub struct Unclean {
     is_created: bool,
     route: Route,
-    /// The number of the last record that it has sent.
-    sent: u64,
-    /// The offset and number of each record that must still be there.
-    owed: Vec<(i64, u64)>,
-    /// Its last call forces an election.
-    is_forcing: bool,
-    /// Such a call has had no clear answer, and may take effect until the faults end.
-    may_force: bool,
+    coordinator: Option<NodeId>,
+    producer: Option<(i64, i16)>,
+    /// By the number of the record.
+    written: Vec<Written>,
+    /// Its last record waits for its EndTxn.
+    is_open: bool,
+    /// The last unclean election before that record, if the current leader has acknowledged it.
+    lost_at: Option<Option<i64>>,
     written_in: Phase,
     /// The offset to read next.
     next: i64,
@@ -61,144 +73,190 @@ fn create(scene: &Scene) -> Request {
     })
 }
 
-fn force() -> Request {
-    let topic = TopicElections {
-        name: UNCLEAN.into(),
-        partitions: vec![0],
-    };
-    Request::ElectLeaders(ElectLeadersRequest {
-        election_type: ELECTION_UNCLEAN,
-        topics: Some(vec![topic]),
-        timeout_ms: 1_500,
-    })
-}
-
 impl Unclean {
-    fn may_have_forced(&mut self) {
-        self.may_force = true;
-        self.owed.clear();
+    fn write(&mut self, scene: &mut Scene) -> Call {
+        let is_transactional = scene.plan.has_transactions();
+        let transactional_id = ID.to_string();
+        match (self.coordinator, self.producer) {
+            (None, _) if is_transactional => return scene.find_transaction_coordinator(ID),
+            (Some(node), None) => {
+                return (
+                    node,
+                    Request::InitProducerId(InitProducerIdRequest {
+                        transactional_id: Some(transactional_id),
+                        transaction_timeout_ms: 2_000,
+                        ..Default::default()
+                    }),
+                )
+            }
+            (Some(node), Some((producer_id, producer_epoch))) if self.is_open => {
+                let committed = scene.history.phase != Phase::Chaos || scene.draw.chance(1, 2);
+                self.written.last_mut().expect("it is open").may_be_read = committed;
+                return (
+                    node,
+                    Request::EndTxn(EndTxnRequest {
+                        transactional_id,
+                        producer_id,
+                        producer_epoch,
+                        committed,
+                        ..Default::default()
+                    }),
+                );
+            }
+            _ => {}
+        }
+        let mut batch = records::build(
+            &[record(self.written.len() as u64, scene.wall_ms(), 300)],
+            self.producer.map(|(id, epoch)| (id, epoch, 0)),
+        );
+        self.written.push(Written {
+            producer: self.producer.unwrap_or((-1, -1)),
+            may_be_read: !is_transactional,
+            ..Written::default()
+        });
+        if let Some((id, epoch)) = self.producer {
+            batch = into_transactional(&batch, id, epoch);
+        }
+        let mut request = self.route.produce(batch, 1_500);
+        if let Request::Produce(it) = &mut request {
+            it.transactional_id = is_transactional.then_some(transactional_id);
+        }
+        (self.route.leader, request)
     }
 
-    fn forced(&mut self, told: &ElectLeadersResponse, scene: &mut Scene) -> Verdict {
-        use ErrorCode::*;
-        self.is_forcing = false;
-        let error = told
-            .topics
-            .first()
-            .map_or(told.error, |it| it.partitions[0].error);
-        match error {
-            ElectionNotNeeded | EligibleLeadersNotAvailable => {}
-            None => {
-                scene.findings.count("elected-uncleanly");
-                self.owed.clear();
-            }
-            _ => self.may_have_forced(),
+    fn ended(&mut self, scene: &Scene) {
+        self.is_open = false;
+        if let Some(last) = self.written.last_mut().filter(|it| it.may_be_read) {
+            last.owed_since = self.lost_at;
+            self.written_in = scene.history.phase;
         }
-        let refusals = [ElectionNotNeeded, EligibleLeadersNotAvailable];
-        scene.allows("ElectLeaders", Subject::Controller, error, &refusals)
     }
 
     fn fetched(&mut self, told: &PartitionFetched, scene: &Scene) -> Verdict {
-        for (offset, number) in values(&told.records, self.next).map_err(|why| ("garbled", why))? {
+        for (record, _) in delivered(told)?
+            .iter()
+            .filter(|(_, is_delivered)| *is_delivered)
+        {
+            let (offset, written) = (
+                record.offset,
+                number_of(record).and_then(|it| self.written.get_mut(it)),
+            );
+            let written = written.ok_or_else(|| {
+                (
+                    "never-sent",
+                    format!("{UNCLEAN}/0 has an unknown record at offset {offset}"),
+                )
+            })?;
             require!(
-                number <= self.sent,
-                "never-sent",
-                "{UNCLEAN}/0 has record {number} at {offset}"
+                written.may_be_read,
+                "aborted-read",
+                "{UNCLEAN}/0: offset {offset} is read, and its producer has not asked for a commit"
             );
             require!(
-                offset == self.next,
-                "lost",
-                "{UNCLEAN}/0 has nothing at {}",
-                self.next
+                written.offset.is_none_or(|it| it == offset),
+                "changed",
+                "{UNCLEAN}/0: a record has moved to offset {offset}"
             );
-            self.owed.retain(|it| *it != (offset, number));
-            self.next += 1;
+            written.owed_since = None;
         }
-        self.is_read = scene.is_steady(self.route.id) && self.next >= told.high_watermark;
-        require!(
-            !self.is_read || self.owed.is_empty(),
-            "lost",
-            "{UNCLEAN}/0 lacks (offset, record) {:?}, acknowledged after its last unclean election",
-            self.owed
-        );
-        Ok(())
+        self.next = self.next.max(records_of(&told.records)?.1);
+        self.is_read = scene.history.is_sound_since(scene.call.sent_us)
+            && scene.has_led(self.route.id)
+            && self.next >= told.high_watermark;
+        let lost_at = scene.history.metadata.partitions[&self.route.id].lost_at;
+        let is_owed = |it: &&Written| {
+            self.is_read
+                && it.owed_since == Some(lost_at)
+                && !scene.history.aborted_by_hand.contains(&it.producer)
+        };
+        let missing = self.written.iter().filter(is_owed).find_map(|it| it.offset);
+        missing.map_or(Ok(()), |offset| {
+            Err((
+                "lost",
+                format!(
+                    "{UNCLEAN}/0 lacks offset {offset}, committed after its last unclean election"
+                ),
+            ))
+        })
     }
 }
 
 impl Script for Unclean {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let phase = scene.history.phase;
-        self.is_forcing = false;
         if !self.is_created {
             return Some((scene.any_node(), create(scene)));
         }
-        let route = routes.values().find(|it| it.name == UNCLEAN);
-        if phase == Phase::Chaos && (route.is_none() || scene.draw.chance(1, 8)) {
-            self.is_forcing = true;
-            return Some((scene.any_node(), force()));
-        }
-        self.route = route
-            .filter(|_| phase == Phase::Chaos || !self.is_done(phase))?
+        self.route = routes
+            .values()
+            .find(|it| it.name == UNCLEAN && (phase == Phase::Chaos || !self.is_done(phase)))?
             .clone();
-        if phase == Phase::Reading {
-            let mut request = fetch_request((0, 0), self.next, 50);
-            request.topics[0].topic = self.route.by_name();
-            return Some((self.route.leader, Request::Fetch(request)));
+        if phase != Phase::Reading {
+            return Some(self.write(scene));
         }
-        self.sent += 1;
-        let record = record(
-            self.sent,
-            Clock::default().wall_ms(scene.findings.now_us),
-            300,
-        );
         Some((
             self.route.leader,
-            self.route.produce(records::build(&[record], None), 1_500),
+            Request::Fetch(FetchRequest {
+                isolation: 1,
+                max_wait_ms: 50,
+                ..self.route.fetch(self.next, 20_000)
+            }),
         ))
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let error = match &response {
-            Response::CreateTopics(told) => {
-                let (error, exists) = (told.topics[0].error, ErrorCode::TopicAlreadyExists);
-                self.is_created = error == ErrorCode::None || error == exists;
-                return scene
-                    .allows("CreateTopics", Subject::Controller, error, &[exists])
-                    .map(|()| false);
+        use ErrorCode::*;
+        match (&response, first_error(&response)) {
+            (Response::CreateTopics(_), None | TopicAlreadyExists) => self.is_created = true,
+            (Response::FindCoordinator(told), None) => {
+                self.coordinator = scene.coordinator(told)?
             }
-            Response::ElectLeaders(told) => return self.forced(told, scene).map(|()| false),
-            Response::Produce(told) => {
-                let told = &told.topics[0].partitions[0];
+            (Response::InitProducerId(told), None) => {
+                self.producer = Some((told.producer_id, told.producer_epoch))
+            }
+            (Response::Produce(told), None) => {
+                self.written.last_mut().expect("it was sent").offset =
+                    Some(told.topics[0].partitions[0].base_offset);
                 // A former leader that is its own ISR goes on committing until it hears of the election.
-                let is_safe = scene.history.calm_us.is_some()
-                    || (!self.may_force && scene.has_led(self.route.id));
-                if told.error == ErrorCode::None {
-                    self.owed
-                        .extend(is_safe.then_some((told.base_offset, self.sent)));
-                    self.written_in = scene.history.phase;
+                self.lost_at = scene
+                    .has_led(self.route.id)
+                    .then(|| scene.history.metadata.partitions[&self.route.id].lost_at);
+                self.is_open = true;
+                if self.producer.is_none() {
+                    self.ended(scene);
                 }
-                told.error
             }
-            Response::Fetch(told) => {
-                let told = &told.topics[0].partitions[0];
-                if told.error == ErrorCode::None {
-                    self.fetched(told, scene)?;
-                }
-                told.error
+            (Response::EndTxn(told), None) => {
+                self.producer = Some((told.producer_id, told.producer_epoch));
+                self.ended(scene);
             }
-            other => return Err(unasked(other)),
-        };
-        scene.allows("A request", Subject::Partition(self.route.id), error, &[])?;
-        Ok(error == ErrorCode::None)
-    }
-
-    fn missed(&mut self, _: &mut Scene) {
-        if std::mem::take(&mut self.is_forcing) {
-            self.may_have_forced();
+            (Response::Fetch(told), None) => self.fetched(&told.topics[0].partitions[0], scene)?,
+            (_, error) => {
+                self.missed(scene);
+                scene.allows(
+                    error,
+                    &[
+                        ProducerFenced,
+                        InvalidProducerEpoch,
+                        InvalidProducerIdMapping,
+                        InvalidTxnState,
+                        TransactionAbortable,
+                    ],
+                )?;
+                return Ok(false);
+            }
         }
+        Ok(true)
     }
 
-    fn is_numbered(&self) -> bool {
+    /// A new producer aborts what the last one has left open.
+    fn missed(&mut self, _: &mut Scene) {
+        self.coordinator = None;
+        self.producer = None;
+        self.is_open = false;
+    }
+
+    fn is_private(&self) -> bool {
         true
     }
 

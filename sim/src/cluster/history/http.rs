@@ -8,9 +8,10 @@ use seedlog_core::principal::Identity;
 use seedlog_net::proxy::{Action, Attempt, Outcome};
 use seedlog_net::records::Record;
 
+use super::proxy::{batch_of, identity_of, HttpRequest, INVALID_TIMESTAMP};
 use super::{records_of, History, Phase, Promise};
-use crate::cluster::findings::{require, Findings, Verdict};
-use crate::cluster::proxy::{batch_of, identity_of, HttpRequest, INVALID_TIMESTAMP};
+use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::words::InWords;
 
 impl History {
     /// Lets the producer act, and judges what it does.
@@ -21,7 +22,7 @@ impl History {
                 Action::Finish(ticket, outcomes) => {
                     let waiting = self.proxy.waiting.remove(ticket);
                     let (_, request) =
-                        waiting.ok_or(("unanswered", format!("{ticket:?} is answered twice")))?;
+                        waiting.ok_or(("unanswered", format!("a request is answered twice")))?;
                     self.judge_answer(&request, outcomes, findings)?;
                     continue;
                 }
@@ -35,11 +36,11 @@ impl History {
             }
             self.proxy.queue(now_us, action);
         }
-        for (ticket, (deadline_us, _)) in &self.proxy.waiting {
+        for (deadline_us, _) in self.proxy.waiting.values() {
             require!(
                 now_us < *deadline_us,
                 "unanswered",
-                "{ticket:?} has timed out at {deadline_us} us"
+                "a request has timed out at {deadline_us} us"
             );
         }
         Ok(())
@@ -58,7 +59,8 @@ impl History {
             require!(
                 client.map(identity_of).as_ref() == Some(identity),
                 "wrong-identity",
-                "a record of client {client:?} is sent as {identity:?}"
+                "a record is sent as {}, or from another client's address",
+                identity.principal.name()
             );
         }
         if Some(attempt) <= self.proxy.last_attempt {
@@ -83,8 +85,9 @@ impl History {
         require!(
             outcomes.len() == request.records.len(),
             "answer-shape",
-            "{} records have the outcomes {outcomes:?}",
-            request.records.len()
+            "{} records have {} outcomes",
+            request.records.len(),
+            outcomes.len()
         );
         let mut last_offsets = BTreeMap::new();
         for ((id, record), outcome) in request.records.iter().zip(outcomes) {
@@ -115,7 +118,8 @@ impl History {
             require!(
                 before < Some(offset),
                 "reordered",
-                "{id:?}: a request's record is at {offset}, and the one before it at {before:?}"
+                "{id:?}: a request's record is at {offset}, and the one before it at {}",
+                before.words()
             );
             if self.phase == Phase::Writing {
                 self.proxy.served.insert((request.client, *id));

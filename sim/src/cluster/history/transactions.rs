@@ -6,17 +6,17 @@ use seedlog_core::api::PartitionFetched;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::Record;
 
+use super::outcomes::{Witness, Written};
 use super::{batches_of, is_commit_marker, written, History};
-use crate::cluster::facts::Fact;
-use crate::cluster::findings::{require, Findings, Verdict, Violation};
-use crate::cluster::outcomes::{Witness, Written};
-use crate::cluster::workload::Workload;
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::scenario::workload::Workload;
 
 /// Each record of a response that is no marker, and whether a consumer delivers it.
 ///
 /// Like Kafka's clients, this goes by the response alone. A producer's batches are dropped from the first offset of an
 /// aborted transaction up to the producer's next abort marker.
-fn filter(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
+pub fn delivered(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
     let mut listed = Vec::from_iter(told.aborted.iter().flatten());
     let (mut aborting, mut found) = (BTreeSet::new(), Vec::new());
     for (head, records) in batches_of(&told.records)? {
@@ -49,7 +49,7 @@ impl History {
         );
         self.told_stable(id, stable);
         let mut delivered = Vec::new();
-        for (record, is_delivered) in filter(told)? {
+        for (record, is_delivered) in self::delivered(told)? {
             let offset = record.offset;
             self.outcomes
                 .disputed

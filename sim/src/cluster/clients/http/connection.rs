@@ -1,14 +1,14 @@
 //! Carries the requests of the HTTP API's producer to the brokers, each on a new connection.
 
 use seedlog_core::api::{PartitionProduced, Response};
+use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::clients::answers::Subject;
 use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
 use crate::cluster::history::{records_of, Phase};
-use crate::cluster::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
+use crate::cluster::report::findings::{Verdict, Violation};
 
 /// Without work it looks again within this time.
 const POLL_US: u64 = 30_000;
@@ -67,9 +67,10 @@ fn judge_response(
     let is_explained = match told.error {
         // The producer has gone on, perhaps in a higher epoch.
         InvalidProducerEpoch => is_given_up,
-        // Neither a former leader nor one that began anew knows all batches.
+        OutOfOrderSequenceNumber if is_given_up => true,
         OutOfOrderSequenceNumber => {
-            is_given_up || !scene.has_led(id) || scene.history.log(id).restarted_at > 0
+            let head = parse_header(&batch_of(&call.request)).expect("the producer has built it");
+            return scene.judge_refused_oldest(id, head.producer_id, head.base_sequence);
         }
         // A batch may take an eighth of a journal, less the journal's own overhead.
         MessageTooLarge => batch_of(&call.request).len() as u64 > scene.plan.journal_kib * 64,
@@ -78,11 +79,11 @@ fn judge_response(
             let (records, _) = records_of(&[batch_of(&call.request)])?;
             records.iter().any(|it| it.timestamp == INVALID_TIMESTAMP)
         }
-        error => scene.has_forgotten_producer(id, error),
+        _ => false,
     };
     match is_explained {
         true => Ok(()),
-        false => scene.allows("Produce", Subject::Partition(id), told.error, &[]),
+        false => scene.allows(told.error, &[]),
     }
 }
 

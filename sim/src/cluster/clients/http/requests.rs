@@ -7,11 +7,10 @@ use seedlog_core::ids::PartitionId;
 
 use super::sequenced::Sequenced;
 use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
+use crate::cluster::history::proxy::{HttpRequest, INVALID_TIMESTAMP};
 use crate::cluster::history::Phase;
-use crate::cluster::proxy::{HttpRequest, INVALID_TIMESTAMP};
-use crate::cluster::workload::HttpPlan;
-use crate::plan::Clock;
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::HttpPlan;
 
 /// The proxy looks the leaders up again after this time.
 const LEADERS_KEPT_US: u64 = 250_000;
@@ -41,7 +40,7 @@ fn request(
     may_be_invalid: bool,
     scene: &mut Scene,
 ) -> HttpRequest {
-    let now_ms = Clock::default().wall_ms(scene.findings.now_us);
+    let now_ms = scene.wall_ms();
     let record = |id: &PartitionId| {
         let size = scene.draw.pick(&[20, 20, 20, 100, 600]);
         let time = match may_be_invalid && scene.draw.chance(1, INVALID_ONE_IN) {

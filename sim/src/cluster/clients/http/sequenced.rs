@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use seedlog_core::ids::PartitionId;
 
 use crate::cluster::clients::scene::Scene;
-use crate::cluster::proxy::HttpRequest;
+use crate::cluster::history::proxy::HttpRequest;
 
 #[derive(Clone)]
 pub struct Sequenced {

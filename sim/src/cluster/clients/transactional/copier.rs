@@ -8,23 +8,24 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::dialect::Dialect;
-use super::member::{Member, OF_MEMBERSHIP};
 use super::producer::Producer;
 use super::reader::{Fetching, READ_COMMITTED};
 use super::steps::{any_ending, is_copy, Batch, Offset, Step};
-use crate::cluster::clients::answers::Subject;
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::groups::membership::{
+    GroupProtocol, MemberConfig, Membership, OF_MEMBERSHIP,
+};
 use crate::cluster::clients::scene::{usual_timeout_us, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
+use crate::cluster::history::outcomes::Input;
 use crate::cluster::history::Phase;
-use crate::cluster::outcomes::Input;
-use crate::cluster::plan::Plan;
-use crate::cluster::workload::TransactionsPlan;
-use crate::cluster::workload::COPIER_SESSION_MS;
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::plan::Plan;
+use crate::cluster::scenario::workload::{TransactionsPlan, SHORT_SESSION_MS, TRANSACTION_GROUPS};
 
 #[derive(Clone)]
 pub struct Copier {
     producer: Producer,
-    member: Member,
+    member: Membership,
     coordinator: Option<NodeId>,
     /// The next offset to read in each assigned partition, once the committed one is known.
     positions: BTreeMap<PartitionId, i64>,
@@ -35,8 +36,6 @@ pub struct Copier {
     may_pause: bool,
     /// Its last call waits for the other members.
     is_rebalancing: bool,
-    /// Its last call goes to the current coordinator. A former one may return an old offset.
-    is_current: bool,
     /// The last phase in which it has committed, or has found nothing to copy.
     served_in: Phase,
 }
@@ -46,16 +45,25 @@ impl Copier {
     pub fn new(nth: u64, is_classic: bool, plan: &Plan) -> Copier {
         let dialect = [Dialect::V2, Dialect::V1][(nth % 2) as usize];
         let id = TransactionsPlan::copier_id(nth);
+        let protocol = if is_classic {
+            GroupProtocol::Eager
+        } else {
+            GroupProtocol::Consumer
+        };
         Copier {
             producer: Producer::new(&id, dialect, false),
-            member: Member::new(&id, plan.workload.first_topic(), is_classic),
+            member: Membership::new(MemberConfig::new(
+                TRANSACTION_GROUPS[1 + usize::from(is_classic)],
+                &id,
+                protocol,
+                plan.workload.first_topic(),
+            )),
             coordinator: None,
             positions: BTreeMap::new(),
             fetching: Fetching::default(),
             inputs: Vec::new(),
             may_pause: false,
             is_rebalancing: false,
-            is_current: false,
             served_in: Phase::Chaos,
         }
     }
@@ -67,7 +75,7 @@ impl Copier {
     fn begin(&mut self, routes: &Routes, scene: &mut Scene) -> Option<()> {
         let lasting = scene.plan.workload.topic_names();
         let output = scene.any_of(routes.values().filter(|it| lasting.contains(&&it.name[..])))?;
-        let (group, input) = (self.member.group, self.fetching.route.clone());
+        let (group, input) = (self.member.config.group, self.fetching.route.clone());
         let (id, offset) = (input.id, self.positions[&input.id]);
         let batch = Batch::new(output, self.inputs.drain(..).map(Some).collect());
         let mut steps = vec![
@@ -86,7 +94,7 @@ impl Copier {
             Phase::Chaos => {
                 // Its group may give the partition to another member before it commits the offset.
                 if scene.draw.chance(1, 20) {
-                    steps.insert(2, Step::Stall(scene.draw.below(COPIER_SESSION_MS * 2_000)));
+                    steps.insert(2, Step::Stall(scene.draw.below(SHORT_SESSION_MS * 2_000)));
                 }
                 steps.extend(any_ending(scene));
             }
@@ -115,7 +123,7 @@ impl Copier {
             partitions: vec![route.id.index as i32],
         };
         let group = GroupOffsetQuery {
-            group_id: self.member.group.into(),
+            group_id: self.member.config.group.into(),
             topics: Some(vec![topic]),
             ..Default::default()
         };
@@ -128,26 +136,23 @@ impl Copier {
 
     fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let Some(coordinator) = self.coordinator else {
-            return Some(scene.find_coordinator(self.member.group));
+            return Some(scene.find_coordinator(self.member.config.group));
         };
-        if let Some(request) = self.member.request(scene.findings.now_us) {
+        if let Some(request) = self.member.request(scene) {
             self.is_rebalancing = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
             return Some((coordinator, request));
         }
-        let Member {
-            topic, assigned, ..
-        } = &self.member;
+        let assigned = &self.member.owned;
         if assigned.is_empty() {
             self.served_in = scene.history.phase;
             return None;
         }
-        let is_own = |it: &&Route| it.name == topic.0 && assigned.contains(&(it.id.index as i32));
+        let is_own = |it: &&Route| assigned.contains_key(&it.id);
         let Some(route) = scene.any_of(routes.values().filter(is_own)) else {
             return Some(scene.fetch_metadata());
         };
         let Some(position) = self.positions.get(&route.id) else {
             self.fetching.route = route.clone();
-            self.is_current = scene.must_be_current(scene.home_of(self.member.group), coordinator);
             return Some((coordinator, self.fetch_offset(route)));
         };
         self.fetching = Fetching::new(route, *position, READ_COMMITTED);
@@ -158,7 +163,7 @@ impl Copier {
         let Some((records, next)) = self.fetching.hear(response, scene)? else {
             return Ok(false);
         };
-        let (group, id) = (self.member.group, self.fetching.route.id);
+        let (group, id) = (self.member.config.group, self.fetching.route.id);
         if self.positions.insert(id, next) == Some(next) {
             (self.served_in, self.may_pause) = (scene.history.phase, true);
         }
@@ -173,11 +178,11 @@ impl Copier {
         }
         let told = &told.topics[0].partitions[0];
         match told.error {
-            ErrorCode::None if self.is_current => {
+            ErrorCode::None => {
                 self.positions
                     .insert(self.fetching.route.id, told.offset.max(0));
             }
-            ErrorCode::None => self.coordinator = None,
+
             ErrorCode::UnstableOffsetCommit => scene.findings.count("offset-unstable"),
             error => return error,
         }
@@ -185,35 +190,28 @@ impl Copier {
     }
 
     fn heard_group(&mut self, response: &Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let home = scene.home_of(self.member.group);
-        let (subject, error) = match response {
+        self.is_rebalancing = false;
+        let error = match response {
             Response::FindCoordinator(told) => {
-                self.coordinator = Some(told.coordinators[0].node);
-                (Subject::Coordinator(home), told.coordinators[0].error)
+                self.coordinator = scene.coordinator(told)?;
+                return Ok(self.coordinator.is_some());
             }
-            Response::OffsetFetch(told) => (
-                Subject::Group(home),
-                self.fetched_offset(&told.groups[0], scene),
-            ),
+            Response::OffsetFetch(told) => self.fetched_offset(&told.groups[0], scene),
             _ => {
-                let before = (self.member.identity(), self.member.assigned.clone());
-                let error = self.member.hear(response, scene.findings.now_us)?;
-                if before != (self.member.identity(), self.member.assigned.clone()) {
+                let before = (self.member.identity(), self.member.owned.clone());
+                self.member.hear(response, scene)?;
+                self.member.comply();
+                if before != (self.member.identity(), self.member.owned.clone()) {
                     self.positions.clear();
                 }
-                (Subject::Group(home), error)
+                first_error(response)
             }
         };
-        // Where waiting requests hold too much memory, the oldest is sent away.
-        let is_shed = std::mem::take(&mut self.is_rebalancing)
-            && scene.plan.small_pools > 0
-            && error == ErrorCode::CoordinatorNotAvailable;
-        if !is_shed {
-            scene.allows("a copier", subject, error, OF_MEMBERSHIP)?;
-        }
-        let is_there = error == ErrorCode::None || OF_MEMBERSHIP.contains(&error);
-        self.coordinator.take_if(|_| !is_there);
-        Ok(is_there)
+        scene.allows(error, OF_MEMBERSHIP)?;
+        Ok(self
+            .coordinator
+            .take_if(|_| scene.may_retry(error))
+            .is_none())
     }
 }
 
@@ -224,9 +222,7 @@ impl Script for Copier {
         if !scene.runs_transactions() || (phase != Phase::Chaos && self.is_served(phase)) {
             return None;
         }
-        if self.member.topic.2 == 0
-            || (!self.inputs.is_empty() && self.begin(routes, scene).is_none())
-        {
+        if routes.is_empty() || (!self.inputs.is_empty() && self.begin(routes, scene).is_none()) {
             return Some(scene.fetch_metadata());
         }
         if self.producer.is_ready() {
@@ -251,19 +247,15 @@ impl Script for Copier {
 
     fn missed(&mut self, scene: &mut Scene) {
         (self.coordinator, self.is_rebalancing) = (None, false);
-        self.producer.missed(scene);
-    }
-
-    fn learn(&mut self, told: &MetadataResponse) {
-        let (name, id, partitions) = &mut self.member.topic;
-        if let Some(topic) = told.topics.iter().find(|it| it.name() == name) {
-            (*id, *partitions) = (topic.id, topic.partitions.len());
+        if !self.producer.is_asking() {
+            self.member.missed();
         }
+        self.producer.missed(scene);
     }
 
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
         match self.is_rebalancing {
-            true => 4_000 * COPIER_SESSION_MS,
+            true => 4_000 * SHORT_SESSION_MS,
             false => usual_timeout_us(scene),
         }
     }

@@ -1,11 +1,11 @@
 //! The clients of `with transactions`.
 //!
-//! - `producer.rs`, `steps.rs`, `dialect.rs`, `session.rs`: what a client library does; `member.rs`: its side of a group
+//! - `producer.rs`, `steps.rs`, `dialect.rs`, `session.rs`: what a client library does
 //! - `writer.rs`, `copier.rs`, `reader.rs`: the applications
 
 mod copier;
 mod dialect;
-mod member;
+
 mod producer;
 mod reader;
 mod session;

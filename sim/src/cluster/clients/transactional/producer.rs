@@ -12,22 +12,18 @@ use seedlog_core::ids::NodeId;
 use super::dialect::Dialect;
 use super::session::{Circumstances, Reaction, Responder, Session};
 use super::steps::{Offset, Step};
-use crate::cluster::clients::answers::Subject;
 use crate::cluster::clients::scene::{unasked, Call, Routes, Scene};
-use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::outcomes::{Witness, Written};
+use crate::cluster::report::findings::{Verdict, Violation};
 
 /// A careless producer keeps its epoch for so many transactions after a held request. The request has arrived by then.
 const CARELESS_FOR: u64 = 3;
-/// The `key_type` of FindCoordinator for a transactional id.
-const TRANSACTION_KEY: i8 = 1;
 
 /// The transaction that it is in.
 #[derive(Clone, Default)]
 struct Open {
     number: usize,
-    began_us: u64,
     steps: VecDeque<Step>,
     /// How often the first step has been sent.
     tries: u64,
@@ -132,7 +128,7 @@ impl Producer {
 
     /// Begins a transaction, and returns its number.
     pub fn begin(&mut self, steps: Vec<Step>, scene: &mut Scene) -> usize {
-        let (home, now_us) = (scene.coordinator_of(&self.id), scene.findings.now_us);
+        let home = scene.coordinator_of(&self.id);
         let number = scene.history.outcomes.begin(&self.id, home);
         let session = self.session.as_mut().expect("it is ready");
         session.begun_since_hold += u64::from(session.has_held_request);
@@ -140,7 +136,6 @@ impl Producer {
         let is_needed = |step: &Step| !step.is_add() || self.dialect.adds_partitions();
         self.open = Some(Open {
             number,
-            began_us: now_us,
             steps: steps.into_iter().filter(is_needed).collect(),
             ..Open::default()
         });
@@ -213,12 +208,7 @@ impl Producer {
 
     fn find_coordinator(&mut self, scene: &mut Scene) -> Call {
         self.asked = Some(Asked::Coordinator);
-        let request = FindCoordinatorRequest {
-            key_type: TRANSACTION_KEY,
-            keys: vec![self.id.clone()],
-            ..Default::default()
-        };
-        (scene.any_node(), Request::FindCoordinator(request))
+        scene.find_transaction_coordinator(&self.id)
     }
 
     fn init(&mut self, scene: &mut Scene) -> Call {
@@ -321,9 +311,7 @@ impl Producer {
     pub fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         let asked = self.asked;
         let reaction = match (&response, asked) {
-            (Response::FindCoordinator(told), _) => {
-                return self.found(&told.coordinators[0], scene).map(|()| true)
-            }
+            (Response::FindCoordinator(told), _) => return self.found(told, scene).map(|()| true),
             (Response::InitProducerId(told), Some(Asked::Init(place))) => {
                 self.initialized(told, place, scene)?
             }
@@ -355,41 +343,35 @@ impl Producer {
         }
     }
 
-    fn found(&mut self, told: &Coordinator, scene: &mut Scene) -> Verdict {
-        let node = (told.error == ErrorCode::None).then_some(told.node);
-        let home = if self.asked.take() == Some(Asked::Coordinator) {
+    fn found(&mut self, told: &FindCoordinatorResponse, scene: &Scene) -> Verdict {
+        let node = scene.coordinator(told)?;
+        if self.asked.take() == Some(Asked::Coordinator) {
             self.coordinator = node;
-            scene.coordinator_of(&self.id)
         } else {
             self.group_coordinator = node;
-            scene.home_of(&told.key)
-        };
-        let subject = Subject::Coordinator(home);
-        scene.allows("FindCoordinator", subject, told.error, &[])
+        }
+        Ok(())
     }
 
     fn circumstances(&self, scene: &Scene) -> Circumstances<'_> {
         let open = self.open.as_ref();
-        let undecided = open.filter(|it| it.outcome.is_none());
-        // The fastest clock gains 2 %.
-        let is_overdue = |it: &Open| scene.findings.now_us >= it.began_us + self.timeout_ms * 970;
         let transactions = &scene.history.outcomes.transactions;
         Circumstances {
             id: &self.id,
             dialect: self.dialect,
             session: self.session.as_ref(),
-            is_overdue: undecided.is_some_and(is_overdue),
+
             is_exposed: open.is_some_and(|it| transactions[it.number].is_exposed),
         }
     }
 
     fn judge(
         &self,
-        asked: (&str, Responder),
+        responder: Responder,
         error: ErrorCode,
         scene: &mut Scene,
     ) -> Result<Reaction, Violation> {
-        self.circumstances(scene).judge(asked, error, scene)
+        self.circumstances(scene).judge(responder, error, scene)
     }
 
     fn initialized(
@@ -399,11 +381,7 @@ impl Producer {
         scene: &mut Scene,
     ) -> Result<Reaction, Violation> {
         self.close_init(scene);
-        let reaction = self.judge(
-            ("InitProducerId", Responder::Coordinator),
-            told.error,
-            scene,
-        )?;
+        let reaction = self.judge(Responder::Coordinator, told.error, scene)?;
         if reaction == Reaction::Done {
             let pair = (told.producer_id, told.producer_epoch);
             self.take_epoch(pair, place, scene)?;
@@ -419,6 +397,7 @@ impl Producer {
             scene.history.producer_id(pair.0)?;
         }
         self.needs_epoch = false;
+        scene.history.outcomes.timed_out.remove(&self.id);
         self.session = Some(Session {
             pair,
             init,
@@ -431,18 +410,15 @@ impl Producer {
         let step = self.open.as_ref().and_then(|it| it.steps.front()).cloned();
         let reaction = match (response, step) {
             (Response::AddPartitionsToTxn(told), _) => self.added(told, scene)?,
-            (Response::AddOffsetsToTxn(told), _) => self.judge(
-                ("AddOffsetsToTxn", Responder::Coordinator),
-                told.error,
-                scene,
-            )?,
+            (Response::AddOffsetsToTxn(told), _) => {
+                self.judge(Responder::Coordinator, told.error, scene)?
+            }
             (Response::TxnOffsetCommit(told), Some(Step::CommitOffset(offset))) => {
                 return self.committed_offset(&offset, told.topics[0].partitions[0].error, scene)
             }
-            (Response::OffsetCommit(told), Some(Step::CommitOutside(offset))) => {
-                let subject = Subject::Group(scene.home_of(offset.group));
+            (Response::OffsetCommit(told), Some(Step::CommitOutside(_))) => {
                 let error = told.topics[0].partitions[0].error;
-                scene.allows("OffsetCommit", subject, error, &[])?;
+                scene.allows(error, &[])?;
                 return Ok(Reaction::Done);
             }
             (Response::EndTxn(told), Some(Step::End(is_commit))) => {
@@ -473,22 +449,27 @@ impl Producer {
                 .map(|it| it.error)
         };
         let first = errors().find(|it| *it != ErrorCode::OperationNotAttempted);
-        let first = first.ok_or_else(|| ("answer-shape", format!("{told:?} names no cause")))?;
+        let first = first.ok_or_else(|| {
+            (
+                "answer-shape",
+                "AddPartitionsToTxn fails, and names no cause".into(),
+            )
+        })?;
         let is_unknown = first == ErrorCode::UnknownTopicOrPartition;
         let fits = |it| it == first || (is_unknown && it == ErrorCode::OperationNotAttempted);
         if !errors().all(fits) {
-            return Err(("answer-shape", format!("{told:?} has two outcomes")));
+            return Err(("answer-shape", "AddPartitionsToTxn has two outcomes".into()));
         }
         // A recreated topic may have fewer partitions.
-        let troubles = &scene.history.troubles;
+        let metadata = &scene.history.metadata;
         let lacks = |it: &TxnTopicAdded| {
             let mut indexes = it.partitions.iter().map(|it| it.index);
-            indexes.any(|index| !troubles.has_partition(&it.name, index as u32))
+            indexes.any(|index| !metadata.has_partition(&it.name, index as u32))
         };
         if is_unknown && told.topics.iter().any(lacks) {
             return Ok(Reaction::Abort);
         }
-        self.judge(("AddPartitionsToTxn", Responder::Coordinator), first, scene)
+        self.judge(Responder::Coordinator, first, scene)
     }
 
     fn committed_offset(
@@ -505,8 +486,7 @@ impl Producer {
             scene.findings.count("stale-member-refused");
             return Ok(Reaction::Abort);
         }
-        let responder = Responder::Leader(Subject::Group(scene.home_of(offset.group)));
-        let reaction = self.judge(("TxnOffsetCommit", responder), error, scene)?;
+        let reaction = self.judge(Responder::Leader, error, scene)?;
         let write = scene
             .history
             .outcomes
@@ -524,7 +504,7 @@ impl Producer {
         told: &EndTxnResponse,
         scene: &mut Scene,
     ) -> Result<Reaction, Violation> {
-        let reaction = self.judge(("EndTxn", Responder::Coordinator), told.error, scene)?;
+        let reaction = self.judge(Responder::Coordinator, told.error, scene)?;
         let Some(open) = self.open.as_mut().filter(|_| reaction != Reaction::Retry) else {
             return Ok(reaction);
         };
@@ -556,10 +536,10 @@ impl Producer {
             return Ok(false);
         };
         let batch = batches[self.failed].clone();
-        let asked = (batch.route.id, self.failed > 0);
-        let reaction = self
-            .circumstances(scene)
-            .judge_batch(asked, told.error, scene)?;
+
+        let reaction =
+            self.circumstances(scene)
+                .judge_batch(&batch, self.failed > 0, told.error, scene)?;
         let (Some(open), Some(session)) = (&mut self.open, &mut self.session) else {
             return Ok(false);
         };

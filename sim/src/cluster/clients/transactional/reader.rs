@@ -8,14 +8,13 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::Record;
 
-use crate::cluster::clients::answers::Subject;
 use crate::cluster::clients::scene::{unasked, Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::{require, Violation};
 use crate::cluster::history::{Phase, Promise};
+use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::workload::LATEST;
 
 pub const READ_COMMITTED: i8 = 1;
-/// As a position, it asks for the last stable offset.
-const LATEST: i64 = -1;
 
 /// One Fetch, or one ListOffsets for the position [`LATEST`].
 #[derive(Clone, Default)]
@@ -84,25 +83,22 @@ impl Fetching {
         response: &Response,
         scene: &mut Scene,
     ) -> Result<Option<(Vec<Record>, i64)>, Violation> {
-        let subject = Subject::Partition(self.route.id);
         match response {
             Response::Fetch(told) => {
-                scene.allows("Fetch", Subject::Controller, told.error, &[])?;
+                scene.allows(told.error, &[])?;
                 let told = &told.topics[0].partitions[0];
                 match told.error {
                     ErrorCode::None | ErrorCode::OffsetOutOfRange => {
                         self.fetched(told, scene).map(Some)
                     }
-                    error => scene.allows("Fetch", subject, error, &[]).map(|()| None),
+                    error => scene.allows(error, &[]).map(|()| None),
                 }
             }
             Response::ListOffsets(told) => match told.topics[0].partitions[0] {
                 told if told.error == ErrorCode::None => {
                     Ok(Some((Vec::new(), self.listed(told.offset, scene)?)))
                 }
-                told => scene
-                    .allows("ListOffsets", subject, told.error, &[])
-                    .map(|()| None),
+                told => scene.allows(told.error, &[]).map(|()| None),
             },
             other => Err(unasked(other)),
         }
@@ -133,8 +129,8 @@ impl Fetching {
             require!(
                 told.aborted.iter().flatten().next().is_none(),
                 "answer-shape",
-                "{id:?}: a read_uncommitted fetch lists {:?}",
-                told.aborted
+                "{id:?}: a read_uncommitted fetch lists {}",
+                told.aborted.words()
             );
             return Ok((Vec::new(), next));
         }
@@ -152,7 +148,7 @@ impl Fetching {
         if next > from {
             scene
                 .findings
-                .count(match scene.history.troubles.leads(id, scene.call.node) {
+                .count(match scene.history.metadata.leads(id, scene.call.node) {
                     true => "read-committed",
                     false => "read-committed-from-follower",
                 });

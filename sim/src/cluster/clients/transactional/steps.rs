@@ -6,10 +6,9 @@ use seedlog_net::records::{self, Record};
 
 use super::session::Session;
 use crate::cluster::clients::scene::{Route, Scene};
-use crate::cluster::findings::Verdict;
+use crate::cluster::history::outcomes::{Input, Written};
 use crate::cluster::history::{written, Promise, MARKER_KEYS};
-use crate::cluster::outcomes::{Input, Written};
-use crate::plan::Clock;
+use crate::cluster::report::findings::Verdict;
 
 /// A batch for one partition. Its records are made when it is first sent.
 #[derive(Clone, Debug)]
@@ -19,7 +18,7 @@ pub struct Batch {
     inputs: Vec<Option<Input>>,
     /// Its producer acts as if the acknowledgement were lost, and uses the sequence again after the abort.
     pub is_response_lost: bool,
-    sequence: i32,
+    pub sequence: i32,
     records: Vec<Record>,
 }
 
@@ -76,7 +75,7 @@ impl Batch {
         let next = session.sequences.entry(self.route.id).or_default();
         self.sequence = *next;
         *next += self.inputs.len() as i32;
-        let time = Clock::default().wall_ms(scene.findings.now_us);
+        let time = scene.wall_ms();
         for input in &self.inputs {
             let key = scene.draw.below(8) as u8;
             let (key, size) = match input {
@@ -235,7 +234,6 @@ impl Step {
             }
             Step::CommitOutside(offset) => offset.outside(),
             Step::End(committed) => {
-                outcomes.transactions[number].ended_by = Some(session.pair);
                 outcomes.transactions[number].is_commit_sent |= *committed;
                 Request::EndTxn(EndTxnRequest {
                     transactional_id,

@@ -6,9 +6,9 @@ use super::dialect::Dialect;
 use super::producer::Producer;
 use super::steps::{any_ending, Batch, Offset, Step};
 use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
-use crate::cluster::findings::Violation;
 use crate::cluster::history::Phase;
-use crate::cluster::workload::{TransactionsPlan, TRANSACTION_GROUPS};
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
 
 /// All writers commit offsets of this group, which has no members. So their pending offsets share one key.
 const GROUP: &str = TRANSACTION_GROUPS[0];

@@ -1,0 +1,301 @@
+//! At the end every replica's files are read, followers' too, and held against what was committed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use seedlog_core::log::{Log, SET_ASIDE};
+use seedlog_net::records;
+use seedlog_net::records::Record;
+
+use super::transactions::Fold;
+use crate::cluster::faults::wounds::log_of;
+use crate::cluster::history::{batches_of, is_commit_marker, records_in, records_of};
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::words::InWords;
+use crate::cluster::world::World;
+use crate::disk::{is_compacted, SimDisk};
+use crate::kernel;
+use crate::kernel::files::unknown_file;
+use crate::kernel::paths::{base_of, dir_of};
+
+impl World {
+    pub fn audit(&self) -> Verdict {
+        for node in &self.nodes {
+            for log in node.replicas().map(|it| it.log()) {
+                let named =
+                    |(rule, text)| (rule, format!("{:?} on {:?}: {text}", log.id(), node.id));
+                if self.monitor.forfeited.contains(&log.id()) {
+                    self.audit_forfeited(log, &node.disk).map_err(named)?;
+                    continue;
+                }
+                self.audit_fates(log, &node.disk).map_err(named)?;
+                self.audit_log(log, &node.disk).map_err(named)?;
+                self.audit_producers(log, &node.disk).map_err(named)?;
+            }
+        }
+        let unmarked = self.history.outcomes.unmarked_offset();
+        require!(
+            unmarked.is_none(),
+            "atomicity",
+            "transaction {} is committed, and an offset of it is not",
+            unmarked.words()
+        );
+        self.keeps_foreign_segments()
+    }
+
+    /// What a compaction had made of records that a start has only in its journal cannot be told from what an older journal has
+    /// never heard of, and is rightly set aside.
+    pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
+        let (dir, base) = (dir_of(from), base_of(from));
+        let mut logs = self.nodes[node].replicas().map(|it| it.log());
+        if is_compacted(from) && logs.any(|it| it.dir() == dir && base >= Some(it.tail_start())) {
+            self.damage.of_unlisted.insert((node, to.into()));
+        }
+    }
+
+    /// No file and no connection is left that nobody needs.
+    pub fn leaks_nothing(&mut self) -> Verdict {
+        for node in &self.nodes {
+            // What a power cut has filled with garbage cannot be told from a foreign segment, and is set aside.
+            let is_torn = |path: &str| {
+                path.contains(SET_ASIDE)
+                    && node
+                        .disk
+                        .garbage
+                        .iter()
+                        .any(|it| it.rsplit_once('.').is_some_and(|it| path.starts_with(it.0)))
+            };
+            // A broker scans a directory for foreign segments only before it writes there.
+            let is_scanned = |path: &str| {
+                let mut logs = node.replicas().map(|it| it.log());
+                logs.any(|it| it.dir() == dir_of(path) && it.listed())
+            };
+            let may_stay = |path: &str| {
+                is_torn(path)
+                    || self.damage.may_be_aside(node.index, path)
+                    || (self.damage.is_foreign(node.index, path)
+                        && (path.contains(SET_ASIDE) || !is_scanned(path)))
+            };
+            let file = unknown_file(&node.shards, &node.disk, may_stay, |_| false);
+            require!(
+                file.is_none(),
+                "leak",
+                "{}: {}",
+                node.id.words(),
+                file.words()
+            );
+            self.findings.excuses(
+                Excuse::SetAside,
+                node.disk
+                    .paths()
+                    .any(|it| it.contains(SET_ASIDE) && !self.damage.is_foreign(node.index, it)),
+            );
+            let unrest = kernel::unrest(node);
+            require!(
+                unrest.is_none(),
+                "leak",
+                "{}: {}",
+                node.id.words(),
+                unrest.words()
+            );
+            require!(
+                node.links.is_empty(),
+                "leak",
+                "{:?} keeps a connection",
+                node.id
+            );
+        }
+        Ok(())
+    }
+
+    /// Whatever it has been through, a replica knows each producer's last batch above its log start .
+    fn audit_producers(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let lasts = log
+            .producers()
+            .remembered()
+            .filter_map(|(id, _, batches)| Some((id, batches.last()?.2)));
+        let known: BTreeMap<i64, i64> = lasts.filter(|it| it.1 >= log.start()).collect();
+        let mut folded = self.last_batches(log, &known);
+        // A producer expires a day after its last batch.
+        let expired_below = self.promises.ends_before_expiry.get(&log.id()).copied();
+        folded.retain(|id, base| known.contains_key(id) || Some(*base) >= expired_below);
+        let stored = records::batches(stored_bytes(log, disk).concat().into()).unwrap_or_default();
+        for (producer, base) in known.iter().chain(&folded) {
+            require!(
+                known.get(producer) == folded.get(producer),
+                "producers",
+                "it is wrong about the batch of producer {producer} at offset {base}"
+            );
+            let is_plain = self.monitor.commits[&log.id()]
+                .batches
+                .get(base)
+                .is_some_and(|(head, _)| !head.is_transactional());
+            require!(
+                !is_plain
+                    || Some(*base) < expired_below
+                    || stored
+                        .iter()
+                        .any(|(head, _)| head.producer_id == *producer
+                            && head.last_offset() >= *base),
+                "producer-head",
+                "the last batch of producer {producer} is gone from offset {base}"
+            );
+        }
+        Ok(())
+    }
+
+    /// The base offset of the batch of each producer that a retry may repeat. `known` is what the replica says.
+    fn last_batches(&self, log: &Log, known: &BTreeMap<i64, i64>) -> BTreeMap<i64, i64> {
+        let batches = self.monitor.commits[&log.id()].batches.range(log.start()..);
+        let fold = self.transactions.fold(log.id());
+        let mut lasts = BTreeMap::new();
+        for head in batches.map(|(_, it)| it.0).filter(|it| it.has_producer()) {
+            let producer = head.producer_id;
+            if head.base_sequence >= 0 {
+                lasts.insert(producer, (head.base_offset, head.producer_epoch));
+            } else if let Some(&(base, epoch)) = lasts.get(&producer) {
+                let is_aborted = fold.is_some_and(|it| it.fate(base) == Some(false));
+                // A replica that has copied a compacted log has not seen every commit marker.
+                let may_miss = log.config().compacts && known.contains_key(&producer);
+                if is_aborted || (head.producer_epoch > epoch && !may_miss) {
+                    lasts.remove(&producer);
+                }
+            }
+        }
+        lasts.into_iter().map(|(id, it)| (id, it.0)).collect()
+    }
+
+    /// After an unclean election, all replicas end up with the same batches.
+    fn audit_forfeited(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let own = stored_bytes(log, disk).concat();
+        for node in &self.nodes {
+            let other = log_of(node, log.id()).map(|it| stored_bytes(it, &node.disk).concat());
+            require!(
+                other.is_none_or(|it| it == own),
+                "diverged",
+                "{:?} has other batches",
+                node.id
+            );
+        }
+        Ok(())
+    }
+
+    /// By its own batches and markers alone, a replica gives each record the fate that the committed log gives it.
+    fn audit_fates(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let Some(committed) = self.transactions.fold(log.id()) else {
+            return Ok(());
+        };
+        let (mut own, mut offsets) = (Fold::default(), Vec::new());
+        for (head, records) in batches_of(&stored_bytes(log, disk))? {
+            let marker = head.is_control().then(|| is_commit_marker(&head, &records));
+            own.take(&head, marker.transpose()?);
+            offsets.extend(records.iter().map(|it| it.offset));
+        }
+        for offset in offsets.into_iter().filter(|it| *it >= log.start()) {
+            let (is, was) = (own.fate(offset), committed.fate(offset));
+            require!(
+                is == was,
+                "fates-differ",
+                "its own files give offset {offset} another fate than the committed log"
+            );
+        }
+        Ok(())
+    }
+
+    fn audit_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let pieces = stored_bytes(log, disk);
+        let is_kept = |record: &Record| record.offset >= log.start();
+        let mut stored = records_of(&pieces)?
+            .0
+            .into_iter()
+            .filter(is_kept)
+            .peekable();
+        let batches = self.monitor.commits[&log.id()].batches.values();
+        let markers = batches.clone().filter(|it| it.0.is_control());
+        let markers = BTreeSet::from_iter(markers.map(|it| it.0.base_offset));
+        let fold = self.transactions.fold(log.id());
+        let is_aborted = |it: &Record| fold.is_some_and(|fold| fold.fate(it.offset) == Some(false));
+        let committed = batches.flat_map(|(head, body)| records_in(head, body).unwrap_or_default());
+        let committed: Vec<Record> = committed.filter(is_kept).collect();
+        let last: BTreeMap<_, _> = committed
+            .iter()
+            .filter(|it| !is_aborted(it) && !markers.contains(&it.offset))
+            .map(|it| (it.key.as_deref(), it.offset))
+            .collect();
+        let others = self
+            .nodes
+            .iter()
+            .filter(|it| !std::ptr::eq(&it.disk, disk))
+            .filter_map(|it| log_of(it, log.id()));
+        let cleaned_to = others
+            .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
+            .fold(log.cleaned_to(), i64::max);
+        for record in &committed {
+            // The offset that compaction must have passed to remove it. Whether a marker may go is for `audit_fates`.
+            let removed_at = match record.offset {
+                offset if markers.contains(&offset) => Some(i64::MAX),
+                offset if is_aborted(record) => Some(offset),
+                offset => Some(last[&record.key.as_deref()]).filter(|it| *it > offset),
+            };
+            let is_replaced = log.config().compacts && removed_at.is_some();
+            let is_there = stored.next_if_eq(record).is_some();
+            // Else the tombstones that any replica lets go might be all that says that a value here is deleted.
+            let is_due = is_replaced && removed_at < Some(cleaned_to);
+            require!(
+                !(is_there && is_due),
+                "not-compacted",
+                "{} is replaced below {cleaned_to}",
+                record.words()
+            );
+            let is_tombstone = log.config().compacts && record.value.is_none();
+            require!(
+                is_there || is_replaced || is_tombstone,
+                "audit",
+                "{} is missing",
+                record.words()
+            );
+        }
+        require!(
+            stored.peek().is_none(),
+            "audit",
+            "{} was not committed",
+            stored.peek().words()
+        );
+        let deleted = self
+            .history
+            .logs
+            .get(&log.id())
+            .map_or(0, |it| it.start_acked);
+        require!(
+            log.start() >= deleted,
+            "audit",
+            "it starts at {}, below {deleted}",
+            log.start()
+        );
+        Ok(())
+    }
+}
+
+/// All batches of a log: from its files as far as they hold them, and the others from memory.
+pub fn stored_bytes(log: &Log, disk: &SimDisk) -> Vec<Bytes> {
+    let mut pieces: Vec<Bytes> = Vec::new();
+    for segment in log.segments() {
+        let mut file = disk
+            .bytes(&log.segment_path(segment.name()))
+            .unwrap_or_default();
+        let is_last = log.segments().last() == Some(segment);
+        let through = if is_last { log.through_bytes() } else { 0 };
+        if segment.end <= log.start() && through == 0 {
+            continue;
+        }
+        file.truncate((segment.size + through) as usize);
+        pieces.push(file);
+    }
+    let unwritten = log
+        .tail()
+        .iter()
+        .filter(|it| it.row.next > log.through_end());
+    pieces.extend(unwritten.flat_map(|it| it.pieces.clone()));
+    pieces
+}

@@ -1,0 +1,367 @@
+//! One partition as all its replicas together have shown it: what is committed, who led when, and who holds what.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::batch::{header_alone, BatchHeader};
+use seedlog_core::log::Log;
+use seedlog_core::metadata::{decode_records, Image};
+use seedlog_core::partition::Replica;
+use seedlog_net::records;
+
+use super::versions::Versions;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::words::InWords;
+
+/// What is looked at after each turn of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Marks {
+    pub life: u64,
+    /// The epoch in which it leads.
+    pub leads: Option<i32>,
+    pub follows: bool,
+    pub start: i64,
+    pub durable_start: i64,
+    pub watermark: i64,
+    pub stable: i64,
+    pub durable: i64,
+    pub end: i64,
+    pub last_epoch: Option<(i32, i64)>,
+}
+
+impl Marks {
+    pub fn of(replica: &Replica, life: u64) -> Marks {
+        let log = replica.log();
+        Marks {
+            life,
+            leads: Some(replica.leader_epoch()).filter(|it| *it >= 0),
+            follows: replica.is_follower(),
+            start: log.pending_start().max(log.start()),
+            durable_start: log.start(),
+            watermark: replica.high_watermark(),
+            stable: replica.last_stable_offset(),
+            durable: log.durable_end(),
+            end: log.end(),
+            last_epoch: log.epochs().last().copied(),
+        }
+    }
+}
+
+impl std::fmt::Display for Marks {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (epoch, end, durable) = (
+            self.last_epoch.map_or(-1, |it| it.0),
+            self.end,
+            self.durable,
+        );
+        write!(
+            out,
+            "its log ends at {end} in epoch {epoch}, and is synced up to {durable}"
+        )
+    }
+}
+
+/// A replica as it was last seen. What was durable stays so while its broker is down.
+#[derive(Clone, Debug, Default)]
+pub struct Held {
+    pub marks: Marks,
+    pub epochs: Vec<(i32, i64)>,
+}
+
+impl Held {
+    pub fn epoch_before(&self, end: i64) -> Option<i32> {
+        self.epochs.iter().rfind(|it| it.1 < end).map(|it| it.0)
+    }
+}
+
+/// What is known of one partition.
+#[derive(Clone, Debug, Default)]
+pub struct Commits {
+    /// The highest high watermark.
+    pub end: i64,
+    /// The epoch of the batch before it.
+    pub last_epoch: Option<i32>,
+    /// The highest log start that a DeleteRecords has acknowledged while there was no ELR.
+    pub deleted_to: i64,
+    /// Leaders from this epoch on must hold it.
+    binds_from: i32,
+    /// Committed batches by base offset, as they were before any compaction.
+    pub batches: BTreeMap<i64, (BatchHeader, Bytes)>,
+    /// Batches that some replica has had and that are not committed yet, by base offset and epoch. One that is written through
+    /// may leave its tail in the turn that commits it, and after a start the tail has only its head.
+    uncommitted: BTreeMap<(i64, i32), (BatchHeader, Bytes)>,
+    /// Node and life by epoch.
+    pub leaders: BTreeMap<i32, (usize, u64)>,
+    /// When the last of them began.
+    pub elected_us: u64,
+    pub held: BTreeMap<usize, Held>,
+    /// By time: the marks of each node's present replica, and `end`.
+    pub marks: BTreeMap<usize, Versions<u64, Marks>>,
+    pub ends: Versions<u64, i64>,
+    /// When the first replica reached each log end.
+    appended: Versions<i64, u64>,
+    /// The highest log start that has been judged.
+    pub start: i64,
+    /// What wiped folders held: a leader may rightly count progress that was told before.
+    pub wiped: Vec<(usize, Held)>,
+}
+
+impl Commits {
+    pub fn note_marks(&mut self, node: usize, marks: Marks, now_us: u64) {
+        self.marks.entry(node).or_default().push(now_us, marks);
+        if self.appended.since(marks.end).is_empty() {
+            self.appended.push(marks.end, now_us);
+        }
+    }
+
+    /// This node's replica is gone.
+    pub fn forget(&mut self, node: usize) {
+        self.wiped.extend(self.held.remove_entry(&node));
+        self.marks.remove(&node);
+    }
+
+    /// The record at this offset was not appended before then.
+    pub fn appended_us(&self, offset: i64) -> u64 {
+        self.appended
+            .since(offset + 1)
+            .first()
+            .map_or(0, |(_, at_us)| *at_us)
+    }
+
+    /// How far the log was committed before then.
+    pub fn end_before(&self, at_us: u64) -> i64 {
+        self.ends.before(at_us).copied().unwrap_or(0)
+    }
+
+    /// The committed batches that hold any of these offsets.
+    pub fn overlapping(
+        &self,
+        offsets: Range<i64>,
+    ) -> impl DoubleEndedIterator<Item = &(BatchHeader, Bytes)> {
+        let around = self
+            .batches
+            .range(..=offsets.start)
+            .next_back()
+            .filter(|(_, (head, _))| head.next_offset() > offsets.start);
+        let first = around.map_or(offsets.start, |(base, _)| *base);
+        self.batches
+            .range(
+                first..if offsets.is_empty() {
+                    first
+                } else {
+                    offsets.end
+                },
+            )
+            .map(|(_, batch)| batch)
+    }
+
+    /// No replica holds more bytes from this offset on.
+    pub fn bytes_from(&self, offset: i64) -> u64 {
+        let open = self
+            .uncommitted
+            .range((self.end, i32::MIN)..)
+            .map(|(_, batch)| batch);
+        self.overlapping(offset..self.end)
+            .chain(open)
+            .map(|(head, _)| head.size as u64)
+            .sum()
+    }
+
+    /// For the metadata log: judges the images before and after each decision from `old` to `new`. Returns the last image.
+    pub fn judge_each_decision(
+        &self,
+        old: &Image,
+        new: &Image,
+        judge: impl Fn(&Image, &Image) -> Verdict,
+    ) -> Result<Image, Violation> {
+        let mut image = old.clone();
+        for (_, (head, body)) in self.batches.range(old.offset()..new.offset()) {
+            let values = records::read(head, body.clone()).unwrap_or_default();
+            let decided = values
+                .into_iter()
+                .filter_map(|it| decode_records(it.value?));
+            let before = image.clone();
+            image.apply(&Vec::from_iter(decided.flatten()), head.next_offset());
+            judge(&before, &image)?;
+        }
+        Ok(image)
+    }
+
+    /// A replica has begun to lead. Nobody shares or resumes an epoch.
+    pub fn elect(&mut self, epoch: i32, leader: (usize, u64)) -> Verdict {
+        let first = *self.leaders.entry(epoch).or_insert(leader);
+        require!(
+            first == leader,
+            "two-leaders",
+            "a process of n{} and another of n{} lead in epoch {epoch}",
+            first.0,
+            leader.0
+        );
+        Ok(())
+    }
+
+    /// What this replica takes for committed from `from` on is what all others do.
+    pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
+        let (log, last) = (replica.log(), replica.log().epochs().last());
+        require!(
+            last.is_none_or(|it| it.1 < log.end().max(log.start() + 1)),
+            "empty-epoch",
+            "epoch {} starts beyond the log end {}",
+            last.map(|it| it.0).words(),
+            log.end()
+        );
+        self.note_uncommitted(log)?;
+        let listed_to = log.tail_start().min(replica.high_watermark());
+        for (&(base, epoch), batch) in self.uncommitted.range(..(listed_to, i32::MIN)) {
+            let own = log.epochs().iter().rfind(|it| it.1 <= base);
+            if base >= log.start() && own.is_some_and(|it| it.0 == epoch) {
+                self.batches.insert(base, batch.clone());
+            }
+        }
+        // The log start may pass a batch in the very turn that commits it.
+        let (tail, from) = (replica.log().tail(), from.min(self.end));
+        let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
+        for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
+            let head = header_alone(&batch.pieces[0])
+                .map_err(|_| ("diverged", "a batch has a malformed header".into()))?;
+            if head.base_offset >= self.end {
+                let seen = self.uncommitted.get(&(head.base_offset, head.leader_epoch));
+                require!(
+                    seen.is_some_and(|it| it.0 == head),
+                    "diverged",
+                    "it has {}, and appended was {}",
+                    head.words(),
+                    seen.map(|it| it.0).words()
+                );
+                self.batches
+                    .extend(seen.map(|it| (head.base_offset, it.clone())));
+                continue;
+            }
+            let known = self.batches.get(&head.base_offset).map(|it| it.0);
+            // What compaction has left of a batch is compared record by record, in the audit.
+            let is_thinned = |it: BatchHeader| {
+                // A batch that keeps all its records is still rewritten for the delete horizon of its tombstones. The
+                // horizon replaces the base timestamp, which stays if a later pass clears the flag.
+                let had_horizon = head.base_timestamp != it.base_timestamp
+                    && head.max_timestamp == it.max_timestamp;
+                // Compaction also makes a plain batch of a committed transaction's.
+                let is_plain_now = it.is_transactional() && !head.is_transactional();
+                let is_smaller = head.record_count < it.record_count
+                    || ((had_horizon || is_plain_now) && head.record_count == it.record_count);
+                is_smaller && head.leader_epoch == it.leader_epoch
+            };
+            let is_compacted =
+                compacts && (head.record_count == 0 || known.is_some_and(is_thinned));
+            require!(
+                known == Some(head) || is_compacted,
+                "diverged",
+                "it has {}, and committed is {}",
+                head.words(),
+                known.words()
+            );
+        }
+        Ok(())
+    }
+
+    fn note_uncommitted(&mut self, log: &Log) -> Verdict {
+        self.uncommitted = self.uncommitted.split_off(&(self.end, i32::MIN));
+        let newest = log.tail().iter().rev();
+        for batch in newest.take_while(|it| it.row.next > self.end && !log.is_cold(it)) {
+            let head = header_alone(&batch.pieces[0])
+                .map_err(|_| ("diverged", "a batch has a malformed header".into()))?;
+            let key = (head.base_offset, head.leader_epoch);
+            // The first that was seen stays: no replica is compared with itself.
+            let first = || (head, batch.pieces[1].clone());
+            self.uncommitted.entry(key).or_insert_with(first);
+        }
+        Ok(())
+    }
+
+    /// This node's high watermark is the highest: so many replicas of the mask `among` must have all below it on their
+    /// disks, beside those in the mask `unadmitted`.
+    pub fn advance(
+        &mut self,
+        node: usize,
+        (copies, among): (usize, u8),
+        unadmitted: u8,
+    ) -> Verdict {
+        let held = &self.held[&node];
+        self.end = held.marks.watermark;
+        self.last_epoch = held.epoch_before(self.end);
+        let newest = self.leaders.keys().next_back().copied();
+        self.binds_from = held
+            .marks
+            .leads
+            .or(newest)
+            .unwrap_or(0)
+            .max(self.binds_from);
+        let found = (self.holders(unadmitted) & among).count_ones() as usize;
+        require!(
+            found >= copies,
+            "too-few-copies",
+            "offsets below {} are committed, and only {found} of the {copies} replicas that this takes have synced them",
+            self.end
+        );
+        Ok(())
+    }
+
+    /// Those that have had all that is committed on their disks.
+    pub fn holders(&self, unadmitted: u8) -> u8 {
+        let all = self
+            .held
+            .iter()
+            .filter(|(node, _)| unadmitted & 1 << **node == 0)
+            .chain(self.wiped.iter().map(|(node, held)| (node, held)));
+        let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
+        holders.fold(0, |nodes, (node, _)| nodes | 1 << node)
+    }
+
+    /// All that is committed is in this log below `end`. Logs that agree on an offset's epoch agree up to it (Raft's
+    /// log matching).
+    fn is_in(&self, held: &Held, end: i64) -> bool {
+        let is_known = held.marks.watermark >= self.end;
+        // While a log begins anew at its leader's start, its disk has the old batches or the new start.
+        let is_all_deleted = held.marks.start >= self.end;
+        is_all_deleted
+            || (end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch))
+    }
+
+    /// Leaders hold all that is committed, and those that are `eligible` to lead hold it durably.
+    pub fn are_complete(&self, eligible: impl Iterator<Item = usize>) -> Verdict {
+        let (end, epoch) = (self.end, self.last_epoch.unwrap_or(-1));
+        let committed = || format!("the commit up to offset {end} of epoch {epoch}");
+        for (node, held) in self
+            .held
+            .iter()
+            .filter(|it| it.1.marks.leads >= Some(self.binds_from))
+        {
+            require!(
+                self.is_in(held, held.marks.end),
+                "leader-lacks",
+                "n{node} leads without all of {}: {}",
+                committed(),
+                held.marks
+            );
+        }
+        for node in eligible.filter(|_| self.end > 0) {
+            let held = self.held.get(&node);
+            let has_all = held.is_some_and(|it| self.is_in(it, it.marks.durable));
+            require!(
+                has_all,
+                "isr-lacks",
+                "n{node} may be elected without all of {}: {}",
+                committed(),
+                held.map_or("it has no replica".into(), |it| it.marks.to_string())
+            );
+            let start = held.map_or(0, |it| it.marks.durable_start);
+            require!(
+                start >= self.deleted_to,
+                "undeleted",
+                "n{node} may be elected with the synced log start {start}, and {} was acknowledged",
+                self.deleted_to
+            );
+        }
+        Ok(())
+    }
+}

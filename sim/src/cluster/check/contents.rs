@@ -1,0 +1,200 @@
+//! Holds the batches of a response or a file to the committed log. Only compaction may leave anything out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::batch::{BatchHeader, HEAD_LEN};
+use seedlog_core::ids::PartitionId;
+use seedlog_net::records::Record;
+
+use super::audit::stored_bytes;
+use super::commits::Commits;
+use super::monitor::setting;
+use crate::cluster::faults::wounds::log_of;
+use crate::cluster::history::{records_in, records_of};
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::TABLE;
+use crate::cluster::world::node::Place;
+use crate::cluster::world::World;
+
+/// The committed records of a compacted partition, without its markers.
+#[derive(Clone, Debug, Default)]
+pub struct Table {
+    end: i64,
+    records: BTreeMap<i64, Record>,
+    offsets_by_key: BTreeMap<Option<Bytes>, Vec<i64>>,
+    /// By node, life and offset: when the last fetch began that returned this record.
+    served_us: BTreeMap<(usize, u64, i64), u64>,
+}
+
+/// Who holds the batches.
+#[derive(Clone, Copy)]
+pub enum Source {
+    File,
+    Fetch { place: Place, since_us: u64 },
+}
+
+impl Table {
+    fn catch_up(&mut self, commits: &Commits) -> Verdict {
+        for (head, body) in commits
+            .overlapping(self.end..commits.end)
+            .filter(|(head, _)| !head.is_control())
+        {
+            for record in records_in(head, body)? {
+                self.offsets_by_key
+                    .entry(record.key.clone())
+                    .or_default()
+                    .push(record.offset);
+                self.records.insert(record.offset, record);
+            }
+        }
+        self.end = commits.end;
+        Ok(())
+    }
+}
+
+impl World {
+    /// These batches must hold the committed records at these offsets.
+    pub fn check_contents(
+        &mut self,
+        id: PartitionId,
+        offsets: Range<i64>,
+        batches: &[(BatchHeader, Bytes)],
+        source: Source,
+    ) -> Verdict {
+        let commits = &self.monitor.commits[&id];
+        let mut batches = batches.iter().filter(|(head, _)| {
+            head.next_offset() > offsets.start && head.base_offset < offsets.end
+        });
+        if !self
+            .monitor
+            .topics
+            .get(&id.topic)
+            .is_some_and(|it| it.effective().compacts)
+        {
+            let lacking = commits
+                .overlapping(offsets.clone())
+                .find(|(head, _)| batches.next().is_none_or(|it| it.0 != *head));
+            return lacking.map_or(Ok(()), |(head, _)| {
+                self.history.contradicted.0 =
+                    Some(Fact::Committed(id, head.base_offset..head.next_offset()));
+                Err((
+                    "lost",
+                    format!(
+                        "{id:?} lacks the committed batch at offset {}",
+                        head.base_offset
+                    ),
+                ))
+            });
+        }
+        self.tables.entry(id).or_default().catch_up(commits)?;
+        let mut next = offsets.start;
+        for (head, batch) in batches.filter(|(head, _)| !head.is_control()) {
+            for record in records_in(head, &batch.slice(HEAD_LEN..))?
+                .iter()
+                .filter(|it| offsets.contains(&it.offset))
+            {
+                self.check_removed(id, next..record.offset, source)?;
+                let table = self.tables.entry(id).or_default();
+                require!(
+                    table.records.get(&record.offset) == Some(record),
+                    "compacted-wrong",
+                    "{id:?}: offset {} is not the committed record",
+                    record.offset
+                );
+                if let Source::Fetch { place, since_us } = source {
+                    table
+                        .served_us
+                        .insert((place.node, place.life, record.offset), since_us);
+                }
+                next = record.offset + 1;
+            }
+        }
+        self.check_removed(id, next..offsets.end, source)
+    }
+
+    /// Compaction has removed the records at these offsets.
+    fn check_removed(&mut self, id: PartitionId, offsets: Range<i64>, source: Source) -> Verdict {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let (table, topic) = (&self.tables[&id], &self.monitor.topics[&id.topic]);
+        let fate = |offset| {
+            self.transactions
+                .fold(id)
+                .map_or(Some(true), |it| it.fate(offset))
+        };
+        let least_us = |config, default_ms| {
+            setting(topic, config).unwrap_or(default_ms)
+                * 1_000
+                * u64::from(self.plan.has_right_time())
+        };
+        let lag_us = least_us("min.compaction.lag.ms", 0);
+        let tombstone_us = least_us("delete.retention.ms", 86_400_000);
+        // A broker counts whole milliseconds.
+        let now_us = self.now_us + 2_000;
+        for (&offset, record) in table.records.range(offsets) {
+            self.findings.count("compacted-read");
+            let appended_us = self.monitor.commits[&id].appended_us(offset);
+            require!(
+                now_us >= appended_us + lag_us,
+                "compacted-early",
+                "{id:?}: offset {offset} is gone before its lag has passed"
+            );
+            let same_key = &table.offsets_by_key[&record.key];
+            let mut later = same_key.iter().rev().take_while(|it| **it > offset);
+            if later.any(|it| fate(*it) == Some(true)) || fate(offset) == Some(false) {
+                continue;
+            }
+            require!(
+                record.value.is_none(),
+                "compacted-lost",
+                "{id:?}: offset {offset} is the last value of its key, and is gone"
+            );
+            // A consumer that has just read a deleted value must still find its tombstone.
+            let served_us =
+                same_key
+                    .iter()
+                    .filter(|it| **it < offset)
+                    .filter_map(|it| match source {
+                        Source::Fetch { place, .. } => {
+                            table.served_us.get(&(place.node, place.life, *it)).copied()
+                        }
+                        Source::File => None,
+                    });
+            require!(
+                now_us >= served_us.fold(appended_us, u64::max) + tombstone_us,
+                "tombstone-early",
+                "{id:?}: the tombstone at offset {offset} is gone too soon"
+            );
+        }
+        Ok(())
+    }
+
+    /// Once its writer is silent, `max.compaction.lag.ms` leaves only the last values of the topic with tombstones.
+    pub fn table_is_compacted(&self) -> Verdict {
+        let id = self.history.metadata.partition(TABLE, 0);
+        for node in self
+            .nodes
+            .iter()
+            .filter(|_| self.plan.tombstones > 0 && self.plan.has_right_time())
+        {
+            let Some(log) = log_of(node, id) else {
+                continue;
+            };
+            let mut keys = BTreeSet::new();
+            for record in records_of(&stored_bytes(log, &node.disk))?.0 {
+                require!(
+                    record.value.is_some() && keys.insert(record.key),
+                    "not-compacted",
+                    "{id:?} on {:?}: offset {} is a tombstone, or repeats a key",
+                    node.id,
+                    record.offset
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! Holds the topic that opts out of syncing to `flush.messages` and `flush.ms`.
+
+use seedlog_core::ids::NodeId;
+
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::{FLUSH_MS, UNSYNCED};
+use crate::cluster::world::node::Place;
+use crate::cluster::world::World;
+
+/// A flush waits for the journal block before it, and is a block itself.
+const FLUSH_TAKES_US: u64 = 60_000;
+
+impl World {
+    pub fn check_flushes(&mut self, place: Place) -> Verdict {
+        if self.plan.flush_messages == 0 {
+            return Ok(());
+        }
+        let id = self.history.metadata.partition(UNSYNCED, 0);
+        let node = &mut self.nodes[place.node];
+        let Some(replica) = node.machine.shards[place.shard]
+            .replicas()
+            .find(|it| it.log().id() == id)
+        else {
+            return Ok(());
+        };
+        let (visible, durable) = (replica.high_watermark(), replica.log().durable_end());
+        require!(
+            visible - durable < self.plan.flush_messages as i64,
+            "late-flush",
+            "{id:?} has acknowledged {} records that are not synced",
+            visible - durable
+        );
+        node.unsynced
+            .retain(|end, _| (durable + 1..=visible).contains(end));
+        if visible > durable && !node.unsynced.contains_key(&visible) {
+            node.unsynced.insert(visible, self.now_us);
+            self.findings.count("acknowledged-unsynced");
+        }
+        let oldest_us = node
+            .unsynced
+            .values()
+            .copied()
+            .find(|it| self.history.is_sound_since(*it));
+        require!(
+            self.is_frozen(NodeId(place.node as i32))
+                || oldest_us.is_none_or(|it| self.now_us < it + FLUSH_MS * 1_000 + FLUSH_TAKES_US),
+            "late-flush",
+            "{id:?} has not synced offset {durable} within flush.ms"
+        );
+        Ok(())
+    }
+}

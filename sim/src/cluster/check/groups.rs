@@ -1,0 +1,314 @@
+//! Folds the committed records of `__consumer_offsets` apart from the coordinator's code, and judges each change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::group::embedded::Subscription;
+use seedlog_core::group::{self, embedded, partition_of, Change};
+use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::metadata::Image;
+
+use super::monitor::Monitor;
+use super::versions::Versions;
+use crate::cluster::history::{is_commit_marker, records_in};
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::scenario::workload::OFFSETS_PARTITIONS;
+
+/// No clock is so wrong that an offset seems a week old before this.
+const EXPIRES_AFTER_US: u64 = 6 * 86_400_000_000;
+
+/// A topic's name and a partition's index.
+pub type OffsetKey = (Arc<str>, i32);
+
+#[derive(Clone, Debug)]
+pub struct StoredOffset {
+    pub offset: i64,
+    pub metadata: Arc<str>,
+    pub topic_id: Uuid,
+    /// The log offset of its batch. Of two commits, the one with the higher log offset wins.
+    stored_at: i64,
+    expires_us: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct StoredMember {
+    topics: Vec<String>,
+    pub epoch: i32,
+    /// Each partition with the member epoch from which the member has it.
+    pub assigned: BTreeMap<PartitionId, i32>,
+    pub revoking: BTreeMap<PartitionId, i32>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Generation {
+    pub number: i32,
+    pub assignments: BTreeMap<String, Bytes>,
+    topics: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct StoredGroup {
+    pub offsets: BTreeMap<OffsetKey, StoredOffset>,
+    /// The offsets of open transactions, each with its producer id.
+    pub pending: BTreeMap<(OffsetKey, i64), StoredOffset>,
+    /// The last generation that a classic group has synced.
+    pub generation: Option<Arc<Generation>>,
+    /// The members of a consumer group.
+    pub members: Arc<BTreeMap<String, StoredMember>>,
+    pub is_consumer_group: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct StoredGroups {
+    /// Each group after each of its batches, by the batch's offset.
+    pub versions: BTreeMap<Arc<str>, Versions<i64, StoredGroup>>,
+    /// By group: the requests that may yet delete offsets.
+    pub deletions: BTreeMap<String, u64>,
+    /// By group: the highest generation that a coordinator has reported a rebalance for.
+    pub rebalances: BTreeMap<String, i32>,
+    /// The offset up to which each partition is folded.
+    ends: BTreeMap<PartitionId, i64>,
+}
+
+/// The records in a batch of `__consumer_offsets` that is no marker.
+pub fn group_records(head: &BatchHeader, body: &Bytes) -> Result<Vec<group::Record>, Violation> {
+    let decoded = records_in(head, body)?.into_iter().map(|it| {
+        let record = group::Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
+        record.map_err(|it| ("garbled", it.0.to_string()))
+    });
+    decoded.collect()
+}
+
+impl StoredMember {
+    pub fn holds(&self) -> impl Iterator<Item = (&PartitionId, &i32)> {
+        self.assigned.iter().chain(&self.revoking)
+    }
+}
+
+impl StoredGroup {
+    pub fn has_members(&self) -> bool {
+        !self.members.is_empty()
+            || self
+                .generation
+                .as_ref()
+                .is_some_and(|it| !it.assignments.is_empty())
+    }
+
+    fn set_offset(&mut self, key: OffsetKey, value: StoredOffset) {
+        self.pending
+            .retain(|(other, _), it| *other != key || it.stored_at > value.stored_at);
+        self.offsets.insert(key, value);
+    }
+
+    fn end_transaction(&mut self, producer: i64, is_commit: bool) {
+        for (key, value) in self
+            .pending
+            .clone()
+            .into_iter()
+            .filter(|((_, of), _)| *of == producer)
+        {
+            self.pending.remove(&key);
+            if is_commit {
+                self.set_offset(key.0, value);
+            }
+        }
+    }
+
+    fn apply(&mut self, change: Change, head: &BatchHeader, now_us: u64) {
+        match change {
+            Change::Offset(topic, index, Some(it)) => {
+                let value = StoredOffset {
+                    offset: it.offset,
+                    metadata: it.metadata.into(),
+                    topic_id: it.topic_id,
+                    stored_at: head.base_offset,
+                    expires_us: if it.expires_ms < 0 {
+                        now_us + EXPIRES_AFTER_US
+                    } else {
+                        now_us
+                    },
+                };
+                if head.is_transactional() {
+                    self.pending
+                        .insert(((topic, index), head.producer_id), value);
+                } else {
+                    self.set_offset((topic, index), value);
+                }
+            }
+            Change::Offset(topic, index, None) => {
+                let key = (topic, index);
+                self.pending.retain(|(other, _), _| *other != key);
+                self.offsets.remove(&key);
+            }
+            Change::Classic(value) => {
+                self.generation = value.map(|it| {
+                    let subscriptions = it
+                        .members
+                        .iter()
+                        .filter_map(|it| embedded::read::<Subscription>(&it.subscription));
+                    let assignments = it
+                        .members
+                        .iter()
+                        .map(|it| (it.member_id.clone(), it.assignment.clone()));
+                    Arc::new(Generation {
+                        number: it.generation,
+                        assignments: assignments.collect(),
+                        topics: subscriptions.flat_map(|it| it.topics).collect(),
+                    })
+                })
+            }
+            Change::Epoch(value) => self.is_consumer_group = value.is_some(),
+            other => self.apply_to_member(other),
+        }
+    }
+
+    fn apply_to_member(&mut self, change: Change) {
+        let members = Arc::make_mut(&mut self.members);
+        match change {
+            Change::Member(id, Some(it)) => {
+                members.entry(id).or_default().topics = it.topic_names.clone()
+            }
+            Change::Member(id, None) => drop(members.remove(&id)),
+            Change::Current(id, Some(it)) => {
+                let member = members.entry(id).or_default();
+                member.epoch = it.epoch;
+                for (held, topics) in [
+                    (&mut member.assigned, it.assigned),
+                    (&mut member.revoking, it.revoking),
+                ] {
+                    held.clear();
+                    for row in topics {
+                        for (place, index) in row.partitions.iter().enumerate() {
+                            let id = PartitionId {
+                                topic: row.topic_id,
+                                index: *index as u32,
+                            };
+                            held.insert(id, row.epochs.as_ref().map_or(it.epoch, |it| it[place]));
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl StoredGroups {
+    fn newest(&self) -> impl Iterator<Item = (&Arc<str>, &StoredGroup)> {
+        self.versions
+            .iter()
+            .filter_map(|(name, it)| Some((name, it.last()?)))
+    }
+
+    pub fn with_offsets(&self) -> impl Iterator<Item = &str> {
+        self.newest()
+            .filter(|(_, it)| !it.offsets.is_empty())
+            .map(|(name, _)| &**name)
+    }
+
+    /// Once all members are silent, the log must come to say so. Otherwise the next coordinator takes them back.
+    pub fn check_empty(&self) -> Verdict {
+        let left = self.newest().find(|(_, it)| it.has_members());
+        left.map_or(Ok(()), |(name, _)| {
+            Err((
+                "ghost-member",
+                format!("the log still has a member of {name}"),
+            ))
+        })
+    }
+
+    /// Folds what this partition has committed since the last call.
+    pub fn catch_up(
+        &mut self,
+        id: PartitionId,
+        monitor: &Monitor,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let commits = &monitor.commits[&id];
+        let from = self.ends.insert(id, commits.end).unwrap_or(0);
+        for (head, body) in commits.overlapping(from..commits.end) {
+            let mut changed = BTreeMap::new();
+            if head.is_control() {
+                let is_commit = is_commit_marker(head, &records_in(head, body)?)?;
+                for (name, group) in self.newest().filter(|(name, it)| {
+                    !it.pending.is_empty() && partition_of(name, OFFSETS_PARTITIONS) == id.index
+                }) {
+                    changed
+                        .entry(name.clone())
+                        .or_insert(group.clone())
+                        .end_transaction(head.producer_id, is_commit);
+                }
+            } else {
+                for record in group_records(head, body)?
+                    .into_iter()
+                    .filter(|it| !it.group.is_empty())
+                {
+                    let before = self.versions.get(&record.group).and_then(Versions::last);
+                    changed
+                        .entry(record.group)
+                        .or_insert_with(|| before.cloned().unwrap_or_default())
+                        .apply(record.change, head, findings.now_us);
+                }
+            }
+            for (name, group) in changed {
+                self.check_change(&name, &group, monitor.newest(), findings)?;
+                self.versions
+                    .entry(name)
+                    .or_default()
+                    .push(head.base_offset, group);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_change(
+        &self,
+        name: &str,
+        group: &StoredGroup,
+        image: &Image,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let mut owned = BTreeSet::new();
+        for (id, _) in group.members.values().flat_map(StoredMember::holds) {
+            require!(
+                owned.insert(id),
+                "two-owners",
+                "the log gives {id:?} to two members of {name}"
+            );
+        }
+        let before = self.versions.get(name).and_then(Versions::last);
+        for (key, value) in before.iter().flat_map(|it| &it.offsets) {
+            if group.offsets.contains_key(key) || !image.topics().contains_key(&value.topic_id) {
+                continue;
+            }
+            let (topic, index) = key;
+            let is_asked = self.deletions.get(name).is_some_and(|it| *it > 0);
+            require!(
+                is_asked || findings.now_us >= value.expires_us,
+                "commit-lost",
+                "{name} loses its offset of {topic}/{index} without a cause"
+            );
+            findings.count(if is_asked {
+                "offset-deleted"
+            } else {
+                "offset-expired"
+            });
+            let reads = |topics: &[String]| topics.iter().any(|it| **it == **topic);
+            let is_rebalancing = |it: &Generation| self.rebalances.get(name) > Some(&it.number);
+            let is_read = group.members.values().any(|it| reads(&it.topics))
+                || group.generation.as_ref().is_some_and(|it| {
+                    reads(&it.topics)
+                        && !findings.excuses(Excuse::UnsyncedGeneration, is_rebalancing(it))
+                });
+            require!(
+                !is_read,
+                "G5",
+                "{name} loses its offset of {topic}/{index} while it reads that topic"
+            );
+        }
+        Ok(())
+    }
+}

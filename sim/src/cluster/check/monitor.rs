@@ -1,0 +1,620 @@
+//! The white box: it looks into a shard after each of its turns, and overhears every datagram.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::{table::ApiRequest, DescribeQuorumRequest};
+use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Pulled, Status};
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::Shard;
+
+use super::commits::{Commits, Held, Marks};
+use super::voters::Voters;
+use crate::cluster::report::facts::{Contradicted, Fact};
+use crate::cluster::report::findings::{require, Findings, Verdict};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::plan::Cue;
+use crate::cluster::scenario::workload::{UNCLEAN, UNSYNCED};
+use crate::cluster::world::node::{replicas_of, Place};
+
+static NO_IMAGE: Image = Image::NONE;
+/// A follower is answered with nothing so often in a second at most, where its pause allows for four.
+const VAIN_MAX: u32 = 20;
+/// Its answer names the epoch that it is of.
+const DESCRIBE_QUORUM: i16 = DescribeQuorumRequest::API.key;
+
+/// What all brokers together have shown so far.
+#[derive(Clone, Debug, Default)]
+pub struct Monitor {
+    pub commits: BTreeMap<PartitionId, Commits>,
+    /// What the last turn has done that a fault may wait for.
+    pub cues: Vec<Cue>,
+    /// The replicas whose marks the last turn has changed.
+    pub changed: Vec<PartitionId>,
+    /// When the newest image came.
+    pub changed_us: u64,
+    pub voters: Voters,
+    pub contradicted: Contradicted,
+    pub images: BTreeMap<i64, Image>,
+    /// The name of every topic that there has been.
+    pub names: BTreeMap<Uuid, String>,
+    /// Each of those topics as it was last.
+    pub topics: BTreeMap<Uuid, Topic>,
+    /// By node and name: when a shard last applied the deletion of such a topic.
+    pub deleted_us: BTreeMap<(usize, String), u64>,
+    /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not folded.
+    pub forfeited: BTreeSet<PartitionId>,
+    /// The offset of each shard's image, by node, life and shard.
+    applied: BTreeMap<(usize, u64, usize), i64>,
+    /// The folder that each node has now.
+    directories: Vec<Uuid>,
+    /// The last epoch and vote that each folder has told.
+    pub votes: BTreeMap<Uuid, (i32, NodeId)>,
+    incarnations: BTreeMap<NodeId, u64>,
+    /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
+    pub unadmitted: u8,
+    /// The last replica that was proposed for each ISR.
+    joining: BTreeMap<PartitionId, IsrChange>,
+    /// Requests that went to a controller whose successor had committed, by sender and token.
+    too_late: BTreeSet<(Address, u64)>,
+    /// Answers with nothing in them, by second, follower, session, partition and epoch.
+    vain: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
+}
+
+/// A number that is set on a topic.
+pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
+    topic
+        .configs()
+        .iter()
+        .find(|it| it.key == key)?
+        .value
+        .parse()
+        .ok()
+}
+
+pub fn has_setting(topic: &Topic, key: &str, value: &str) -> bool {
+    topic
+        .configs()
+        .iter()
+        .any(|it| it.key == key && it.value == value)
+}
+
+/// The effective `min.insync.replicas`, worked out apart from the core; 0 if there is no such partition.
+pub fn min_isr(image: &Image, id: PartitionId) -> usize {
+    let set = image
+        .topic_of(id)
+        .and_then(|it| setting(it, "min.insync.replicas"));
+    image.partition(id).map_or(0, |it| {
+        (it.replicas.len() - usize::from(it.adding)).min(set.unwrap_or(2) as usize)
+    })
+}
+
+pub fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+    image.topics().iter().flat_map(|(&topic, it)| {
+        it.states()
+            .map(move |(index, state)| (PartitionId { topic, index }, state))
+    })
+}
+
+/// The cues of an election and a commit in this log, and the counters of an election and a truncation.
+fn cues_and_counters(id: PartitionId) -> (Cue, Cue, &'static str, &'static str) {
+    match id {
+        METADATA => (
+            Cue::Controls,
+            Cue::CommitsMetadata,
+            "controller-elected",
+            "metadata-truncated",
+        ),
+        _ => (Cue::Leads, Cue::Commits, "leader-elected", "truncated"),
+    }
+}
+
+impl Monitor {
+    pub fn new(directories: Vec<Uuid>) -> Monitor {
+        Monitor {
+            directories,
+            ..Monitor::default()
+        }
+    }
+
+    /// The newest image that any shard has had.
+    pub fn newest(&self) -> &Image {
+        self.images.values().next_back().unwrap_or(&NO_IMAGE)
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+        partitions_of(self.newest())
+    }
+
+    pub fn name_of(&self, id: PartitionId) -> &str {
+        self.names.get(&id.topic).map_or("", String::as_str)
+    }
+
+    /// The metadata offset that every shard of this process has applied.
+    pub fn applied_by(&self, Place { node, life, .. }: Place) -> i64 {
+        let shards = self.applied.range((node, life, 0)..(node, life + 1, 0));
+        shards.map(|(_, offset)| *offset).min().unwrap_or(-1)
+    }
+
+    /// Who has led in the highest epoch.
+    pub fn last_leader(&self, id: PartitionId) -> Option<usize> {
+        Some(self.commits.get(&id)?.leaders.values().next_back()?.0)
+    }
+
+    /// A later process of this broker has spoken.
+    pub fn is_past(&self, address: Address) -> bool {
+        address.incarnation != 0
+            && self.incarnations.get(&address.node) != Some(&address.incarnation)
+    }
+
+    pub fn wiped(&mut self, node: usize, directory: Uuid) {
+        self.directories[node] = directory;
+        self.votes.remove(&directory);
+        self.incarnations.remove(&NodeId(node as i32));
+        self.unadmitted |= 1 << node;
+        for commits in self.commits.values_mut() {
+            commits.forget(node);
+        }
+    }
+
+    /// What a producer was told is committed, and so on as many disks as that takes.
+    pub fn acknowledged(&self, id: PartitionId, end: i64) -> Verdict {
+        let committed = self.commits.get(&id).map_or(0, |it| it.end);
+
+        require!(
+            end <= committed,
+            "early-ack",
+            "{id:?}: {end}, and {committed} is committed"
+        );
+        Ok(())
+    }
+
+    /// A client was told that the records below this offset are deleted.
+    pub fn trimmed(&mut self, id: PartitionId, start: i64) -> Verdict {
+        let commits = self.commits.entry(id).or_default();
+        commits.deleted_to = commits.deleted_to.max(start);
+        self.check_complete(id)
+    }
+
+    /// Checks the eligible replicas of a partition, and keeps the fact that a failure contradicts.
+    fn check_complete(&mut self, id: PartitionId) -> Verdict {
+        let verdict = self.is_complete(id);
+        if verdict.is_err() {
+            self.note_contradiction(&verdict, id, None);
+        }
+        verdict
+    }
+
+    pub fn overhear(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
+        self.incarnations
+            .insert(datagram.from.node, datagram.from.incarnation);
+        match &datagram.message {
+            PeerMessage::Status(status) => return self.hear_vote(datagram.from.node, status),
+            PeerMessage::AlterIsr(proposal) => {
+                self.cues.push(Cue::AltersIsr);
+                for change in &proposal.changes {
+                    if self.may_be_granted(change) {
+                        self.joining.insert(change.id, *change);
+                        self.check_complete(change.id)?;
+                    }
+                }
+            }
+            PeerMessage::Request(it) => {
+                self.cues.push(Cue::Forwards);
+                if self.commits[&METADATA].last_epoch > Some(it.epoch) && it.key != DESCRIBE_QUORUM
+                {
+                    self.too_late.insert((datagram.from, it.token));
+                }
+            }
+            PeerMessage::Response(it) => {
+                require!(
+                    it.key < 0 || !self.too_late.contains(&(datagram.to, it.token)),
+                    "deposed-answers",
+                    "{} answers {}",
+                    datagram.from.node.words(),
+                    datagram.to.node.words()
+                );
+            }
+            PeerMessage::Pulled(pulled) => return self.hear_answers(datagram, pulled, findings),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn hear_answers(
+        &mut self,
+        datagram: &Datagram,
+        pulled: &Pulled,
+        findings: &mut Findings,
+    ) -> Verdict {
+        for it in &pulled.continuations {
+            if it.restart_at >= 0 {
+                findings.count(if datagram.is_bulk() {
+                    "below-log-start"
+                } else {
+                    "snapshot-sent"
+                });
+            } else if it.batches.is_empty() && it.diverging_end < 0 {
+                let key = (
+                    findings.now_us / 1_000_000,
+                    datagram.to,
+                    pulled.session,
+                    it.position.id,
+                    it.position.leader_epoch,
+                );
+                let count = self.vain.entry(key).or_default();
+                *count += 1;
+                require!(
+                    *count <= VAIN_MAX,
+                    "busy-loop",
+                    "{} keeps fetching {} in vain",
+                    datagram.to.node.words(),
+                    it.position.id.words()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The controller may put this replica into the ISR at any moment.
+    fn may_be_granted(&self, change: &IsrChange) -> bool {
+        let (state, member) = (
+            self.newest().partition(change.id),
+            self.newest().members().get(&change.node),
+        );
+        state.is_some_and(|it| it.partition_epoch == change.partition_epoch)
+            && member.is_some_and(|it| it.incarnation == change.incarnation)
+    }
+
+    fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
+        let now = (status.epoch, status.voted_for);
+        self.voters.ballots.insert((now.0, now.1 .0, node.0));
+        let before = self
+            .votes
+            .insert(self.directories[node.0 as usize], now)
+            .unwrap_or(now);
+        let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1 .0 < 0);
+        require!(
+            self.contradicted
+                .unless(holds, || Fact::Vote(node.0 as usize)),
+            "vote-changed",
+            "{node:?} voted for {} in epoch {}, and now for {} in epoch {}",
+            before.1.words(),
+            before.0,
+            now.1.words(),
+            now.0
+        );
+        if now != before && status.voted_for.0 >= 0 {
+            self.cues.push(Cue::Votes);
+            require!(
+                self.unadmitted & 1 << node.0 == 0,
+                "wiped-votes",
+                "{node:?} cannot know how it has voted in epoch {}",
+                now.0
+            );
+        }
+        Ok(())
+    }
+
+    pub fn look(&mut self, place: Place, shard: &Shard, findings: &mut Findings) -> Verdict {
+        let image = shard.image().unwrap_or(&NO_IMAGE);
+        let key = (place.node, place.life, place.shard);
+        let before = self.applied.insert(key, image.offset()).unwrap_or(-1);
+        require!(
+            before <= image.offset(),
+            "image",
+            "{} goes back from offset {before}",
+            place.words()
+        );
+        let (newest, mut verdict) = (self.newest().offset(), Ok(()));
+        if before < image.offset() {
+            verdict = self.look_at_image(image, findings);
+            self.forget_removed(place, shard, image);
+            let names = self.images.get(&before).unwrap_or(&NO_IMAGE).names().iter();
+            let deleted = names.filter(|(_, id)| !image.topics().contains_key(id));
+            self.deleted_us
+                .extend(deleted.map(|(name, _)| ((place.node, name.clone()), findings.now_us)));
+        }
+        let old = self.voters.of(place.node);
+        if let Some(set) = shard.voters() {
+            let is_change =
+                self.voters
+                    .look(place.node, set, self.commits.entry(METADATA).or_default());
+            self.cues
+                .extend((is_change == Ok(true)).then_some(Cue::ChangesVoters));
+            verdict = verdict.and(is_change.map(drop));
+        }
+        let new = self.voters.of(place.node);
+        for replica in replicas_of(shard) {
+            let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
+            let held = self.commits.entry(id).or_default().held.get(&place.node);
+            // A shard that has ended does not count as recovered, and its last turn may have committed.
+            let is_whole =
+                shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
+            if !is_whole || self.forfeited.contains(&id) || held.is_some_and(|it| it.marks == marks)
+            {
+                continue;
+            }
+            // A commit of this turn may have come under any image, or either set of voters, of this turn.
+            let images = self.images.range(before..=image.offset());
+            let copies = match id {
+                METADATA => ((old & new).count_ones() as usize / 2 + 1, old | new),
+                _ => (
+                    images.map(|(_, it)| min_isr(it, id)).min().unwrap_or(0),
+                    u8::MAX,
+                ),
+            };
+            self.changed.push(id);
+            self.commits
+                .entry(id)
+                .or_default()
+                .note_marks(place.node, marks, findings.now_us);
+            let found = self.look_at_replica(place, replica, copies, findings);
+            let found =
+                found.map_err(|(rule, text)| (rule, format!("{id:?} on n{}: {text}", place.node)));
+            verdict = verdict.and(found).and(self.is_complete(id));
+            self.note_contradiction(&verdict, id, marks.leads);
+        }
+        if before < image.offset() {
+            let committed = self.commits.get(&METADATA).map_or(0, |it| it.end);
+            require!(
+                image.offset() <= committed,
+                "image",
+                "{} is beyond the commit at {committed}",
+                place.words()
+            );
+            verdict = verdict.and(self.judge_moves(newest));
+            let lacking = self
+                .partitions()
+                .map(|it| it.0)
+                .find(|id| self.is_complete(*id).is_err());
+            if let Some(id) = lacking {
+                verdict = verdict.and_then(|()| self.check_complete(id));
+            }
+        }
+        verdict
+    }
+
+    /// Keeps the commit or the election that this verdict contradicts. `leads` is the epoch of the replica at fault.
+    fn note_contradiction(&mut self, verdict: &Verdict, id: PartitionId, leads: Option<i32>) {
+        let end = self.commits[&id].end;
+        let fact = match verdict {
+            Err(("two-leaders", _)) => leads.map(|epoch| Fact::Leader(id, epoch)),
+            Err(("leader-lacks" | "isr-lacks" | "diverged", _)) => {
+                Some(Fact::Committed(id, end - 1..end))
+            }
+            Err(("undeleted", _)) => Some(Fact::LogStart(id)),
+            _ => None,
+        };
+        self.contradicted.0 = self.contradicted.0.take().or(fact);
+    }
+
+    /// A replica that was reassigned away holds nothing from now on, as if it was wiped.
+    fn forget_removed(&mut self, place: Place, shard: &Shard, image: &Image) {
+        let config = shard.config();
+        for (id, _) in
+            partitions_of(image).filter(|it| shard_of(it.0, config.shards) == config.shard.0)
+        {
+            if let Some(commits) = self
+                .commits
+                .get_mut(&id)
+                .filter(|_| shard.replicas().all(|it| it.log().id() != id))
+            {
+                commits.forget(place.node);
+            }
+        }
+    }
+
+    /// Images are seen only at the ends of turns, and min ISR may have been another between two. So where a replica has gone since
+    /// this offset, the decisions are judged one by one.
+    fn judge_moves(&self, from: i64) -> Verdict {
+        let (old, new) = (self.images.get(&from).unwrap_or(&NO_IMAGE), self.newest());
+        let has_shrunk = |(id, was): (PartitionId, &PartitionState)| {
+            new.partition(id)
+                .is_some_and(|now| was.replicas.iter().any(|it| !now.replicas.contains(it)))
+        };
+        if from == new.offset() || !partitions_of(old).any(has_shrunk) {
+            return Ok(());
+        }
+        let image = self.commits[&METADATA].judge_each_decision(old, new, Self::keeps_copies)?;
+        require!(
+            image.topics() == new.topics(),
+            "image",
+            "the topics at offset {} differ from their records",
+            new.offset()
+        );
+        Ok(())
+    }
+
+    /// No reassignment, and no cancel, takes a copy of what is committed unless enough stay in sync.
+    fn keeps_copies(old: &Image, image: &Image) -> Verdict {
+        for (id, state) in partitions_of(image) {
+            let before = old
+                .partition(id)
+                .filter(|it| it.partition_epoch + 1 == state.partition_epoch);
+            let has_lost = before.is_some_and(|it| {
+                it.isr
+                    .iter()
+                    .chain(&it.elr)
+                    .any(|it| !state.replicas.contains(it))
+            });
+            let least = min_isr(old, id).min(min_isr(image, id));
+            require!(
+                !has_lost || state.isr.len() >= least,
+                "moved-too-soon",
+                "{id:?} had {}, and has {}",
+                before.words(),
+                state.words()
+            );
+        }
+        Ok(())
+    }
+
+    fn look_at_image(&mut self, image: &Image, findings: &mut Findings) -> Verdict {
+        let offset = image.offset();
+        if offset > self.newest().offset() {
+            self.changed_us = findings.now_us;
+            self.tell_changes(image, findings);
+            let unclean = image.named(UNCLEAN).map(|it| it.0);
+            let lossy = partitions_of(image)
+                .filter(|it| it.1.loss.is_some() && Some(it.0.topic) == unclean);
+            self.forfeited.extend(lossy.map(|it| it.0));
+            self.forfeited.extend(
+                image
+                    .named(UNSYNCED)
+                    .map(|(topic, _)| PartitionId { topic, index: 0 }),
+            );
+            for (node, broker) in image.brokers() {
+                let process = image.members().get(node).map(|it| &it.incarnation);
+                if broker.directory == self.directories[node.0 as usize]
+                    && process == self.incarnations.get(node)
+                {
+                    self.unadmitted &= !(1 << node.0);
+                }
+            }
+        }
+        let known = self.images.entry(offset).or_insert_with(|| image.clone());
+        require!(
+            known == image,
+            "image",
+            "two shards differ at offset {offset}"
+        );
+        Ok(())
+    }
+
+    fn tell_changes(&mut self, image: &Image, findings: &mut Findings) {
+        for (id, topic) in image.topics() {
+            if self
+                .topics
+                .get(id)
+                .is_none_or(|it| it.configs() != topic.configs())
+            {
+                self.topics.insert(*id, Topic::clone(topic));
+            }
+        }
+        for (name, id) in image.names() {
+            self.names.entry(*id).or_insert_with(|| name.clone());
+        }
+        let (old, offset) = (self.newest(), image.offset());
+        for (node, broker) in image.brokers() {
+            if old.brokers().get(node) != Some(broker) {
+                findings.tell("image", format_args!("@{offset} {broker:?}"));
+            }
+        }
+        for (id, state) in partitions_of(image) {
+            let (before, least) = (old.partition(id), min_isr(image, id));
+            if before != Some(state) || least != min_isr(old, id) {
+                findings.tell(
+                    "image",
+                    format_args!("@{offset} {id:?} min {least} {state:?}"),
+                );
+            }
+            match before {
+                Some(it) if it.replicas.iter().any(|it| !state.replicas.contains(it)) => {
+                    findings.count("replica-removed")
+                }
+                Some(it) if it.elr.contains(&state.leader) => findings.count("elected-from-elr"),
+                Some(it) if it.isr.len() > state.isr.len() => findings.count("isr-shrunk"),
+                Some(it) if it.isr.len() < state.isr.len() => findings.count("isr-grown"),
+                _ => {}
+            }
+        }
+    }
+
+    fn look_at_replica(
+        &mut self,
+        place: Place,
+        replica: &Replica,
+        copies: (usize, u8),
+        findings: &mut Findings,
+    ) -> Verdict {
+        let (id, node, marks) = (
+            replica.log().id(),
+            place.node,
+            Marks::of(replica, place.life),
+        );
+        let compacts = self
+            .newest()
+            .topic_of(id)
+            .is_some_and(|it| it.effective().compacts);
+        let commits = self.commits.entry(id).or_default();
+        let epochs = replica.log().epochs().to_vec();
+        let before = commits
+            .held
+            .insert(node, Held { marks, epochs })
+            .map(|it| it.marks);
+        let before = before
+            .filter(|it| it.life == place.life)
+            .unwrap_or_default();
+        let is_same_role = (before.leads, before.follows) == (marks.leads, marks.follows);
+        findings.tell(
+            if is_same_role { "log" } else { "role" },
+            format_args!("n{node} {id:?} {marks:?}"),
+        );
+        let (leads, commit, elected, truncated) = cues_and_counters(id);
+        if marks.end < before.end {
+            self.cues.push(Cue::Truncates);
+            findings.count(truncated);
+        }
+        if marks.start > before.start && is_same_role {
+            self.cues.push(Cue::MovesStart);
+        }
+        let mut verdict = commits.compare(replica, before.watermark.max(marks.start), compacts);
+        if let Some(epoch) = marks.leads.filter(|_| !is_same_role) {
+            self.cues.push(leads);
+            findings.count(elected);
+            commits.elected_us = findings.now_us;
+            if id == METADATA {
+                verdict = verdict.and(self.voters.have_elected(node, epoch));
+            }
+            verdict = commits.elect(epoch, (node, place.life)).and(verdict);
+        }
+        if marks.watermark > commits.end {
+            self.cues.push(commit);
+            commits.ends.push(findings.now_us, marks.watermark);
+            verdict = verdict.and(commits.advance(node, copies, self.unadmitted));
+            // A majority alone does not keep an earlier epoch's batch from being cut off (Raft, 5.4.2).
+            let is_own =
+                id != METADATA || marks.leads.is_none() || marks.leads == commits.last_epoch;
+            require!(
+                is_own,
+                "earlier-epoch",
+                "in epoch {} it commits a batch of epoch {}",
+                marks.leads.words(),
+                commits.last_epoch.words()
+            );
+        }
+        require!(
+            marks.watermark >= before.watermark,
+            "watermark-back",
+            "it was {}, and is {}",
+            before.watermark,
+            marks.watermark
+        );
+        verdict
+    }
+
+    fn is_complete(&self, id: PartitionId) -> Verdict {
+        if self.forfeited.contains(&id) {
+            return Ok(());
+        }
+        let image = self.newest();
+        let members = image
+            .partition(id)
+            .into_iter()
+            .flat_map(|it| it.isr.iter().chain(&it.elr));
+        // Until a wiped broker has registered, the metadata speaks of the folder that it had.
+        let is_meant = |node: &&NodeId| self.unadmitted & 1 << node.0 == 0;
+        let joins = self.joining.get(&id).filter(|it| self.may_be_granted(it));
+        let eligible = members
+            .chain(joins.map(|it| &it.node))
+            .filter(is_meant)
+            .map(|it| it.0 as usize);
+        let verdict = self
+            .commits
+            .get(&id)
+            .map_or(Ok(()), |it| it.are_complete(eligible));
+        verdict.map_err(|(rule, text)| (rule, format!("{id:?}: {text}")))
+    }
+}

@@ -1,0 +1,86 @@
+//! Holds each response of a group or transaction coordinator to the states that its log has had during the request.
+
+use seedlog_core::api::*;
+use seedlog_core::image::TRANSACTIONS_TOPIC;
+
+use super::{groups, transactions, Arrival};
+use crate::cluster::check::versions::Versions;
+use crate::cluster::clients::errors::{first_error, is_retriable};
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::words::exchange;
+use crate::cluster::world::World;
+
+/// Whether `fits` holds for a state of the log from its end `from` on.
+fn fits_since<T: Default>(
+    versions: Option<&Versions<i64, T>>,
+    from: i64,
+    fits: &dyn Fn(&T) -> bool,
+) -> bool {
+    versions
+        .iter()
+        .flat_map(|it| it.since(from))
+        .rev()
+        .any(|(_, it)| fits(it))
+        || fits(
+            versions
+                .and_then(|it| it.before(from))
+                .unwrap_or(&T::default()),
+        )
+}
+
+impl World {
+    pub(super) fn check_coordinator(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
+        let request = &arrival.request;
+        let error = first_error(response);
+        if let Some(group) =
+            groups::deletes_offsets_of(request).filter(|_| !is_retriable(request.api().key, error))
+        {
+            *self.groups.deletions.entry(group.into()).or_default() -= 1;
+        }
+        let (metadata, then) = (
+            &self.history.metadata,
+            self.monitor.images.get(&arrival.offset),
+        );
+        let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
+            (Some(group), _) => (group, metadata.home_of(group)),
+            (_, Some(id)) => (id, metadata.coordinator_of(id)),
+            _ => return Ok(()),
+        };
+        let Some((commits, then)) = self.monitor.commits.get(&home).zip(then) else {
+            return Ok(());
+        };
+        let fits = |from| {
+            if groups::group_of(request).is_some() {
+                let images = [then, self.monitor.newest()];
+                fits_since(self.groups.versions.get(name), from, &|it| {
+                    groups::fits(it, request, response, error, images)
+                })
+            } else {
+                fits_since(self.transactions.ledgers.versions.get(name), from, &|it| {
+                    transactions::fits(it.as_ref(), request, response, error)
+                })
+            }
+        };
+        self.findings.count("coordinator-judged");
+        if fits(commits.end_before(arrival.since_us)) {
+            return Ok(());
+        }
+        let own = commits
+            .marks
+            .get(&arrival.place.node)
+            .and_then(|it| it.before(arrival.since_us));
+        let is_stable = matches!(request, Request::OffsetFetch(it) if it.require_stable)
+            && then.named(TRANSACTIONS_TOPIC).is_some();
+        let is_stale = !is_stable
+            && metadata.may_be_deposed(home, arrival.node(), arrival.since_us)
+            && fits(own.map_or(0, |it| it.watermark));
+        require!(
+            self.findings.excuses(Excuse::FormerLeader, is_stale),
+            "uncommitted-state",
+            "{home:?} has committed no state of {name} in which {}",
+            exchange(request, response)
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,183 @@
+//! Judges the responses to Fetch, with and without a session (KIP-227).
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records;
+
+use super::{rows, Arrival, Served};
+use crate::cluster::check::contents::Source;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::FAR_OFFSET;
+use crate::cluster::world::World;
+
+/// The partitions of a fetch session, in the order in which they must be served.
+pub type Session = Vec<SessionRow>;
+
+#[derive(Clone, Debug)]
+pub struct SessionRow {
+    topic: TopicRef,
+    asked: PartitionFetch,
+    /// The last row that the session has returned, without its records. An error must be repeated, so it is not kept.
+    told: Option<PartitionFetched>,
+}
+
+impl SessionRow {
+    fn is(&self, topic: &TopicRef, index: i32) -> bool {
+        self.asked.index == index
+            && if self.topic.id.is_zero() {
+                self.topic.name == topic.name
+            } else {
+                self.topic.id == topic.id
+            }
+    }
+}
+
+fn update(session: &mut Session, request: &FetchRequest) {
+    for (topic, asked) in rows(&request.topics) {
+        match session.iter_mut().find(|it| it.is(topic, asked.index)) {
+            Some(row) => row.asked = *asked,
+            None => session.push(SessionRow {
+                topic: topic.clone(),
+                asked: *asked,
+                told: None,
+            }),
+        }
+    }
+    for ForgottenTopic { topic, partitions } in &request.forgotten {
+        session.retain(|it| !partitions.iter().any(|index| it.is(topic, *index)));
+    }
+}
+
+impl World {
+    pub(super) fn check_fetch(
+        &mut self,
+        arrival: &Arrival,
+        request: &FetchRequest,
+        response: &FetchResponse,
+    ) -> Verdict {
+        let session = match request.session_epoch {
+            1.. => self
+                .responses
+                .sessions
+                .remove(&(arrival.place, request.session_id)),
+            _ => Some(Session::new()),
+        };
+        // A quota empties a response.
+        let Some(mut session) =
+            session.filter(|_| response.error == ErrorCode::None && response.throttle_time_ms == 0)
+        else {
+            return Ok(());
+        };
+        update(&mut session, request);
+        let is_empty = rows(&response.topics).all(|(_, it)| {
+            it.error == ErrorCode::None
+                && it.bytes() == 0
+                && it.preferred_read_replica.0 < 0
+                && it.diverging.is_none()
+        });
+        let mut returned = rows(&response.topics).peekable();
+        let (mut waiting, mut served_last) = (Vec::new(), Vec::new());
+        for mut row in session {
+            let new = returned
+                .next_if(|(topic, it)| row.is(topic, it.index))
+                .map(|(_, it)| it);
+            self.findings
+                .count_many("session-incremental", new.is_none().into());
+            // A partition that is left out has not changed, so its last row must still be true.
+            let Some(told) = new.or(row.told.as_ref()).cloned() else {
+                return Err((
+                    "session",
+                    format!(
+                        "{}/{} is missing or out of turn",
+                        row.topic.name, row.asked.index
+                    ),
+                ));
+            };
+            if let Some(served) = self.served(arrival, &row.topic, row.asked.index) {
+                self.check_fetched(arrival, served, &row.asked, &told)?;
+                let (id, offset) = (served.id, row.asked.fetch_offset);
+                require!(
+                    !is_empty || offset >= *served.ends(request.isolation).start(),
+                    "empty-fetch",
+                    "{id:?} returns nothing for the committed offset {offset}"
+                );
+            }
+            let has_records = told.bytes() > 0;
+            row.told = (told.error == ErrorCode::None).then(|| PartitionFetched {
+                records: Vec::new(),
+                ..told
+            });
+            if has_records {
+                served_last.push(row)
+            } else {
+                waiting.push(row)
+            }
+        }
+        require!(
+            returned.next().is_none(),
+            "session",
+            "a partition is not asked for, or is out of turn"
+        );
+        if response.session_id != 0 {
+            waiting.append(&mut served_last);
+            self.responses
+                .sessions
+                .insert((arrival.place, response.session_id), waiting);
+        }
+        Ok(())
+    }
+
+    fn check_fetched(
+        &mut self,
+        arrival: &Arrival,
+        served: Served,
+        asked: &PartitionFetch,
+        told: &PartitionFetched,
+    ) -> Verdict {
+        let (Served { id, then, now }, offset) = (served, asked.fetch_offset);
+        if told.error == ErrorCode::OffsetOutOfRange {
+            require!(
+                offset < now.start || offset > then.watermark,
+                "lost",
+                "{id:?}: offset {offset} is out of range"
+            );
+        }
+        if told.error != ErrorCode::None {
+            return Ok(());
+        }
+        served.check_epoch(asked.current_leader_epoch)?;
+        served.check_start(told.log_start_offset)?;
+        served.check_end(0, told.high_watermark)?;
+        served.check_end(1, told.last_stable_offset)?;
+        // Clients name only the epochs of committed batches.
+        require!(
+            told.diverging.is_none() || offset > then.watermark,
+            "diverging",
+            "{id:?} diverges before the committed offset {offset}"
+        );
+        require!(
+            (then.durable_start..FAR_OFFSET).contains(&offset),
+            "undeleted",
+            "{id:?} serves offset {offset}, which is out of range"
+        );
+        let batches = records::batches(told.records.concat().into())
+            .map_err(|it| ("garbled", it.0.to_string()))?;
+        let Some(end) = batches.last().map(|(head, _)| head.next_offset()) else {
+            return Ok(());
+        };
+        require!(
+            end <= told.high_watermark,
+            "implausible",
+            "{id:?} returns records beyond its high watermark"
+        );
+        self.check_contents(
+            id,
+            offset..end,
+            &batches,
+            Source::Fetch {
+                place: arrival.place,
+                since_us: arrival.since_us,
+            },
+        )
+    }
+}

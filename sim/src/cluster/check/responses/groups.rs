@@ -1,0 +1,240 @@
+//! What each response of a group coordinator says about the group's committed state.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::metadata::Image;
+
+use crate::cluster::check::groups::{OffsetKey, StoredGroup, StoredMember};
+use crate::cluster::clients::groups::membership::partition_ids;
+
+/// The group of a request. Simulated clients name one at a time.
+pub fn group_of(request: &Request) -> Option<&str> {
+    Some(match request {
+        Request::JoinGroup(it) => &it.group_id,
+        Request::SyncGroup(it) => &it.group_id,
+        Request::Heartbeat(it) => &it.group_id,
+        Request::LeaveGroup(it) => &it.group_id,
+        Request::ConsumerGroupHeartbeat(it) => &it.group_id,
+        Request::OffsetCommit(it) => &it.group_id,
+        Request::TxnOffsetCommit(it) => &it.group_id,
+        Request::OffsetDelete(it) => &it.group_id,
+        Request::OffsetFetch(it) => &it.groups.first()?.group_id,
+        Request::DeleteGroups(it) => it.groups.first()?,
+        Request::DescribeGroups(it) => it.groups.first()?,
+        Request::ConsumerGroupDescribe(it) => it.groups.first()?,
+        _ => return None,
+    })
+}
+
+pub fn deletes_offsets_of(request: &Request) -> Option<&str> {
+    group_of(request)
+        .filter(|_| matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_)))
+}
+
+/// Whether a coordinator in this state may respond so. `images` are the oldest and the newest that it can have had.
+///
+/// A classic group stores a generation only once its leader has synced, so the log bounds its responses from below.
+pub fn fits(
+    group: &StoredGroup,
+    request: &Request,
+    response: &Response,
+    error: ErrorCode,
+    images: [&Image; 2],
+) -> bool {
+    match (request, response) {
+        (Request::OffsetFetch(asked), Response::OffsetFetch(told)) => {
+            fits_fetched(group, asked, &told.groups[0], images)
+        }
+        (Request::OffsetCommit(asked), Response::OffsetCommit(told))
+            if told
+                .topics
+                .iter()
+                .flat_map(|it| &it.partitions)
+                .any(|it| it.error == ErrorCode::None) =>
+        {
+            fits_committed(group, asked, told)
+        }
+        _ if error != ErrorCode::None => fits_refusal(group, request, error),
+        (Request::TxnOffsetCommit(it), _) => it.topics.iter().all(|topic| {
+            topic.partitions.iter().all(|row| {
+                let stored = group
+                    .pending
+                    .get(&((topic.name[..].into(), row.index), it.producer_id));
+                stored.is_some_and(|stored| {
+                    stored.offset == row.offset
+                        && (it.epoch < 0
+                            || may_commit(
+                                group,
+                                &it.member_id,
+                                it.epoch,
+                                stored.topic_id,
+                                row.index,
+                            ))
+                })
+            })
+        }),
+        (Request::OffsetDelete(it), _) => it.topics.iter().all(|it| {
+            it.partitions
+                .iter()
+                .all(|row| !group.offsets.contains_key(&(it.name[..].into(), row.index)))
+        }),
+        (Request::DeleteGroups(_), _) => !exists(group) && group.pending.is_empty(),
+        (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(told)) => {
+            fits_heartbeat(group, asked, told)
+        }
+        (_, Response::JoinGroup(told)) => is_current(group, &told.member_id, told.generation_id),
+        (Request::Heartbeat(it), _) => is_current(group, &it.member_id, it.generation_id),
+        (Request::SyncGroup(it), Response::SyncGroup(told)) => match &group.generation {
+            Some(stored) => {
+                stored.number == it.generation_id
+                    && stored.assignments.get(&it.member_id) == Some(&told.assignment)
+            }
+            None => group.is_consumer_group && is_current(group, &it.member_id, it.generation_id),
+        },
+        (Request::LeaveGroup(it), _) => it
+            .members
+            .iter()
+            .all(|it| !group.members.contains_key(&it.member_id)),
+        (_, Response::ConsumerGroupDescribe(told)) => {
+            group.is_consumer_group && told.groups[0].members.len() == group.members.len()
+        }
+        (Request::DescribeGroups(_), _) => !group.is_consumer_group,
+        _ => true,
+    }
+}
+
+fn exists(group: &StoredGroup) -> bool {
+    !group.offsets.is_empty() || group.generation.is_some() || group.is_consumer_group
+}
+
+fn is_current(group: &StoredGroup, member: &str, epoch: i32) -> bool {
+    if group.is_consumer_group && group.has_members() {
+        return group
+            .members
+            .get(member)
+            .is_some_and(|it| it.epoch == epoch);
+    }
+    group.generation.as_ref().is_none_or(|it| {
+        epoch > it.number || (epoch == it.number && it.assignments.contains_key(member))
+    })
+}
+
+/// A consumer may commit with an older epoch for a partition that it had in that epoch (KIP-1251).
+fn may_commit(group: &StoredGroup, member: &str, epoch: i32, topic: Uuid, index: i32) -> bool {
+    let id = PartitionId {
+        topic,
+        index: index as u32,
+    };
+    let has_had = |it: &StoredMember| {
+        it.holds()
+            .any(|(held, since)| *held == id && (*since..=it.epoch).contains(&epoch))
+    };
+    is_current(group, member, epoch) || group.members.get(member).is_some_and(has_had)
+}
+
+fn fits_committed(
+    group: &StoredGroup,
+    asked: &OffsetCommitRequest,
+    told: &OffsetCommitResponse,
+) -> bool {
+    asked.topics.iter().zip(&told.topics).all(|(topic, told)| {
+        let mut accepted = topic
+            .partitions
+            .iter()
+            .zip(&told.partitions)
+            .filter(|(_, it)| it.error == ErrorCode::None);
+        accepted.all(|(row, _)| {
+            group
+                .offsets
+                .get(&(topic.topic.name[..].into(), row.index))
+                .is_some_and(|it| {
+                    let is_allowed = if asked.epoch < 0 {
+                        !group.has_members()
+                    } else {
+                        may_commit(group, &asked.member_id, asked.epoch, it.topic_id, row.index)
+                    };
+                    is_allowed
+                        && it.offset == row.offset
+                        && *it.metadata == *row.metadata.as_deref().unwrap_or_default()
+                })
+        })
+    })
+}
+
+fn fits_fetched(
+    group: &StoredGroup,
+    asked: &OffsetFetchRequest,
+    told: &GroupOffsets,
+    images: [&Image; 2],
+) -> bool {
+    told.topics.iter().all(|topic| {
+        topic.partitions.iter().all(|row| {
+            let key: OffsetKey = (topic.topic.name[..].into(), row.index);
+            let is_unstable =
+                asked.require_stable && group.pending.keys().any(|(it, _)| *it == key);
+            let stored = group.offsets.get(&key);
+            // The offset of a deleted topic does not count.
+            let counts = images
+                .map(|image| stored.is_some_and(|it| image.topics().contains_key(&it.topic_id)));
+            let is_recreated = images[0].names().get(&*key.0) != images[1].names().get(&*key.0);
+            match row.error {
+                ErrorCode::UnstableOffsetCommit => is_unstable,
+                ErrorCode::None if is_unstable => false,
+                ErrorCode::None if row.offset < 0 => counts.contains(&false),
+                ErrorCode::None => {
+                    (counts.contains(&true) || is_recreated)
+                        && stored.is_some_and(|it| {
+                            it.offset == row.offset && row.metadata.as_deref() == Some(&it.metadata)
+                        })
+                }
+                _ => true,
+            }
+        })
+    })
+}
+
+fn fits_heartbeat(
+    group: &StoredGroup,
+    asked: &ConsumerGroupHeartbeatRequest,
+    told: &ConsumerGroupHeartbeatResponse,
+) -> bool {
+    let Some(member) = group.members.get(&asked.member_id) else {
+        return told.member_epoch < 0;
+    };
+    let is_assigned = match &told.assignment {
+        Some(it) => partition_ids(&it.topics).iter().eq(member.assigned.keys()),
+        // A request with all fields asks for the assignment.
+        None => asked.rebalance_timeout_ms < 0 || told.member_epoch < 0,
+    };
+    member.epoch == told.member_epoch && is_assigned
+}
+
+fn fits_refusal(group: &StoredGroup, request: &Request, error: ErrorCode) -> bool {
+    let member = match request {
+        Request::ConsumerGroupHeartbeat(it) if it.instance_id.is_none() => {
+            Some((&it.member_id, it.member_epoch))
+        }
+        Request::OffsetCommit(it) if it.group_instance_id.is_none() => {
+            Some((&it.member_id, it.epoch))
+        }
+        Request::TxnOffsetCommit(it) => Some((&it.member_id, it.epoch)),
+        Request::Heartbeat(it) if it.group_instance_id.is_none() => {
+            Some((&it.member_id, it.generation_id))
+        }
+        _ => None,
+    };
+    let epochs = member.and_then(|(id, epoch)| Some((group.members.get(id)?.epoch, epoch)));
+    match error {
+        ErrorCode::UnknownMemberId => epochs.is_none(),
+        ErrorCode::FencedMemberEpoch
+        | ErrorCode::StaleMemberEpoch
+        | ErrorCode::IllegalGeneration => epochs.is_none_or(|(stored, named)| stored != named),
+        ErrorCode::GroupIdNotFound if deletes_offsets_of(request).is_some() => !exists(group),
+        ErrorCode::GroupIdNotFound => epochs.is_none(),
+        ErrorCode::NonEmptyGroup | ErrorCode::GroupSubscribedToTopic => {
+            !group.is_consumer_group || group.has_members()
+        }
+        _ => true,
+    }
+}

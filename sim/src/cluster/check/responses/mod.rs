@@ -1,0 +1,314 @@
+//! Judges each response of any client when it leaves its broker.
+//!
+//! Nobody sees the moment at which a broker decides. So a response must fit the committed logs at some moment between
+//! the arrival of its request and now.
+
+mod coordinators;
+mod fetch;
+mod groups;
+mod offsets;
+mod retriable;
+mod transactions;
+
+pub use groups::group_of;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use seedlog_core::api::*;
+use seedlog_core::contract::Effects;
+use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
+use seedlog_core::metadata::Image;
+
+use super::commits::Marks;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::FAR_OFFSET;
+use crate::cluster::world::node::Place;
+use crate::cluster::world::World;
+
+/// A request that a shard has handled.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    request: Request,
+    place: Place,
+    since_us: u64,
+    /// The metadata offset of the broker's slowest shard at that time.
+    offset: i64,
+    /// The bytes of a memory pool that it holds.
+    held: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Responses {
+    open: BTreeMap<(ConnId, CallId), Arrival>,
+    /// By topic name and index: the highest offset of a DeleteRecords.
+    deletions: BTreeMap<(String, u32), i64>,
+    sessions: BTreeMap<(Place, i32), fetch::Session>,
+}
+
+/// A replica on the answering broker, as it was before the request and as it is now.
+#[derive(Clone, Copy)]
+struct Served {
+    id: PartitionId,
+    then: Marks,
+    now: Marks,
+}
+
+/// The rows of a request or a response, each with its topic.
+fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
+    topics
+        .iter()
+        .map(T::parts)
+        .flat_map(|(topic, rows)| rows.iter().map(move |it| (topic, it)))
+}
+
+fn resolve(image: &Image, topic: &TopicRef, index: i32) -> Option<PartitionId> {
+    let topic = if topic.id.is_zero() {
+        image.named(&topic.name)?.0
+    } else {
+        topic.id
+    };
+    Some(PartitionId {
+        topic,
+        index: index as u32,
+    })
+}
+
+impl Arrival {
+    fn node(&self) -> NodeId {
+        NodeId(self.place.node as i32)
+    }
+}
+
+impl Responses {
+    pub fn deletion_asked(&self, topic: &str, index: u32) -> i64 {
+        self.deletions
+            .get(&(topic.into(), index))
+            .copied()
+            .unwrap_or(0)
+    }
+}
+
+impl World {
+    pub fn note_request(
+        &mut self,
+        place: Place,
+        key: (ConnId, CallId),
+        request: &Request,
+        held: u64,
+    ) {
+        if let Request::DeleteRecords(it) = request {
+            for (topic, row) in rows(&it.topics) {
+                let asked = self
+                    .responses
+                    .deletions
+                    .entry((topic.name.clone(), row.index as u32))
+                    .or_default();
+                let offset = match row.offset {
+                    -1 => i64::MAX,
+                    FAR_OFFSET.. => 0,
+                    offset => offset,
+                };
+                *asked = offset.max(*asked);
+            }
+        }
+        if let Some(group) = groups::deletes_offsets_of(request) {
+            *self.groups.deletions.entry(group.into()).or_default() += 1;
+        }
+
+        let offset = self.monitor.applied_by(place);
+        self.responses.open.insert(
+            key,
+            Arrival {
+                request: request.clone(),
+                place,
+                since_us: self.now_us,
+                offset,
+                held,
+            },
+        );
+    }
+
+    pub fn check_responses(&mut self, place: Place, out: &Effects) -> Verdict {
+        let released = out
+            .replies
+            .iter()
+            .filter_map(|(conn, call, _)| self.responses.open.get(&(*conn, *call)));
+        let released: u64 = released.map(|it| it.held).sum();
+        let pools = self.nodes[place.node].shards[place.shard].pools();
+        let was_pool_full = pools.parked.available() <= released
+            || [pools.requests, pools.produces]
+                .iter()
+                .any(|it| it.holding(it.held() + released).is_nearly_full());
+        for (conn, call, response) in &out.replies {
+            let Some(arrival) = self
+                .responses
+                .open
+                .remove(&(*conn, *call))
+                .filter(|_| *response != Response::Nothing)
+            else {
+                continue;
+            };
+            self.check_retriable(&arrival, response, was_pool_full)?;
+            if self.options.clients_only {
+                continue;
+            }
+            let is_produce = |it: &Arrival| matches!(it.request, Request::Produce(_));
+            let mut earlier = self
+                .responses
+                .open
+                .range((*conn, CallId(0))..(*conn, *call));
+            let api = arrival.request.api().name;
+            require!(
+                !self.connections.contains_key(conn)
+                    || earlier.all(|(_, it)| is_produce(it) && is_produce(&arrival)),
+                "overtaken-request",
+                "n{} answers {api} before an earlier request of its connection",
+                place.node
+            );
+            self.check_response(&arrival, response)
+                .map_err(|(rule, text)| {
+                    (
+                        rule,
+                        format!("{text}, in n{}'s response to {api}", place.node),
+                    )
+                })?;
+        }
+        Ok(())
+    }
+
+    fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
+        match (&arrival.request, response) {
+            (Request::Fetch(asked), Response::Fetch(told)) => {
+                self.check_fetch(arrival, asked, told)
+            }
+            (Request::Produce(asked), Response::Produce(told)) => self.check_rows(
+                arrival,
+                &asked.topics,
+                &told.topics,
+                |it| it.index,
+                |served, asked, told| self.check_produced(arrival, served, asked, told),
+            ),
+            (Request::ListOffsets(list), Response::ListOffsets(told)) => self.check_rows(
+                arrival,
+                &list.topics,
+                &told.topics,
+                |it| it.index,
+                |served, asked, told| {
+                    self.check_listed(arrival, served, list.isolation, asked, told)
+                },
+            ),
+            (Request::OffsetForLeaderEpoch(asked), Response::OffsetForLeaderEpoch(told)) => self
+                .check_rows(
+                    arrival,
+                    &asked.topics,
+                    &told.topics,
+                    |it| it.index,
+                    |served, asked, told| self.check_epoch_end(served, asked, told),
+                ),
+            (Request::DeleteRecords(asked), Response::DeleteRecords(told)) => self.check_rows(
+                arrival,
+                &asked.topics,
+                &told.topics,
+                |it| it.index,
+                offsets::check_deleted,
+            ),
+            _ => self.check_coordinator(arrival, response),
+        }
+    }
+
+    fn check_rows<A: PerTopic, T: PerTopic>(
+        &self,
+        arrival: &Arrival,
+        asked: &[A],
+        told: &[T],
+        index: impl Fn(&A::Partition) -> i32,
+        check: impl Fn(Served, &A::Partition, &T::Partition) -> Verdict,
+    ) -> Verdict {
+        require!(
+            rows(asked).count() == rows(told).count(),
+            "answer-shape",
+            "a partition is missing or added"
+        );
+        for ((topic, asked), (_, told)) in rows(asked).zip(rows(told)) {
+            if let Some(served) = self.served(arrival, topic, index(asked)) {
+                check(served, asked, told)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` unless the name has meant one partition throughout the request, and the broker has had one replica of it.
+    fn served(&self, arrival: &Arrival, topic: &TopicRef, index: i32) -> Option<Served> {
+        let id = resolve(self.monitor.images.get(&arrival.offset)?, topic, index)?;
+        let marks = self
+            .monitor
+            .commits
+            .get(&id)?
+            .marks
+            .get(&arrival.place.node)?;
+        let served = Served {
+            id,
+            then: *marks.before(arrival.since_us)?,
+            now: *marks.last()?,
+        };
+        let is_same = served.then.life == arrival.place.life
+            && resolve(self.monitor.newest(), topic, index) == Some(id);
+        (is_same && !self.monitor.forfeited.contains(&id)).then_some(served)
+    }
+}
+
+impl Served {
+    /// The epoch in which the broker has led throughout the request.
+    fn epoch(&self) -> Option<i32> {
+        self.now.leads.filter(|_| self.then.leads == self.now.leads)
+    }
+
+    /// A request that names another leader epoch must not succeed.
+    fn check_epoch(&self, named: i32) -> Verdict {
+        require!(
+            named < 0 || self.epoch().is_none_or(|it| it == named),
+            "leader-epoch",
+            "{:?} accepts the wrong leader epoch {named}",
+            self.id
+        );
+        Ok(())
+    }
+
+    fn check_start(&self, start: i64) -> Verdict {
+        let starts = self.then.durable_start..=self.now.start;
+        require!(
+            starts.contains(&start),
+            "H5",
+            "{:?} starts at {start}, and not within {starts:?}",
+            self.id
+        );
+        Ok(())
+    }
+
+    /// The high watermarks during the request, or the last stable offsets for read_committed.
+    fn ends(&self, isolation: i8) -> RangeInclusive<i64> {
+        match isolation {
+            0 => self.then.watermark..=self.now.watermark,
+            _ => self.then.stable..=self.now.stable,
+        }
+    }
+
+    fn check_end(&self, isolation: i8, end: i64) -> Verdict {
+        let (ends, name) = (
+            self.ends(isolation),
+            if isolation == 0 {
+                "high watermark"
+            } else {
+                "last stable offset"
+            },
+        );
+        require!(
+            ends.contains(&end),
+            "H5",
+            "the {name} of {:?} is {end}, and not within {ends:?}",
+            self.id
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,256 @@
+//! Judges the offsets that Produce, ListOffsets, OffsetForLeaderEpoch and DeleteRecords return.
+
+use crate::cluster::scenario::workload::{EARLIEST, EARLIEST_LOCAL};
+use std::ops::Range;
+
+use seedlog_core::api::*;
+use seedlog_core::batch::{parse_header, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+
+use super::{Arrival, Served};
+use crate::cluster::check::monitor::has_setting;
+use crate::cluster::history::records_in;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::{LATEST, MAX_TIMESTAMP, TIMESTAMP_TYPE};
+use crate::cluster::world::World;
+use crate::kernel::clock::Clock;
+
+pub(super) fn check_deleted(served: Served, asked: &NewLogStart, told: &RecordsDeleted) -> Verdict {
+    let Served { id, then, now } = served;
+    let offset = if asked.offset == LATEST {
+        then.watermark
+    } else {
+        asked.offset
+    };
+    let (start, end) = (told.low_watermark, now.watermark);
+    match told.error {
+        ErrorCode::None => {
+            require!((offset..=now.durable_start.min(end)).contains(&start), "low-watermark", "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}", now.durable_start);
+        }
+        ErrorCode::OffsetOutOfRange => {
+            require!(
+                !(0..=then.watermark).contains(&offset),
+                "lost",
+                "{id:?}: offset {offset} is out of range"
+            );
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+impl World {
+    fn header_at(&self, id: PartitionId, offset: i64) -> Option<BatchHeader> {
+        self.monitor.commits[&id]
+            .overlapping(offset..offset + 1)
+            .next()
+            .map(|(head, _)| *head)
+    }
+
+    pub(super) fn check_produced(
+        &self,
+        arrival: &Arrival,
+        served: Served,
+        asked: &PartitionProduce,
+        told: &PartitionProduced,
+    ) -> Verdict {
+        let sent = asked.records.as_ref().and_then(|it| parse_header(it).ok());
+        let Some(sent) = sent.filter(|_| told.error == ErrorCode::None) else {
+            return Ok(());
+        };
+        let (id, offset) = (served.id, told.base_offset);
+        let identity = |it: &BatchHeader| (it.producer_id, it.base_sequence, it.record_count);
+        let stored = self
+            .header_at(id, offset)
+            .filter(|it| it.base_offset == offset && identity(it) == identity(&sent));
+        let stored = stored.ok_or_else(|| {
+            (
+                "early-ack",
+                format!("{id:?} has not committed the batch at offset {offset}"),
+            )
+        })?;
+        let is_stamped = has_setting(
+            &self.monitor.topics[&id.topic],
+            TIMESTAMP_TYPE,
+            "LogAppendTime",
+        );
+        let wall_ms = |at_us| Clock::default().wall_ms(at_us);
+        let appended = wall_ms(
+            self.monitor.commits[&id]
+                .appended_us(offset)
+                .min(arrival.since_us),
+        )..=wall_ms(self.now_us);
+        // A leader may no longer know the time of a batch that is sent again.
+        let is_right = if is_stamped {
+            (told.log_append_time_ms == stored.max_timestamp
+                || (told.log_append_time_ms == -1 && sent.has_producer()))
+                && (!self.plan.has_right_time() || appended.contains(&stored.max_timestamp))
+        } else {
+            told.log_append_time_ms == -1 && stored.max_timestamp == sent.max_timestamp
+        };
+        require!(
+            is_right && (stored.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0) == is_stamped,
+            "wrong-time",
+            "{id:?}: the batch at offset {offset} has a wrong timestamp"
+        );
+        served.check_start(told.log_start_offset)
+    }
+
+    pub(super) fn check_listed(
+        &self,
+        arrival: &Arrival,
+        served: Served,
+        isolation: i8,
+        asked: &PartitionOffsetQuery,
+        told: &PartitionOffset,
+    ) -> Verdict {
+        if told.error != ErrorCode::None {
+            return Ok(());
+        }
+        served.check_epoch(asked.current_leader_epoch)?;
+        let (id, offset) = (served.id, told.offset);
+        let of_batch = self
+            .header_at(id, offset)
+            .filter(|_| offset < served.then.watermark)
+            .map(|it| it.leader_epoch);
+        let epoch = match asked.timestamp {
+            LATEST => {
+                served.check_end(isolation, offset)?;
+                let committed = self.monitor.commits[&id].end_before(arrival.since_us);
+                require!(
+                    isolation != 0
+                        || offset >= committed
+                        || !self
+                            .history
+                            .metadata
+                            .has_led(id, arrival.node(), arrival.since_us),
+                    "end-back",
+                    "{id:?} ends at {offset}, and {committed} was committed"
+                );
+                served.epoch()
+            }
+            EARLIEST | EARLIEST_LOCAL => {
+                served.check_start(offset)?;
+                of_batch
+            }
+            timestamp => {
+                self.check_lookup(served, *served.ends(isolation).start(), timestamp, told)?;
+                if offset < 0 {
+                    Some(-1)
+                } else {
+                    of_batch
+                }
+            }
+        };
+        // A replica that has copied a compacted log has not seen every epoch.
+        let compacts = self.monitor.topics[&id.topic].effective().compacts;
+        require!(
+            compacts || epoch.is_none_or(|it| it == told.leader_epoch),
+            "leader-epoch",
+            "{id:?}: offset {offset} is not of leader epoch {}",
+            told.leader_epoch
+        );
+        Ok(())
+    }
+
+    /// The offset and the timestamp of each committed record among these offsets that is not older than `timestamp`.
+    fn not_older(
+        &self,
+        id: PartitionId,
+        offsets: Range<i64>,
+        timestamp: i64,
+    ) -> impl Iterator<Item = (i64, i64)> + '_ {
+        let batches = self.monitor.commits[&id]
+            .overlapping(offsets.clone())
+            .filter(move |(head, _)| !head.is_control() && head.max_timestamp >= timestamp);
+        let records = batches.flat_map(|(head, body)| {
+            let stamp =
+                (head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(head.max_timestamp);
+            records_in(head, body)
+                .into_iter()
+                .flatten()
+                .map(move |it| (it.offset, stamp.unwrap_or(it.timestamp)))
+        });
+        records.filter(move |(offset, time)| offsets.contains(offset) && *time >= timestamp)
+    }
+
+    /// The log has held all records below `end` throughout the lookup.
+    fn check_lookup(
+        &self,
+        served: Served,
+        end: i64,
+        timestamp: i64,
+        told: &PartitionOffset,
+    ) -> Verdict {
+        let (Served { id, then, now }, offset) = (served, told.offset);
+        let wanted = if timestamp == MAX_TIMESTAMP {
+            told.timestamp
+        } else {
+            timestamp
+        };
+        let is_there = offset >= then.durable_start
+            && self.not_older(id, offset..offset + 1, wanted).next()
+                == Some((offset, told.timestamp));
+        require!(
+            offset < 0 || is_there,
+            "wrong-time",
+            "{id:?}: offset {offset} is deleted, or does not fit the timestamp {timestamp}"
+        );
+        if self.monitor.topics[&id.topic].effective().compacts {
+            return Ok(());
+        }
+        let earlier = self.not_older(id, now.start..if offset < 0 { end } else { offset }, wanted);
+        let younger = self.not_older(
+            id,
+            now.start..if timestamp == MAX_TIMESTAMP { end } else { 0 },
+            wanted + 1,
+        );
+        earlier.chain(younger).next().map_or(Ok(()), |(better, _)| {
+            Err((
+                "wrong-time",
+                format!("{id:?}: the timestamp {timestamp} leads to offset {offset}, not {better}"),
+            ))
+        })
+    }
+
+    pub(super) fn check_epoch_end(
+        &self,
+        served: Served,
+        asked: &EpochQuery,
+        told: &EpochEnd,
+    ) -> Verdict {
+        let (id, end) = (served.id, told.end_offset);
+        let Some(current) = served.epoch().filter(|_| {
+            told.error == ErrorCode::None && !self.monitor.topics[&id.topic].effective().compacts
+        }) else {
+            return Ok(());
+        };
+        served.check_epoch(asked.current_leader_epoch)?;
+        let kept = || {
+            self.monitor.commits[&id]
+                .overlapping(served.now.start..served.then.watermark)
+                .map(|(head, _)| head)
+        };
+        // Epoch 0 stands for the first epoch of the log.
+        let first = kept()
+            .next()
+            .filter(|it| asked.leader_epoch == 0 && it.last_offset() < end);
+        let epoch = first.map_or(asked.leader_epoch, |it| it.leader_epoch);
+        let is_right = match told.leader_epoch {
+            -1 => asked.leader_epoch > current,
+            found => {
+                found <= asked.leader_epoch.min(current)
+                    && kept().all(|it| (it.leader_epoch <= epoch) == (it.last_offset() < end))
+            }
+        };
+        require!(
+            is_right,
+            "epoch-end",
+            "{id:?}: epoch {} ends at offset {end} with epoch {}",
+            asked.leader_epoch,
+            told.leader_epoch
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,213 @@
+//! Counts retriable errors while faults strike, and forbids them in a sound cluster.
+
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::*;
+use seedlog_core::batch::parse_header;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::image::TRANSACTIONS_TOPIC;
+
+use super::{resolve, rows, Arrival};
+use crate::cluster::clients::errors::is_retriable;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::world::World;
+
+impl World {
+    pub(super) fn check_retriable(
+        &mut self,
+        arrival: &Arrival,
+        response: &Response,
+        was_pool_full: bool,
+    ) -> Verdict {
+        let api = arrival.request.api();
+        let mut found = None;
+        response.for_each_error(|it| found = found.or(is_retriable(api.key, it).then_some(it)));
+        if !self.history.is_sound_since(arrival.since_us) || self.is_frozen(arrival.node()) {
+            self.findings.count("response-under-faults");
+            self.findings
+                .count_many("retriable-error", found.is_some().into());
+            return Ok(());
+        }
+        self.findings.count("response-when-sound");
+        let Some(error) = found.and_then(|it| self.needless_error(arrival, response, it)) else {
+            return Ok(());
+        };
+        let is_shed = matches!(
+            error,
+            ErrorCode::RequestTimedOut
+                | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::NotEnoughReplicas
+        );
+        require!(
+            self.findings
+                .excuses(Excuse::PoolFull, is_shed && was_pool_full),
+            "unavailable",
+            "n{} answers {} with {} in a sound cluster",
+            arrival.place.node,
+            api.name,
+            error.name()
+        );
+        Ok(())
+    }
+
+    /// A retriable error that is not the right answer to its request. `first` is the response's first retriable error.
+    fn needless_error(
+        &mut self,
+        arrival: &Arrival,
+        response: &Response,
+        first: ErrorCode,
+    ) -> Option<ErrorCode> {
+        let key = arrival.request.api().key;
+        let of_row = |topic, index, epoch: i32, error| {
+            let id = resolve(self.monitor.newest(), topic, index)?;
+            let is_due = self.must_serve(arrival, id)
+                && (epoch < 0 || epoch == self.history.metadata.partitions[&id].leader_epoch);
+            (is_due && is_retriable(key, error)).then_some(error)
+        };
+        match (&arrival.request, response) {
+            (Request::Produce(asked), Response::Produce(told)) => {
+                self.needless_produce_error(arrival, asked, told)
+            }
+            (Request::Fetch(asked), Response::Fetch(told)) if asked.session_epoch <= 0 => {
+                rows(&asked.topics)
+                    .zip(rows(&told.topics))
+                    .find_map(|((topic, it), (_, told))| {
+                        of_row(topic, it.index, it.current_leader_epoch, told.error)
+                    })
+            }
+            (_, Response::Fetch(told)) => {
+                rows(&told.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
+            }
+            (Request::ListOffsets(asked), Response::ListOffsets(told)) => rows(&asked.topics)
+                .zip(rows(&told.topics))
+                .find_map(|((topic, it), (_, told))| {
+                    of_row(topic, it.index, it.current_leader_epoch, told.error)
+                }),
+            (Request::OffsetForLeaderEpoch(asked), _) => rows(&asked.topics)
+                .find_map(|(topic, it)| of_row(topic, it.index, it.current_leader_epoch, first)),
+            (Request::DeleteRecords(asked), _) => rows(&asked.topics).find_map(|(topic, it)| {
+                // A deletion waits for the markers of the transactions below it.
+                let is_stable = self
+                    .served(arrival, topic, it.index)
+                    .is_some_and(|served| (0..=served.then.stable).contains(&it.offset));
+                of_row(topic, it.index, -1, first).filter(|_| is_stable)
+            }),
+            (Request::DescribeProducers(asked), _) => asked
+                .topics
+                .iter()
+                .find_map(|it| of_row(&it.topic, it.partitions[0], -1, first)),
+            _ => self.must_answer(arrival, first).then_some(first),
+        }
+    }
+
+    /// The broker leads this partition, which was available throughout the request.
+    fn must_serve(&self, arrival: &Arrival, id: PartitionId) -> bool {
+        self.availability.has_served(id, arrival.since_us)
+            && self.history.metadata.leads(id, arrival.node())
+    }
+
+    fn needless_produce_error(
+        &mut self,
+        arrival: &Arrival,
+        asked: &ProduceRequest,
+        told: &ProduceResponse,
+    ) -> Option<ErrorCode> {
+        // A transaction waits for the markers of the one before it, in any partition.
+        if asked.transactional_id.is_some() && !self.availability.all_have_served(arrival.since_us)
+        {
+            return None;
+        }
+        rows(&asked.topics)
+            .zip(rows(&told.topics))
+            .find_map(|((topic, asked), (_, told))| {
+                let served = self.served(arrival, topic, asked.index)?;
+                if !is_retriable(ProduceRequest::API.key, told.error)
+                    || !self.must_serve(arrival, served.id)
+                {
+                    return None;
+                }
+                let head = parse_header(asked.records.as_ref()?).ok()?;
+                let remembered = served.now.start.max(
+                    self.promises
+                        .ends_before_expiry
+                        .get(&served.id)
+                        .copied()
+                        .unwrap_or(0),
+                );
+                let last = self.monitor.commits[&served.id]
+                    .overlapping(remembered..served.then.watermark)
+                    .rfind(|(it, _)| it.producer_id == head.producer_id);
+                let follows = last.is_some_and(|(it, _)| {
+                    !it.is_control()
+                        && it.producer_epoch == head.producer_epoch
+                        && it.last_sequence() == head.base_sequence - 1
+                });
+                let is_unknown = told.error == ErrorCode::NotEnoughReplicas
+                    && head.base_sequence > 0
+                    && !follows;
+                (!self.findings.excuses(Excuse::UnknownProducer, is_unknown)).then_some(told.error)
+            })
+    }
+
+    /// Whether a request to a coordinator or to the controller must not get this error.
+    fn must_answer(&self, arrival: &Arrival, error: ErrorCode) -> bool {
+        let (request, metadata) = (&arrival.request, &self.history.metadata);
+        let are_all_available = self.availability.all_have_served(arrival.since_us);
+        let is_unknown = error == ErrorCode::UnknownTopicOrPartition;
+        let exists = |name: &str, index: i32| {
+            self.availability
+                .has_served(metadata.partition(name, index as u32), arrival.since_us)
+        };
+        match request {
+            Request::FindCoordinator(it) if it.key_type == 0 => self
+                .availability
+                .has_served(metadata.home_of(&it.keys[0]), arrival.since_us),
+            Request::FindCoordinator(it) => self
+                .availability
+                .has_served(metadata.coordinator_of(&it.keys[0]), arrival.since_us),
+            Request::OffsetCommit(it) if is_unknown => it.topics.iter().all(|it| {
+                it.partitions
+                    .iter()
+                    .all(|row| exists(&it.topic.name, row.index))
+            }),
+            Request::OffsetDelete(it) if is_unknown => {
+                exists(&it.topics[0].name, it.topics[0].partitions[0].index)
+            }
+            Request::TxnOffsetCommit(it) if is_unknown => {
+                exists(&it.topics[0].name, it.topics[0].partitions[0].index)
+            }
+            Request::AddPartitionsToTxn(it) if is_unknown => it
+                .topics
+                .iter()
+                .all(|it| it.partitions.iter().all(|index| exists(&it.name, *index))),
+            Request::TxnOffsetCommit(_)
+                if !are_all_available || !metadata.topics.contains_key(TRANSACTIONS_TOPIC) =>
+            {
+                false
+            }
+            // As in Kafka, the request for a node that does not exist times out.
+            Request::AddRaftVoter(it) => (it.node.0 as u64) < self.plan.brokers,
+            Request::CreateTopics(_) if error != ErrorCode::RequestTimedOut => {
+                self.monitor.newest().members().len() == self.nodes.len()
+            }
+            Request::WriteTxnMarkers(it) => it.markers.iter().flat_map(|it| &it.topics).any(|it| {
+                self.must_serve(
+                    arrival,
+                    metadata.partition(&it.name, it.partitions[0] as u32),
+                )
+            }),
+            Request::ListGroups(_) | Request::ListTransactions(_) => are_all_available,
+            _ => match (
+                super::groups::group_of(request),
+                super::transactions::id_of(request),
+            ) {
+                (Some(group), _) => self.must_serve(arrival, metadata.home_of(group)),
+                (_, Some(id)) => {
+                    are_all_available && self.must_serve(arrival, metadata.coordinator_of(id))
+                }
+                _ => true,
+            },
+        }
+    }
+}

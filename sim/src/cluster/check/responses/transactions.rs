@@ -1,0 +1,102 @@
+//! What each response of a transaction coordinator says about the id's committed state.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::partition_of;
+use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_core::transaction::TransactionState::*;
+use seedlog_core::transaction::TransactionValue;
+
+use crate::cluster::check::transactions::is_unfinished;
+use crate::cluster::scenario::workload::OFFSETS_PARTITIONS;
+
+/// The transactional id of a request to its coordinator.
+pub fn id_of(request: &Request) -> Option<&str> {
+    Some(match request {
+        Request::InitProducerId(it) => it.transactional_id.as_ref()?,
+        Request::AddPartitionsToTxn(it) => &it.transactional_id,
+        Request::AddOffsetsToTxn(it) => &it.transactional_id,
+        Request::EndTxn(it) => &it.transactional_id,
+        Request::DescribeTransactions(it) => it.transactional_ids.first()?,
+        _ => return None,
+    })
+}
+
+fn producer_of(request: &Request) -> Option<(i64, i16)> {
+    Some(match request {
+        Request::InitProducerId(it) => (it.producer_id, it.producer_epoch),
+        Request::AddPartitionsToTxn(it) => (it.producer_id, it.producer_epoch),
+        Request::AddOffsetsToTxn(it) => (it.producer_id, it.producer_epoch),
+        Request::EndTxn(it) => (it.producer_id, it.producer_epoch),
+        _ => return None,
+    })
+}
+
+/// Whether a coordinator that has committed this value may respond so.
+pub fn fits(
+    value: Option<&TransactionValue>,
+    request: &Request,
+    response: &Response,
+    error: ErrorCode,
+) -> bool {
+    let Some(value) = value else {
+        return error != ErrorCode::None;
+    };
+    let stored = (value.producer_id, value.producer_epoch);
+    let is_current = producer_of(request) == Some(stored);
+    let is_ongoing = is_current && value.state == Ongoing;
+    let has = |name: &str, index: u32| {
+        value
+            .topics
+            .iter()
+            .flatten()
+            .any(|it| it.name == name && it.partitions.contains(&index))
+    };
+    match error {
+        ErrorCode::None => {}
+        ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => {
+            return !is_current || value.is_forced
+        }
+        ErrorCode::InvalidProducerIdMapping => {
+            return producer_of(request).is_none_or(|(id, _)| id != value.producer_id)
+        }
+        ErrorCode::InvalidTxnState => return !is_ongoing,
+        ErrorCode::TransactionalIdNotFound => return false,
+        _ => return true,
+    }
+    match (request, response) {
+        (_, Response::InitProducerId(told)) => {
+            (told.producer_id, told.producer_epoch) == stored && !is_unfinished(value)
+        }
+        (Request::AddPartitionsToTxn(it), _) => {
+            is_ongoing
+                && it.topics.iter().all(|it| {
+                    it.partitions
+                        .iter()
+                        .all(|index| has(&it.name, *index as u32))
+                })
+        }
+        (Request::AddOffsetsToTxn(it), _) => {
+            is_ongoing
+                && has(
+                    OFFSETS_TOPIC,
+                    partition_of(&it.group_id, OFFSETS_PARTITIONS),
+                )
+        }
+        (Request::EndTxn(it), Response::EndTxn(told)) => {
+            let states = if it.committed {
+                [PrepareCommit, CompleteCommit]
+            } else {
+                [PrepareAbort, CompleteAbort]
+            };
+            let is_raised = [stored, (value.next_producer_id, 0)]
+                .contains(&(told.producer_id, told.producer_epoch));
+            states.contains(&value.state) && (is_current || is_raised)
+        }
+        (_, Response::DescribeTransactions(told)) => {
+            let told = &told.transactions[0];
+            (told.producer_id, told.producer_epoch) == stored && told.timeout_ms == value.timeout_ms
+        }
+        _ => true,
+    }
+}

@@ -1,0 +1,224 @@
+//! Cuts the power on a copy of one node's disk, and compares what a start recovers with what the node has promised.
+
+mod copy;
+mod only_copy;
+
+use seedlog_core::batch::verify;
+use seedlog_core::contract::HaltCause;
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::log::rows::decode_rows;
+use seedlog_core::log::rows::Owner;
+use seedlog_core::log::Log;
+use seedlog_core::metadata::METADATA;
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::Shard;
+use seedlog_net::records;
+
+use super::audit::stored_bytes;
+use super::contents::Source;
+use crate::cluster::faults::wounds::log_of;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::world::{Event, World};
+use crate::disk::SimDisk;
+
+pub use copy::Restarted;
+
+/// The power is cut after one in so many disk operations, and after one in so many removals of a file.
+const OPERATIONS_PER_CUT: u64 = 1_500;
+const REMOVALS_PER_CUT: u64 = 150;
+
+/// The last batches of each producer from this offset on: its id and epoch, their sequences and their offsets.
+fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
+    let all = log
+        .producers()
+        .remembered()
+        .flat_map(|(id, epoch, batches)| batches.map(move |it| (id, epoch, it)));
+    all.filter(|(.., (_, _, base, _))| *base >= from).collect()
+}
+
+impl World {
+    /// A removal is the last step of most procedures, so it must come after all their syncs.
+    pub fn plan_restart(&mut self, node: usize, request: &DiskRequest) {
+        let one_in = if matches!(request, DiskRequest::Unlink { .. }) {
+            REMOVALS_PER_CUT
+        } else {
+            OPERATIONS_PER_CUT
+        };
+        // A run of one broker is cheap, and has no other copy.
+        let times = if self.plan.brokers == 1 { 8 } else { 1 };
+        if self.draws.of("restart", 0).chance(times, one_in) {
+            self.after(0, Event::Restart(node));
+        }
+    }
+
+    pub fn check_restart(&mut self, node: usize) -> Verdict {
+        if self.options.clients_only || !self.nodes[node].has_served {
+            return Ok(());
+        }
+        self.findings.count("restart-compared");
+        let disk = self.disk_after_power_cut(node);
+        let mut restarted = self.restart_on(node, disk);
+        if self.nodes[node].was_resharded && !restarted.shards.iter().all(Shard::has_recovered) {
+            if restarted
+                .shards
+                .iter()
+                .any(|it| matches!(it.halt_cause(), Some(HaltCause::ShardCountFixed(_))))
+            {
+                return Ok(());
+            }
+            restarted = self.restart_on(node, restarted.disk);
+        }
+        self.compare(node, &restarted)
+            .map_err(|(rule, text)| (rule, format!("if n{node} loses power now: {text}")))
+    }
+
+    fn compare(&mut self, node: usize, restarted: &Restarted) -> Verdict {
+        if let Some(reason) = &restarted.refusal {
+            return Err(("power-cut", format!("it refuses to start: {reason}")));
+        }
+        let id_of_node = self.nodes[node].id;
+        let hosted = self
+            .monitor
+            .partitions()
+            .filter(|(_, it)| it.replicas.contains(&id_of_node))
+            .map(|(id, _)| id);
+        for id in Vec::from_iter(hosted.chain([METADATA])) {
+            let log = restarted.replica(id).map(Replica::log);
+            if self.monitor.forfeited.contains(&id) {
+                let synced = self
+                    .replica(id_of_node, id)
+                    .map_or(0, |it| it.log().durable_end().min(it.high_watermark()));
+                require!(
+                    log.map_or(0, Log::end) >= synced,
+                    "power-cut",
+                    "{id:?} loses records that were synced"
+                );
+                continue;
+            }
+            let Some(marks) = self
+                .monitor
+                .commits
+                .get(&id)
+                .and_then(|it| it.held.get(&node))
+                .map(|it| it.marks)
+            else {
+                continue;
+            };
+            // While a log begins anew at its leader's start, its disk has the old batches or the new start.
+            let owed = marks.watermark.min(marks.durable);
+            require!(
+                owed <= marks.start || log.is_some_and(|it| it.end() >= owed),
+                "power-cut",
+                "{id:?} loses committed offsets below {owed}"
+            );
+            let Some(log) = log.filter(|it| it.end() >= marks.start) else {
+                continue;
+            };
+            require!(
+                log.start() >= marks.durable_start
+                    && (id == METADATA || log.start() <= self.monitor.commits[&id].start),
+                "power-cut",
+                "{id:?} starts at {}, and has synced the start {}",
+                log.start(),
+                marks.durable_start
+            );
+            if !self
+                .damage
+                .wounds
+                .iter()
+                .any(|it| (it.node, it.id) == (node, id))
+            {
+                self.check_files(log, &restarted.disk, owed)?;
+            }
+            self.compare_derived(node, log)?;
+        }
+        Ok(())
+    }
+
+    /// The files of this log hold the committed records below `end`, and a valid index entry for each batch.
+    pub fn check_files(&mut self, log: &Log, disk: &SimDisk, end: i64) -> Verdict {
+        let id = log.id();
+        let batches = records::batches(stored_bytes(log, disk).concat().into())
+            .map_err(|it| ("garbled", format!("{id:?}: {}", it.0)))?;
+        require!(
+            batches.iter().all(|(_, it)| verify(it).is_ok()),
+            "garbled",
+            "{id:?} has a damaged batch"
+        );
+        for segment in log.segments().iter().filter(|it| it.end > log.start()) {
+            let index = disk
+                .bytes(&log.rows_path(segment.name()))
+                .unwrap_or_default();
+            let entries = decode_rows(Owner::of(log.cluster(), id), &index, false);
+            require!(
+                entries.iter().take_while(|it| it.is_some()).count() >= segment.row_count as usize,
+                "rows",
+                "{id:?}: the index of segment {} is incomplete",
+                segment.base
+            );
+        }
+        self.check_contents(id, log.start()..end, &batches, Source::File)
+    }
+
+    /// A start derives the same epochs, producers and open transactions as the running broker has for the same log.
+    fn compare_derived(&mut self, node: usize, log: &Log) -> Verdict {
+        let id = log.id();
+        let is_same = |it: &&Log| {
+            it.end() == log.end()
+                && it.durable_end() == log.end()
+                && self.monitor.commits[&id].held[&node].marks.watermark == log.end()
+        };
+        let Some(live) = log_of(&self.nodes[node], id).filter(is_same) else {
+            return Ok(());
+        };
+        let from = live.pending_start().max(live.start()).max(log.start());
+        let epoch_at = |it: &Log, offset| {
+            it.epochs()
+                .iter()
+                .rfind(|(_, start)| *start <= offset)
+                .map(|(epoch, _)| *epoch)
+        };
+        let mut starts = live
+            .epochs()
+            .iter()
+            .chain(log.epochs())
+            .map(|(_, start)| from.max(*start))
+            .filter(|it| *it < log.end());
+        require!(
+            starts.all(|it| epoch_at(live, it) == epoch_at(log, it)),
+            "P7",
+            "{id:?} has other leader epochs"
+        );
+        let from = from.max(
+            self.promises
+                .ends_before_expiry
+                .get(&id)
+                .copied()
+                .unwrap_or(0),
+        );
+        let [was, is] = [live, log].map(|it| producers_of(it, from));
+        if let Some((producer, _, (_, _, offset, _))) = was
+            .iter()
+            .chain(&is)
+            .find(|it| was.contains(it) != is.contains(it))
+        {
+            return Err((
+                "P7",
+                format!("{id:?} differs in the batch of producer {producer} at offset {offset}"),
+            ));
+        }
+        let open = |it: &Log| {
+            Vec::from_iter(
+                it.open_transactions()
+                    .map(|it| (it.producer_id, it.first_offset)),
+            )
+        };
+        require!(
+            open(live) == open(log),
+            "P7",
+            "{id:?} has other open transactions"
+        );
+        self.findings.count("derived-state-compared");
+        Ok(())
+    }
+}

@@ -1,0 +1,226 @@
+//! Damages copies of the disk of a node at rest. No peer can help, so the broker must refuse exactly what is damaged.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::log::SET_ASIDE;
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_net::records;
+
+use super::copy::CONN;
+use super::Restarted;
+use crate::choices::Choices;
+use crate::cluster::check::contents::Source;
+use crate::cluster::clients::probes;
+use crate::cluster::faults::wounds::{Harm, Wound};
+use crate::cluster::history::records_of;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::words::InWords;
+use crate::cluster::world::node::{replicas_of, METADATA_JOURNAL};
+use crate::cluster::world::World;
+use crate::disk::faults::Ending;
+use crate::disk::SimDisk;
+use seedlog_core::log::journal::PAGE;
+
+impl World {
+    pub fn check_only_copy(&mut self) -> Verdict {
+        if self.options.clients_only {
+            return Ok(());
+        }
+        let mut draw = self.draws.of("only-copy", 0);
+        let node = draw.below(self.plan.holders()) as usize;
+        self.check_restart(node)?;
+        let verdict = match draw.below(4) {
+            0 => self.check_damaged_journal(node, &mut draw),
+            1 => self
+                .check_start_files(node, &mut draw)
+                .and_then(|()| self.check_old_metadata(node)),
+            _ => self.check_damaged_range(node, &mut draw),
+        };
+        verdict.map_err(|(rule, text)| (rule, format!("on a copy of n{node}: {text}")))
+    }
+
+    /// A start refuses and leaves the file alone, or it still has everything.
+    fn check_damaged_journal(&mut self, node: usize, draw: &mut Choices) -> Verdict {
+        let (mut disk, kind) = (self.nodes[node].disk.clone(), draw.pick(Ending::ALL));
+        let file = disk.damage_journal(kind, true, draw);
+        let bytes = disk.bytes(&file);
+        let restarted = self.restart_on(node, disk);
+        self.findings.count("only-journal-damaged");
+        let Some(reason) = &restarted.refusal else {
+            require!(
+                !matches!(kind, Ending::NewerFormat | Ending::JournalCut),
+                "refusal",
+                "a start accepts {} in {file}",
+                kind.name()
+            );
+            return self.compare(node, &restarted);
+        };
+        require!(
+            reason.contains("journal/"),
+            "refusal",
+            "the refusal names no file: {reason}"
+        );
+        require!(
+            bytes.is_none() || restarted.disk.bytes(&file) == bytes,
+            "refusal",
+            "a start changes {file}"
+        );
+        require!(
+            self.restart_on(node, restarted.disk).refusal.is_some(),
+            "refusal",
+            "a second start accepts {file}"
+        );
+        Ok(())
+    }
+
+    /// Either copy of the local store is enough to start on, and no checkpoint log is trusted with a wrong bit.
+    fn check_start_files(&mut self, node: usize, draw: &mut Choices) -> Verdict {
+        let (byte, bit) = (draw.below(PAGE), 1 << draw.below(8));
+        let refusal = |file: &str, page: u64| {
+            let mut disk = self.nodes[node].disk.clone();
+            disk.change(file, &mut |bytes| {
+                bytes[(page * PAGE + byte) as usize] ^= bit
+            });
+            self.restart_on(node, disk).refusal
+        };
+        if let Some(reason) = refusal(LOCAL_STORE, draw.below(2)) {
+            return Err((
+                "halt",
+                format!("one copy of {LOCAL_STORE} is whole, and a start says: {reason}"),
+            ));
+        }
+        let checkpoints = self.nodes[node].shards.iter().find_map(|shard| {
+            let number = replicas_of(shard)
+                .map(|it| it.log().checkpoint_file())
+                .max()
+                .filter(|it| *it > 0)?;
+            Some(format!(
+                "journal/{}.checkpoints{}",
+                shard.config().shard_name(),
+                number % 2
+            ))
+        });
+        if let Some(file) = checkpoints {
+            require!(
+                refusal(&file, 0).is_some_and(|it| it.starts_with(&file)),
+                "refusal",
+                "a start accepts a wrong bit in {file}"
+            );
+            self.findings.count("checkpoint-rot-refused");
+        }
+        Ok(())
+    }
+
+    /// A metadata journal from before there were topics deletes nothing.
+    fn check_old_metadata(&mut self, node: usize) -> Verdict {
+        let Some(bytes) = self.nodes[node].first_journal.clone() else {
+            return Ok(());
+        };
+        let mut disk = self.nodes[node].disk.clone();
+        disk.lose(METADATA_JOURNAL);
+        disk.put(METADATA_JOURNAL, bytes);
+        let mut restarted = self.restart_alone(node, disk);
+        let serves = restarted.serve(|it| it.shards.iter().all(Shard::is_ready));
+        self.findings
+            .count_many("old-metadata-served", serves.into());
+        for log in self.nodes[node]
+            .topic_replicas()
+            .map(Replica::log)
+            .filter(|it| self.keeps_all(it.id()))
+        {
+            for path in log.segments().iter().map(|it| log.segment_path(it.name())) {
+                require!(
+                    restarted.disk.has(&path) || restarted.disk.has(&format!("{path}{SET_ASIDE}")),
+                    "deleted-by-absence",
+                    "a start on older metadata removes {path}"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn keeps_all(&self, id: PartitionId) -> bool {
+        let (workload, name) = (&self.plan.workload, self.monitor.name_of(id));
+        name == workload.first_topic() && !workload.is_trimmed(name) && !workload.is_compacted(name)
+    }
+
+    /// Starts the node as the only one of its cluster, as `seedlog recover` does.
+    fn restart_alone(&self, node: usize, mut disk: SimDisk) -> Restarted {
+        let restarted = self.restart_on(node, disk.clone());
+        match self.take_over(node, &restarted, &mut disk, &[]) {
+            Some(()) => self.restart_on(node, disk),
+            None => restarted,
+        }
+    }
+
+    /// A fetch fails for the damaged offsets, and returns the committed batches for all others.
+    fn check_damaged_range(&mut self, node: usize, draw: &mut Choices) -> Verdict {
+        let log = self.nodes[node]
+            .topic_replicas()
+            .map(Replica::log)
+            .find(|it| self.keeps_all(it.id()) && it.tail_start() > 0);
+        let harm = Harm::draw(draw);
+        let Some(wound) = log.and_then(|it| {
+            Wound::at(
+                &self.nodes[node],
+                (it.id(), draw.below(it.tail_start() as u64) as i64),
+                harm,
+                draw,
+            )
+        }) else {
+            return Ok(());
+        };
+        let (id, mut disk) = (wound.id, self.nodes[node].disk.clone());
+        wound.apply(&mut disk);
+        let mut restarted = self.restart_alone(node, disk);
+        let end = self.monitor.commits[&id].end;
+        let leads = |it: &Restarted| {
+            it.shards.iter().all(Shard::is_ready)
+                && it
+                    .replica(id)
+                    .is_some_and(|it| it.leader_epoch() >= 0 && it.high_watermark() == end)
+        };
+        // A start may find the batches in its journal, and a node that was the only voter cannot take over.
+        let is_listed = restarted
+            .replica(id)
+            .is_some_and(|it| it.log().tail_start() >= wound.reach.end);
+        if !is_listed || !restarted.serve(leads) {
+            return Ok(());
+        }
+        self.findings.count("only-copy-damaged");
+        restarted.give(self.accept(0, CONN, node));
+        let near =
+            self.monitor.commits[&id].overlapping(wound.reach.start - 4..wound.reach.end + 4);
+        for offset in Vec::from_iter(near.map(|(head, _)| head.base_offset)) {
+            let mut request = probes::fetch(
+                TopicRef {
+                    id: id.topic,
+                    ..TopicRef::default()
+                },
+                offset,
+                0,
+            );
+            request.topics[0].partitions[0].index = id.index as i32;
+            let Some(Response::Fetch(told)) = restarted.ask(Request::Fetch(request)) else {
+                return Err(("hung-call", format!("a fetch of {id:?} gets no response")));
+            };
+            let told = &told.topics[0].partitions[0];
+            if told.error == ErrorCode::KafkaStorageError && wound.reach.contains(&offset) {
+                continue;
+            }
+            require!(
+                told.bytes() > 0,
+                "storage-error",
+                "offset {offset} gets no records and {}, with {}",
+                told.error.name(),
+                wound.words()
+            );
+            let end = records_of(&told.records)?.1;
+            let batches = records::batches(told.records.concat().into()).unwrap_or_default();
+            self.check_contents(id, offset..end.max(offset + 1), &batches, Source::File)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,145 @@
+//! Requires a cause for each move of a log start, and that what has expired is deleted.
+
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::metadata::Topic;
+use seedlog_core::partition::Replica;
+
+use super::commits::Commits;
+use super::monitor::{has_setting, setting};
+use crate::cluster::report::facts::Fact;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
+use crate::cluster::world::World;
+use crate::kernel::clock::Clock;
+
+const WEEK_MS: u64 = 7 * 86_400_000;
+/// Two wall clocks differ by less than this, after any jump.
+const SKEW_MAX_MS: u64 = 46_000_000;
+/// A run waits for a retention time up to this one.
+const AWAITED_MS: u64 = 5_000;
+
+impl World {
+    /// Judges a replica's log start, if no replica has had a higher one.
+    pub fn check_log_start(&mut self, node: usize, id: PartitionId) -> Verdict {
+        let (Some(commits), Some(topic)) = (
+            self.monitor.commits.get_mut(&id),
+            self.monitor.topics.get(&id.topic),
+        ) else {
+            return Ok(());
+        };
+        let start = commits.held.get(&node).map_or(0, |it| it.marks.start);
+        let from = commits
+            .start
+            .max(self.responses.deletion_asked(topic.name(), id.index));
+        commits.start = commits.start.max(start);
+        if start <= from {
+            return Ok(());
+        }
+        let slack_ms = if self.plan.has_right_time() {
+            1
+        } else {
+            SKEW_MAX_MS
+        };
+        let now_us = self.now_us + slack_ms * 1_000;
+        let leaves_enough =
+            setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
+        let is_due = !has_setting(topic, CLEANUP_POLICY, "compact")
+            && (leaves_enough
+                || commits.overlapping(from..start).all(|(head, _)| {
+                    head.is_control() || has_expired(topic, commits, head, now_us)
+                }));
+        require!(
+            self.history
+                .contradicted
+                .unless(is_due, || Fact::record(id, start - 1)),
+            "retained-too-short",
+            "{id:?} starts at {start} on n{node}, and neither a request nor retention allows that"
+        );
+        self.findings.count("retained");
+        let known = self.history.log(id);
+        known.start_asked = known.start_asked.max(start);
+        Ok(())
+    }
+
+    /// Once the clients are silent, a short retention time empties its topic.
+    pub fn old_records_are_deleted(&self) -> Verdict {
+        for (id, _) in self
+            .monitor
+            .partitions()
+            .filter(|_| self.plan.has_right_time() && self.plan.mixed_clients > 0)
+        {
+            let is_short = setting(&self.monitor.topics[&id.topic], RETENTION_MS)
+                .is_some_and(|it| it <= AWAITED_MS);
+            let Commits { start, end, .. } = self.monitor.commits[&id];
+            require!(
+                !is_short || start == end,
+                "retained-too-long",
+                "{id:?} still holds the offsets {start}..{end}"
+            );
+        }
+        Ok(())
+    }
+
+    /// A start dates the producers of the batches in its journal anew. This records where those batches begin.
+    pub fn note_journal_starts(&mut self) {
+        for node in 0..self.nodes.len() {
+            let restarted = self.restart_on(node, self.nodes[node].disk.clone());
+            let logs = restarted
+                .replicas()
+                .map(Replica::log)
+                .filter(|it| it.start() == 0);
+            self.nodes[node].journal_starts = logs.map(|it| (it.id(), it.tail_start())).collect();
+        }
+    }
+
+    /// Producers expire after a day. Offsets and transactional ids expire after a week.
+    pub fn old_state_has_expired(&self) -> Verdict {
+        for node in &self.nodes {
+            for log in node.replicas().map(Replica::log) {
+                let (Some(commits), Some(&dated_from)) = (
+                    self.monitor.commits.get(&log.id()),
+                    node.journal_starts.get(&log.id()),
+                ) else {
+                    continue;
+                };
+                for (producer, ..) in log
+                    .producers()
+                    .remembered()
+                    .filter(|_| !self.monitor.forfeited.contains(&log.id()))
+                {
+                    require!(
+                        commits
+                            .overlapping(dated_from..commits.end)
+                            .any(|(head, _)| head.producer_id == producer),
+                        "not-expired",
+                        "{:?} on {:?} knows producer {producer} after days",
+                        log.id(),
+                        node.id
+                    );
+                }
+            }
+        }
+        let kept = self
+            .groups
+            .with_offsets()
+            .chain(self.transactions.ledgers.ids())
+            .next();
+        match kept.filter(|_| self.plan.expiry_days > 7) {
+            Some(name) => Err((
+                "not-expired",
+                format!("its coordinator still knows {name} after a week"),
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// An old timestamp cannot make a batch older than its segment, which may have begun `segment.ms` before it.
+fn has_expired(topic: &Topic, commits: &Commits, head: &BatchHeader, now_us: u64) -> bool {
+    let age_ms = |offset| (now_us - commits.appended_us(offset)) / 1_000;
+    let stored_ms = age_ms(head.base_offset);
+    let segment_age_ms = age_ms(0).min(stored_ms + setting(topic, "segment.ms").unwrap_or(WEEK_MS));
+    let claimed_ms = (Clock::default().wall_ms(now_us) - head.max_timestamp).max(0) as u64;
+    claimed_ms.clamp(stored_ms, segment_age_ms) >= setting(topic, RETENTION_MS).unwrap_or(WEEK_MS)
+}

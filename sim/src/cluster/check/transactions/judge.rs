@@ -1,0 +1,293 @@
+//! The rules of transactions that need a look into the brokers.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::group::Change;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::image::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::Shard;
+
+use super::ledgers::Ledgers;
+use super::partition::Fold;
+use crate::cluster::check::commits::Commits;
+use crate::cluster::check::groups::group_records;
+use crate::cluster::check::monitor::Monitor;
+use crate::cluster::history::outcomes::{Outcomes, Witness, Written};
+use crate::cluster::history::{is_commit_marker, records_in, written};
+use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::plan::Cue;
+use crate::cluster::scenario::workload::UNCLEAN;
+use crate::cluster::world::node::Place;
+
+/// A replica as it was last seen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Seen {
+    start: i64,
+    stable: i64,
+    watermark: i64,
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "last stable offset {} (log start {}, high watermark {})",
+            self.stable, self.start, self.watermark
+        )
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Judge {
+    folds: BTreeMap<PartitionId, Fold>,
+    pub ledgers: Ledgers,
+    /// What markers have ended, until the black box takes it: what and where, and whether it is committed.
+    marked: Vec<((Written, PartitionId, i64), bool)>,
+    /// By producer id: the epoch that an InitProducerId has returned last.
+    least_epochs: BTreeMap<i64, i16>,
+    /// By node, life and partition.
+    replicas: BTreeMap<(usize, u64, PartitionId), Seen>,
+    /// The log end at which a coordinator's state was last compared, by the same key.
+    compared: BTreeMap<(usize, u64, PartitionId), (i32, i64)>,
+}
+
+/// What a batch of a transaction holds, with the offsets.
+fn writes_in(
+    (head, body): &(BatchHeader, Bytes),
+    is_of_groups: bool,
+) -> Result<Vec<(Written, i64)>, Violation> {
+    if !is_of_groups {
+        let records = records_in(head, body)?;
+        return Ok(records.iter().map(|it| (written(it), it.offset)).collect());
+    }
+    let numbers = group_records(head, body)?
+        .into_iter()
+        .map(|it| match it.change {
+            Change::Offset(_, _, Some(value)) => value.metadata.parse().ok(),
+            _ => None,
+        });
+    let numbers = numbers.map(|it| {
+        it.ok_or((
+            "never-sent",
+            format!("{} has no client's offset", head.words()),
+        ))
+    });
+    numbers
+        .map(|it| Ok((Written::Offset(it?), head.base_offset)))
+        .collect()
+}
+
+impl Judge {
+    /// The fold of this partition's committed batches.
+    pub fn fold(&self, id: PartitionId) -> Option<&Fold> {
+        self.folds.get(&id)
+    }
+
+    /// Checks the replicas that a shard's turn has changed, and its coordinators.
+    pub fn look(
+        &mut self,
+        (place, shard): (Place, &Shard),
+        monitor: &Monitor,
+        findings: &mut Findings,
+    ) -> Verdict {
+        if monitor.changed.is_empty() {
+            return Ok(());
+        }
+        self.none_hangs(monitor)?;
+        for replica in shard
+            .replicas()
+            .filter(|it| shard.has_recovered() && monitor.changed.contains(&it.log().id()))
+        {
+            let id = replica.log().id();
+            // A replica that has just started does not know its topic's configs yet.
+            let compacts = monitor
+                .topics
+                .get(&id.topic)
+                .is_some_and(|it| it.effective().compacts);
+            self.look_at_replica(place, replica, compacts)?;
+            self.compare_ledger((place, shard), replica, &monitor.commits[&id], findings)?;
+        }
+        Ok(())
+    }
+
+    /// Tells the black box what the markers have decided.
+    pub fn tell_fates(&mut self, outcomes: &mut Outcomes, findings: &mut Findings) -> Verdict {
+        let mut marked = self.marked.drain(..);
+        marked
+            .try_for_each(|(what, fate)| outcomes.observe(what, (fate, Witness::Marker), findings))
+    }
+
+    /// Folds what this partition has committed since the last call.
+    pub fn catch_up(&mut self, id: PartitionId, monitor: &mut Monitor) -> Verdict {
+        let (fold, commits) = (self.folds.entry(id).or_default(), monitor.commits.get(&id));
+        let Some(commits) = commits.filter(|it| it.end > fold.end) else {
+            return Ok(());
+        };
+        let name = monitor.names.get(&id.topic).map_or("", String::as_str);
+        for (_, batch) in commits.batches.range(fold.end..commits.end) {
+            let (head, body) = batch;
+            let marker = match head.is_control() {
+                true => Some(is_commit_marker(head, &records_in(head, body)?)?),
+                false => None,
+            };
+            let least = self.least_epochs.get(&head.producer_id);
+            require!(
+                marker.is_some() || least.is_none_or(|it| head.producer_epoch >= *it),
+                "fencing",
+                "{id:?}: offset {} is committed with epoch {} of producer {}, after InitProducerId has returned epoch {}",
+                head.base_offset,
+                head.producer_epoch,
+                head.producer_id,
+                least.unwrap_or(&0)
+            );
+            // The writer of that topic judges its own transactions.
+            for base in fold
+                .take(head, marker)
+                .into_iter()
+                .filter(|_| name != UNCLEAN)
+            {
+                let writes = writes_in(&commits.batches[&base], name == OFFSETS_TOPIC)?;
+                let marked = |(what, offset)| ((what, id, offset), marker == Some(true));
+                self.marked.extend(writes.into_iter().map(marked));
+            }
+            monitor.cues.extend(marker.map(|_| Cue::Marks));
+            if name == TRANSACTIONS_TOPIC {
+                monitor.cues.extend(self.ledgers.take(id, batch)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// The open transactions of the partitions that exist: the partition, the producer id and the first offset.
+    fn open<'a>(
+        &'a self,
+        monitor: &'a Monitor,
+    ) -> impl Iterator<Item = (PartitionId, i64, i64)> + 'a {
+        let folds = self.folds.iter().filter(|it| !it.1.open.is_empty());
+        let folds = folds.filter(|it| {
+            monitor.newest().partition(*it.0).is_some() && !monitor.forfeited.contains(it.0)
+        });
+        folds.flat_map(|(id, fold)| {
+            fold.open
+                .iter()
+                .map(|(producer, it)| (*id, *producer, it[0]))
+        })
+    }
+
+    /// Each transaction that is open in a partition has a coordinator that will end it there.
+    fn none_hangs(&self, monitor: &Monitor) -> Verdict {
+        for (id, producer, first) in self.open(monitor) {
+            let mut unfinished = self.ledgers.unfinished().map(|it| it.1);
+            let is_known = unfinished
+                .any(|it| it.producer_id == producer && it.partitions().any(|it| it == id));
+            require!(
+                is_known ,
+                "hanging-transaction",
+                "{id:?}: producer {producer} has a transaction open from offset {first}, and no coordinator's record has it"
+            );
+        }
+        Ok(())
+    }
+
+    /// No transaction is left, in a partition or at a coordinator.
+    pub fn all_have_ended(&self, monitor: &Monitor) -> Verdict {
+        if let Some((id, producer, first)) = self.open(monitor).next() {
+            let text = format!("{id:?}: no marker ends offset {first} of producer {producer}");
+            return Err(("hanging-transaction", text));
+        }
+        if let Some((name, it)) = self.ledgers.unfinished().next() {
+            let text = format!(
+                "{name}, producer {}, is not complete at its coordinator",
+                it.producer_id
+            );
+            return Err(("hanging-transaction", text));
+        }
+        Ok(())
+    }
+
+    fn look_at_replica(&mut self, place: Place, replica: &Replica, compacts: bool) -> Verdict {
+        let (log, node) = (replica.log(), place.node);
+        let seen = Seen {
+            start: log.start().max(log.pending_start()),
+            stable: replica.last_stable_offset(),
+            watermark: replica.high_watermark(),
+        };
+        let (id, fold) = (log.id(), &self.folds[&log.id()]);
+        let before = self.replicas.insert((node, place.life, id), seen);
+        if before == Some(seen) || seen.watermark > fold.end {
+            return Ok(());
+        }
+        // A replica that was moved away and back begins anew.
+        let before = before.filter(|it| it.watermark <= seen.watermark);
+        require!(
+            before.is_none_or(|it| it.stable <= seen.stable),
+            "stable-offset",
+            "{id:?} on n{node} goes back from {} to {seen}",
+            before.unwrap_or_default()
+        );
+        let (exact, decided) = (fold.stable_at(seen.watermark), fold.stable_at(fold.end));
+        require!(
+            seen.start <= decided,
+            "stable-offset",
+            "{id:?} on n{node} starts at {}, and a transaction is open from {decided}",
+            seen.start
+        );
+        // A follower cannot know of a transaction whose batches are deleted or compacted. Those are all decided.
+        let most = match compacts {
+            true => decided.min(seen.watermark),
+            false if exact < seen.start => fold.stable_from(seen.start, seen.watermark),
+            false => exact,
+        };
+        require!(
+            (exact.max(log.start())..=most.max(seen.start)).contains(&seen.stable),
+            "stable-offset",
+            "{id:?} on n{node} has {seen}, and its batches say {exact}"
+        );
+        Ok(())
+    }
+
+    fn compare_ledger(
+        &mut self,
+        (place, shard): (Place, &Shard),
+        replica: &Replica,
+        commits: &Commits,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let (id, state) = (
+            replica.log().id(),
+            (replica.leader_epoch(), replica.log().end()),
+        );
+        let (key, fold) = ((place.node, place.life, id), &self.folds[&id]);
+        let is_level = state.0 >= 0 && state.1 == fold.end && replica.high_watermark() == fold.end;
+        if is_level
+            && self.compared.get(&key) != Some(&state)
+            && self.ledgers.compare((shard, id), commits, fold)?
+        {
+            self.compared.insert(key, state);
+            findings.count("ledger-replayed");
+        }
+        Ok(())
+    }
+
+    /// A client was told this last stable offset.
+    pub fn check_stable(&self, id: PartitionId, offset: i64) -> Verdict {
+        let decided = self.folds.get(&id).map_or(0, |it| it.stable_at(it.end));
+        require!(
+            offset <= decided,
+            "stable-offset",
+            "{id:?}: a client is told {offset}, and only the offsets below {decided} are decided"
+        );
+        Ok(())
+    }
+
+    /// InitProducerId has returned this epoch, so no batch of an older one may be committed from now on.
+    pub fn fence(&mut self, producer: i64, epoch: i16) {
+        let least = self.least_epochs.entry(producer).or_default();
+        *least = epoch.max(*least);
+    }
+}

@@ -1,0 +1,160 @@
+//! The transactions of one log, folded from its batches apart from the broker's code.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use seedlog_core::api::AbortedTransaction;
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::words::InWords;
+
+/// The marker that has ended a batch's transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct End {
+    pub offset: i64,
+    pub is_commit: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Fold {
+    /// The offset after the last batch.
+    pub end: i64,
+    /// The base offsets of the batches of each open transaction, by producer id.
+    pub open: BTreeMap<i64, Vec<i64>>,
+    /// Each transactional batch by its last offset: its base offset, and its marker once that has come.
+    batches: BTreeMap<i64, (i64, Option<End>)>,
+    /// The last stable offset for each high watermark at which a transaction is open.
+    held: BTreeMap<i64, i64>,
+    /// The aborted transactions by their markers' offsets.
+    aborted: BTreeMap<i64, AbortedTransaction>,
+}
+
+impl Fold {
+    /// Takes the next batch. `marker` says whether it is a commit marker. Returns the batches that it ends.
+    pub fn take(&mut self, head: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
+        let (offset, mut ended) = (head.base_offset, Vec::new());
+        if let Some(is_commit) = marker {
+            ended = self.open.remove(&head.producer_id).unwrap_or_default();
+            if let (Some(&first_offset), false) = (ended.first(), is_commit) {
+                self.aborted.insert(
+                    offset,
+                    AbortedTransaction {
+                        producer_id: head.producer_id,
+                        first_offset,
+                    },
+                );
+            }
+            for base in &ended {
+                let batch = self.batches.range_mut(base..).next();
+                batch
+                    .into_iter()
+                    .for_each(|it| it.1 .1 = Some(End { offset, is_commit }));
+            }
+        } else if head.is_transactional() {
+            self.open.entry(head.producer_id).or_default().push(offset);
+            self.batches.insert(head.last_offset(), (offset, None));
+        }
+        self.end = head.next_offset();
+        let first_open = self.open.values().map(|it| it[0]).min();
+        self.held.extend(first_open.map(|it| (self.end, it)));
+        ended
+    }
+
+    /// The last stable offset of a log that has all batches below this high watermark.
+    pub fn stable_at(&self, watermark: i64) -> i64 {
+        self.held.get(&watermark).copied().unwrap_or(watermark)
+    }
+
+    /// The same for a log that knows nothing of the batches below `start`.
+    pub fn stable_from(&self, start: i64, watermark: i64) -> i64 {
+        let mut batches = self.batches.range(start.min(watermark)..watermark);
+        let first = batches.find(|(_, (_, end))| end.is_none_or(|it| it.offset >= watermark));
+        first.map_or(watermark, |(_, (base, _))| start.max(*base))
+    }
+
+    /// A fetch of these offsets lists what Kafka lists. A follower may not know a transaction from before its log start.
+    pub fn check_aborted(
+        &self,
+        id: PartitionId,
+        log_start: i64,
+        offsets: Range<i64>,
+        mut listed: Vec<AbortedTransaction>,
+    ) -> Verdict {
+        listed.retain(|it| it.first_offset >= log_start);
+        let ended_later = self.aborted.range(offsets.start..).map(|(_, it)| it);
+        let wanted = Vec::from_iter(
+            ended_later
+                .filter(|it| (log_start..offsets.end).contains(&it.first_offset))
+                .cloned(),
+        );
+        require!(
+            listed == wanted,
+            "answer-shape",
+            "{id:?}: a fetch of {offsets:?} lists the aborts of {}, and not of {}",
+            listed.words(),
+            wanted.words()
+        );
+        Ok(())
+    }
+
+    /// The marker that has ended the transaction of this batch.
+    pub fn marker_of(&self, head: &BatchHeader) -> Option<End> {
+        self.batches.get(&head.last_offset())?.1
+    }
+
+    /// Whether the record at this offset is committed; `None` while its transaction is open.
+    pub fn fate(&self, offset: i64) -> Option<bool> {
+        match self.batches.range(offset..).next() {
+            Some((_, (base, end))) if *base <= offset => end.map(|it| it.is_commit),
+            _ => Some(true),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::batch::{into_transactional, parse_header};
+    use seedlog_net::records::{self, Record};
+
+    use super::*;
+
+    /// Producer 1 writes at 0 and 4 and aborts at 6. Producer 2 writes at 2 and commits at 7. Producer 1 writes at 8.
+    fn fold() -> Fold {
+        let mut fold = Fold::default();
+        let markers = [(1, Some(false)), (2, Some(true))];
+        for (producer, marker) in [
+            (1, None),
+            (2, None),
+            (1, None),
+            markers[0],
+            markers[1],
+            (1, None),
+        ] {
+            let records = vec![Record::default(); if marker.is_some() { 1 } else { 2 }];
+            let batch = into_transactional(&records::build(&records, None), producer, 0);
+            let head = BatchHeader {
+                base_offset: fold.end,
+                ..parse_header(&batch).expect("a batch")
+            };
+            fold.take(&head, marker);
+        }
+        fold
+    }
+
+    #[test]
+    fn the_first_open_transaction_holds_the_last_stable_offset() {
+        let fold = fold();
+        let stable = [0, 2, 6, 7, 8, 10].map(|it| fold.stable_at(it));
+        assert_eq!(stable, [0, 0, 0, 2, 8, 8]);
+        let from = [0, 3, 4, 6].map(|it| fold.stable_from(it, 6));
+        assert_eq!(from, [0, 3, 4, 6]);
+    }
+
+    #[test]
+    fn a_marker_decides_the_batches_of_its_producer() {
+        let fates = [1, 2, 5, 9].map(|it| fold().fate(it));
+        assert_eq!(fates, [Some(false), Some(true), Some(false), None]);
+    }
+}

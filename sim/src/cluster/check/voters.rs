@@ -1,0 +1,102 @@
+//! The voters as each node has them on its disk, and what elections and changes must rest on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::contract::peer::VoterSet;
+
+use super::commits::Commits;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::words::InWords;
+
+/// A bit for each node.
+fn mask_of(set: &VoterSet) -> u8 {
+    set.nodes.iter().fold(0, |all, it| all | 1 << it.0)
+}
+
+pub fn are_most(some: u8, voters: u8) -> bool {
+    2 * (some & voters).count_ones() > voters.count_ones()
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Voters {
+    pub held: BTreeMap<usize, VoterSet>,
+    /// By epoch and version: the voters, and who has ever held them.
+    sets: BTreeMap<(i32, i32), (u8, u8)>,
+    /// Epoch, candidate and voter of each vote that was told.
+    pub ballots: BTreeSet<(i32, i32, i32)>,
+}
+
+impl Voters {
+    pub fn of(&self, node: usize) -> u8 {
+        self.held.get(&node).map_or(0, mask_of)
+    }
+
+    pub fn newest(&self) -> u8 {
+        self.sets.values().next_back().map_or(0, |it| it.0)
+    }
+
+    /// This holds of every set that some node goes by.
+    pub fn all(&self, holds: impl Fn(u8) -> bool) -> bool {
+        self.held.values().map(mask_of).all(holds)
+    }
+
+    /// This node has that set now. True if it has made it, as a leader of this log.
+    pub fn look(&mut self, node: usize, set: &VoterSet, log: &Commits) -> Result<bool, Violation> {
+        if self.held.get(&node) == Some(set) {
+            return Ok(false);
+        }
+        let before = self.held.insert(node, set.clone()).unwrap_or_default();
+        let known = self
+            .sets
+            .entry((set.epoch, set.version))
+            .or_insert((mask_of(set), 0));
+        let is_change = known.1 == 0 && set.version != before.version;
+        known.1 |= 1 << node;
+        if is_change {
+            let epoch = log
+                .leaders
+                .iter()
+                .rfind(|it| it.1 .0 == node)
+                .map_or(0, |it| *it.0);
+            let (old, holders) = self
+                .sets
+                .get(&(epoch, set.version - 1))
+                .copied()
+                .unwrap_or_default();
+            let is_step = (old ^ mask_of(set)).count_ones() == 1;
+            require!(
+                is_step && are_most(holders, old),
+                "early-change",
+                "n{node} makes {} the voters in epoch {epoch}, before most voters have the last change", set.nodes.words()
+            );
+            // A later leader commits by voters of its own.
+            let is_last = log.leaders.range(epoch + 1..).next().is_none();
+            require!(
+                !is_last || are_most(log.holders(0), old),
+                "early-change",
+                "n{node} makes {} the voters, and most of the old ones lack offset {}",
+                set.nodes.words(),
+                log.end
+            );
+        }
+        Ok(is_change)
+    }
+
+    pub fn have_elected(&self, node: usize, epoch: i32) -> Verdict {
+        let ballots = self
+            .ballots
+            .range((epoch, node as i32, 0)..(epoch, node as i32 + 1, 0));
+        let (votes, voters) = (
+            ballots.fold(1 << node, |all, it| all | 1 << it.2),
+            self.of(node),
+        );
+        require!(
+            are_most(votes, voters),
+            "too-few-votes",
+            "n{node} wins epoch {epoch} with {} of {} votes",
+            (votes & voters).count_ones(),
+            voters.count_ones()
+        );
+        Ok(())
+    }
+}

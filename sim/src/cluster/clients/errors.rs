@@ -1,0 +1,133 @@
+//! The errors after which a client tries again. They are lawful whenever faults strike, and need no cause.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode::{self, *};
+use seedlog_core::ids::{NodeId, PartitionId};
+
+use super::scene::Scene;
+use crate::cluster::history::Promise;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+
+const OF_LEADERS: &[ErrorCode] = &[
+    NotLeaderOrFollower,
+    UnknownTopicId,
+    UnknownTopicOrPartition,
+    KafkaStorageError,
+    RequestTimedOut,
+];
+const OF_READS: &[ErrorCode] = &[FencedLeaderEpoch, UnknownLeaderEpoch, OffsetNotAvailable];
+const OF_COORDINATORS: &[ErrorCode] = &[
+    NotCoordinator,
+    CoordinatorNotAvailable,
+    CoordinatorLoadInProgress,
+    RequestTimedOut,
+];
+const OF_CONTROLLER: &[ErrorCode] = &[RequestTimedOut, KafkaStorageError, ThrottlingQuotaExceeded];
+
+/// Whether the API of this key may ask for a retry with this error.
+#[rustfmt::skip]
+pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
+    use Request::*;
+    let lists: [&[ErrorCode]; 2] = match Request::empty(key) {
+        Some(Produce(_) | WriteTxnMarkers(_)) => [OF_LEADERS, &[NotEnoughReplicas]],
+        Some(Fetch(_) | ListOffsets(_) | OffsetForLeaderEpoch(_)) => [OF_LEADERS, OF_READS],
+        Some(DeleteRecords(_) | DescribeProducers(_)) => [OF_LEADERS, &[OffsetNotAvailable]],
+        Some(FindCoordinator(_)) => [&[CoordinatorNotAvailable], &[]],
+        Some(OffsetCommit(_) | TxnOffsetCommit(_) | OffsetDelete(_) | AddPartitionsToTxn(_)) => {
+            [OF_COORDINATORS, &[UnknownTopicOrPartition]]
+        }
+        Some(
+            JoinGroup(_) | SyncGroup(_) | Heartbeat(_) | LeaveGroup(_) | ConsumerGroupHeartbeat(_) | OffsetFetch(_)
+            | DeleteGroups(_) | DescribeGroups(_) | ConsumerGroupDescribe(_) | ListGroups(_) | InitProducerId(_)
+            | AddOffsetsToTxn(_) | EndTxn(_) | DescribeTransactions(_) | ListTransactions(_)
+        ) => [OF_COORDINATORS, &[]],
+        // Some brokers may not be registered yet.
+        Some(CreateTopics(_) | CreatePartitions(_)) => {
+            [OF_CONTROLLER, &[InvalidReplicationFactor, InvalidReplicaAssignment]]
+        }
+        Some(request) if request.needs_controller() => [OF_CONTROLLER, &[]],
+        _ => [&[], &[]],
+    };
+    lists.iter().any(|it| it.contains(&error))
+}
+
+impl Scene<'_> {
+    /// The response has no error, a retriable one, or one of the `refusals` that its request may get.
+    pub fn allows(&self, error: ErrorCode, refusals: &[ErrorCode]) -> Verdict {
+        require!(
+            error == None || refusals.contains(&error) || self.may_retry(error),
+            "implausible",
+            "n{} answers {} with {}",
+            self.call.node.0,
+            self.api.name,
+            error.name()
+        );
+        Ok(())
+    }
+
+    pub fn may_retry(&self, error: ErrorCode) -> bool {
+        is_retriable(self.api.key, error)
+    }
+
+    /// The broker of the last call may have been a former leader within its lease, which lacks its successor's batches.
+    pub fn may_be_deposed(&self, id: PartitionId) -> bool {
+        self.history
+            .metadata
+            .may_be_deposed(id, self.call.node, self.call.sent_us)
+    }
+
+    /// Judges OUT_OF_ORDER_SEQUENCE_NUMBER for a producer's oldest batch.
+    pub fn judge_refused_oldest(
+        &mut self,
+        id: PartitionId,
+        producer: i64,
+        sequence: i32,
+    ) -> Verdict {
+        if self
+            .findings
+            .excuses(Excuse::FormerLeader, self.may_be_deposed(id))
+        {
+            return Ok(());
+        }
+        let below = self.history.log(id).restarted_at;
+        require!(
+            self.findings.excuses(Excuse::BeganAnew, below > 0),
+            "overtaken",
+            "{id:?} refuses {sequence}, the oldest batch of producer {producer}"
+        );
+        self.history.promises.push(Promise::Deleted {
+            id,
+            producer,
+            sequence,
+            below,
+        });
+        Ok(())
+    }
+
+    /// Judges the response to an InitProducerId without a transactional id, and returns the id if it has one.
+    pub fn producer_id(&mut self, told: &InitProducerIdResponse) -> Result<Option<i64>, Violation> {
+        self.allows(told.error, &[])?;
+        let id = (told.error == None).then_some(told.producer_id);
+        id.map_or(Ok(()), |it| self.history.producer_id(it))?;
+        Ok(id)
+    }
+
+    /// Judges the response to a FindCoordinator, and returns the node if it has one.
+    pub fn coordinator(&self, told: &FindCoordinatorResponse) -> Result<Option<NodeId>, Violation> {
+        let told = &told.coordinators[0];
+        self.allows(told.error, &[])
+            .map(|()| (told.error == None).then_some(told.node))
+    }
+}
+
+/// The first error of a response, if it has any.
+pub fn first_error(response: &Response) -> ErrorCode {
+    let mut first = None;
+    response.for_each_error(|it| {
+        if first == None {
+            first = it
+        }
+    });
+    first
+}

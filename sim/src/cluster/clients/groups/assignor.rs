@@ -1,0 +1,85 @@
+//! The assignor that the leader of a classic group runs, and the two forms in which partitions are listed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::*;
+use seedlog_core::group::embedded::{self, Assignment, PartitionsByName, Subscription};
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::history::metadata::Metadata;
+
+pub fn by_name(ids: &BTreeSet<PartitionId>, metadata: &Metadata) -> Vec<PartitionsByName> {
+    let named = by_id(ids).into_iter().map(|it| PartitionsByName {
+        topic: metadata.name_of(it.topic_id).into(),
+        partitions: it.partitions,
+    });
+    named.collect()
+}
+
+pub fn by_id(ids: &BTreeSet<PartitionId>) -> Vec<PartitionsById> {
+    let ids = Vec::from_iter(ids);
+    let topics = ids.chunk_by(|a, b| a.topic == b.topic);
+    topics
+        .map(|ids| PartitionsById {
+            topic_id: ids[0].topic,
+            partitions: ids.iter().map(|it| it.index as i32).collect(),
+        })
+        .collect()
+}
+
+pub fn named_ids(topics: &[PartitionsByName], metadata: &Metadata) -> BTreeSet<PartitionId> {
+    topics
+        .iter()
+        .flat_map(|it| {
+            it.partitions
+                .iter()
+                .map(|index| metadata.partition(&it.topic, *index as u32))
+        })
+        .collect()
+}
+
+/// Gives each topic's partitions to its subscribers in turn. A partition that another member still owns goes to nobody
+/// (KIP-429). If no member owns any, the turn begins elsewhere in each generation, so that partitions move.
+pub fn assign(told: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
+    let members = told.members.iter().filter(|_| !told.skip_assignment);
+    let members = BTreeMap::from_iter(members.map(|it| {
+        (
+            &it.member_id,
+            embedded::read::<Subscription>(&it.metadata).unwrap_or_default(),
+        )
+    }));
+    let shift = if members.values().all(|it| it.owned.is_empty()) {
+        told.generation_id as usize
+    } else {
+        0
+    };
+    let of_member = |(&member, subscription): (&&String, &Subscription)| {
+        let others = members.iter().filter(|(id, _)| **id != member);
+        let taken = BTreeSet::from_iter(others.flat_map(|(_, it)| named_ids(&it.owned, metadata)));
+        let mut given = BTreeSet::new();
+        for topic in &subscription.topics {
+            let readers = Vec::from_iter(
+                members
+                    .iter()
+                    .filter(|(_, it)| it.topics.contains(topic))
+                    .map(|(id, _)| *id),
+            );
+            let is_its = |it: &PartitionId| {
+                readers[(it.index as usize + shift) % readers.len()] == member
+                    && !taken.contains(it)
+            };
+            given.extend(metadata.partitions_of(topic).into_iter().filter(is_its));
+        }
+        MemberAssignment {
+            member_id: member.clone(),
+            assignment: embedded::write(
+                &Assignment {
+                    topics: by_name(&given, metadata),
+                    user_data: None,
+                },
+                3,
+            ),
+        }
+    };
+    members.iter().map(of_member).collect()
+}

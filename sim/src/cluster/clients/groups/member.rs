@@ -1,0 +1,479 @@
+//! A slot in a group, which one process after another takes. Each speaks any protocol, and may be static. It leaves,
+//! dies, or stands still until it is a zombie: at random while faults strike, and by order in a drill.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+
+use super::membership::{GroupProtocol, MemberConfig, MemberState, Membership};
+use super::{commit, fetch_offsets, FEEDS};
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
+use crate::cluster::clients::PATIENT_US;
+use crate::cluster::history::drills::{Deed, Members, Standing, MEMBER_GROUPS, SLOTS};
+use crate::cluster::history::Phase;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::SHORT_SESSION_MS;
+
+const SESSION_US: u64 = SHORT_SESSION_MS * 1_000;
+const REBALANCE_US: u64 = 2 * SESSION_US;
+
+#[derive(Clone, Default)]
+struct Process {
+    member: Membership,
+    /// A static member that returns gets its old assignment, even if its subscription or a topic has changed.
+    must_resubscribe: bool,
+    /// The last generation or epoch that the coordinator has stored for its id.
+    stored_epoch: Option<i32>,
+    /// When it sent the last heartbeat that renewed its session, if nothing else can end that.
+    alive_us: Option<u64>,
+    /// It misbehaves so until it is evicted.
+    deed: Option<Deed>,
+}
+
+#[derive(Clone, Default)]
+pub struct GroupMember {
+    group: &'static str,
+    slot: usize,
+    process: Option<Process>,
+    /// The config of the next process, if that is as the last one was.
+    again: Option<MemberConfig>,
+    coordinator: Option<NodeId>,
+    version: Option<i16>,
+    /// When a request last had an unknown outcome.
+    missed_us: u64,
+    wakes_us: u64,
+}
+
+fn some_topics(scene: &mut Scene) -> Vec<String> {
+    scene
+        .draw
+        .pick(&[&FEEDS[..1], &FEEDS[1..2], &FEEDS[..2], &FEEDS[..2]])
+        .iter()
+        .map(|it| it.to_string())
+        .collect()
+}
+
+impl GroupMember {
+    pub fn new(group: &'static str, slot: usize) -> GroupMember {
+        GroupMember {
+            group,
+            slot,
+            ..GroupMember::default()
+        }
+    }
+
+    fn members<'a>(&self, scene: &'a mut Scene) -> &'a mut Members {
+        scene.history.drills.groups.entry(self.group).or_default()
+    }
+
+    fn draw_config(&self, scene: &mut Scene) -> MemberConfig {
+        let is_classic =
+            scene.plan.members == 0 || (scene.plan.classic_members > 0 && scene.draw.chance(1, 2));
+        let instance = match scene.draw.below(8) {
+            0 if scene.history.phase == Phase::Chaos => Some((self.slot + 1) % SLOTS),
+            0..=3 => Some(self.slot),
+            _ => None,
+        };
+        let protocol = match instance {
+            _ if !is_classic => GroupProtocol::Consumer,
+            None if scene.draw.chance(2, 3) => GroupProtocol::Cooperative,
+            _ => GroupProtocol::Eager,
+        };
+        let regex = (!is_classic && scene.draw.chance(1, 3)).then_some("topic-feed.");
+        MemberConfig {
+            group: self.group,
+            name: format!("m{}", self.slot),
+            protocol,
+            instance: instance.map(|it| it.to_string()),
+            topics: if regex.is_some() {
+                FEEDS.map(String::from).into()
+            } else {
+                some_topics(scene)
+            },
+            regex,
+            assignor: (self.group == MEMBER_GROUPS[1] && self.slot > 0).then_some("range"),
+            // One member's short timeout must not hurry the others.
+            rebalance_ms: if self.slot == 0 {
+                SESSION_US
+            } else {
+                REBALANCE_US
+            } / 1_000,
+        }
+    }
+
+    fn start(&mut self, scene: &mut Scene) -> Process {
+        let is_as_before = self.again.is_some() && scene.history.drills.drill.is_some();
+        let member = Membership::new(self.again.take().unwrap_or_else(|| self.draw_config(scene)));
+        Process {
+            must_resubscribe: member.is_classic()
+                && member.config.instance.is_some()
+                && !is_as_before,
+            member,
+            ..Process::default()
+        }
+    }
+
+    fn next_deed(&self, scene: &mut Scene) -> Option<Deed> {
+        let member = self.process.as_ref().map(|it| &it.member);
+        if scene.history.phase == Phase::Chaos {
+            let deeds = [
+                Deed::Dies,
+                Deed::Restarts,
+                Deed::Freezes,
+                Deed::Freezes,
+                Deed::Leaves,
+                Deed::Resubscribes,
+                Deed::Resubscribes,
+            ];
+            let is_stable = member.is_some_and(|it| it.state == MemberState::Stable);
+            return deeds
+                .get(scene.draw.below(90) as usize)
+                .copied()
+                .filter(|it| is_stable || *it == Deed::Dies);
+        }
+        if member.is_some_and(|it| {
+            it.config
+                .instance
+                .as_ref()
+                .is_some_and(|it| *it != self.slot.to_string())
+        }) {
+            return Some(Deed::Dies);
+        }
+        let drills = &mut scene.history.drills;
+        let drill = drills.drill.as_mut().filter(|it| it.group == self.group)?;
+        let deed = drill.orders.remove(&self.slot)?;
+        drill.deeds.insert(self.slot, deed);
+        drills.changed_us = scene.findings.now_us;
+        let absent = &mut self.members(scene).absent;
+        if matches!(deed, Deed::Leaves | Deed::Dies) {
+            absent.insert(self.slot);
+        } else {
+            absent.remove(&self.slot);
+        }
+        Some(deed)
+    }
+
+    fn begin(&mut self, deed: Deed, scene: &mut Scene) {
+        scene.findings.tell(
+            "fault",
+            format_args!("{}/{}: {deed:?}", self.group, self.slot),
+        );
+        let Some(process) = &mut self.process else {
+            return;
+        };
+        let (member, now_us) = (&mut process.member, scene.findings.now_us);
+        self.again = (deed == Deed::Restarts).then(|| member.config.clone());
+        process.deed = Some(deed);
+        match deed {
+            Deed::Leaves => member.leave(false),
+            Deed::Restarts if !member.is_classic() => member.leave(true),
+            Deed::Dies | Deed::Restarts => {
+                scene.findings.count("member-died");
+                self.end(scene);
+            }
+            Deed::Freezes => {
+                self.wakes_us = now_us + scene.draw.between(SESSION_US / 2, 3 * SESSION_US);
+                // It wakes up in the middle of its work, and may commit before it hears what has become of it.
+                member.heartbeat_due_us = self.wakes_us + 30_000;
+            }
+            Deed::Lingers | Deed::HoldsOn if member.is_classic() => {}
+            Deed::Resubscribes | Deed::Lingers | Deed::HoldsOn | Deed::SkipsSync => {
+                member.config.topics = some_topics(scene);
+                member.config.regex = None;
+                member.resubscribe();
+                if member.is_classic() {
+                    member.comply();
+                }
+            }
+            Deed::Joins => {}
+        }
+    }
+
+    fn end(&mut self, scene: &mut Scene) {
+        self.process = None;
+        self.members(scene).standings.remove(&self.slot);
+        let most_us = if scene.history.phase == Phase::Chaos {
+            scene.draw.pick(&[50_000, 2 * SESSION_US])
+        } else {
+            100_000
+        };
+        self.wakes_us = scene.findings.now_us + scene.draw.between(1, most_us);
+    }
+
+    /// Whether the application delays a rebalance now.
+    fn holds_on(&self, process: &mut Process, scene: &mut Scene) -> bool {
+        let (drills, member) = (&scene.history.drills, &mut process.member);
+        let spent_us = scene.findings.now_us - drills.changed_us;
+        let is_ordered = drills
+            .drill
+            .as_ref()
+            .is_some_and(|it| it.group == self.group && it.deeds.contains_key(&self.slot));
+        match process.deed.filter(|_| is_ordered) {
+            Some(Deed::Lingers) => spent_us < member.config.rebalance_ms * 600,
+            // As in Kafka, a coordinator waits for a static member that sends heartbeats.
+            Some(Deed::HoldsOn) if member.is_classic() && member.config.instance.is_some() => {
+                spent_us < 2 * REBALANCE_US
+            }
+            // No record says that a member has not synced, so a coordinator that loads does not wait for it.
+            Some(Deed::SkipsSync)
+                if member.is_classic() && !scene.history.is_sound_since(drills.changed_us) =>
+            {
+                process.deed = None;
+                member.resubscribe();
+                false
+            }
+            Some(Deed::SkipsSync) if member.is_classic() => {
+                if matches!(member.state, MemberState::Syncing(_)) {
+                    member.state = MemberState::Stable;
+                    member.owned.clear();
+                }
+                false
+            }
+            Some(Deed::HoldsOn | Deed::SkipsSync) => true,
+            _ => scene.history.phase == Phase::Chaos && scene.draw.chance(2, 3),
+        }
+    }
+
+    /// Between heartbeats it commits and fetches offsets.
+    fn work(&mut self, member: &Membership, scene: &mut Scene) -> Option<Request> {
+        let rarity = if scene.history.phase == Phase::Chaos {
+            4
+        } else {
+            16
+        };
+        let id = scene.any_of(member.owned.keys())?;
+        match scene.draw.below(rarity) {
+            0 => {}
+            1 => {
+                self.version = Some(scene.draw.between(2, 9) as i16);
+                return Some(fetch_offsets(self.group, &FEEDS[..2], scene));
+            }
+            _ => return None,
+        }
+        let oldest = match &member.config.instance {
+            _ if !member.is_classic() => 9,
+            Some(_) => 7,
+            None => 2,
+        };
+        self.version = Some(scene.draw.between(oldest, 9) as i16);
+        // A commit may have been under way since an earlier epoch.
+        let is_late = !member.is_classic() && scene.draw.chance(1, 6);
+        let topic = scene.history.metadata.name_of(id.topic).to_string();
+        Some(Request::OffsetCommit(OffsetCommitRequest {
+            epoch: member.epoch - i32::from(is_late),
+            member_id: member.id.clone(),
+            group_instance_id: member.config.instance.clone(),
+            // Only old versions have this field. The offset must still outlast the subscription.
+            retention_time_ms: if self.version <= Some(4) { 1 } else { -1 },
+            ..commit(self.group, &[(&topic, id.index as i32)], scene)
+        }))
+    }
+
+    /// A coordinator evicts a member only after its session, or in a drill for its deed.
+    fn judge_eviction(&self, process: &Process, error: ErrorCode, scene: &Scene) -> Verdict {
+        let is_forgotten = matches!(
+            error,
+            ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound
+        );
+        let is_alive = process.member.config.instance.is_none()
+            && process
+                .alive_us
+                .is_some_and(|it| scene.findings.now_us < it + SESSION_US * 9 / 10);
+        let is_fenced = error == ErrorCode::FencedInstanceId
+            || (error == ErrorCode::FencedMemberEpoch
+                && self.missed_us < scene.history.drills.changed_us);
+        let is_innocent = process.stored_epoch.is_some()
+            && scene.history.drills.drill.as_ref().is_some_and(|it| {
+                it.group != self.group
+                    || matches!(
+                        it.deeds.get(&self.slot),
+                        None | Some(Deed::Joins | Deed::Resubscribes | Deed::Lingers)
+                    )
+            });
+        require!(
+            !((is_forgotten && is_alive) || (is_innocent && (is_forgotten || is_fenced))),
+            "evicted",
+            "member {} of {} gets {} without a cause",
+            self.slot,
+            self.group,
+            error.name()
+        );
+        Ok(())
+    }
+
+    /// Records what the response of a current coordinator proves.
+    fn judge(&self, process: &mut Process, response: &Response, scene: &mut Scene) -> Verdict {
+        let (error, member) = (first_error(response), &process.member);
+        self.judge_eviction(process, error, scene)?;
+        let is_heartbeat = matches!(
+            response,
+            Response::Heartbeat(_) | Response::ConsumerGroupHeartbeat(_)
+        );
+        if !is_heartbeat
+            || member.state != MemberState::Stable
+            || !matches!(error, ErrorCode::None | ErrorCode::RebalanceInProgress)
+        {
+            return Ok(());
+        }
+        let standing = Standing {
+            sent_us: scene.call.sent_us,
+            topics: member.config.topics.clone(),
+            owned: member.owned.clone(),
+            is_asked: member.is_asked() || error != ErrorCode::None,
+        };
+        if !standing.is_asked && process.stored_epoch == Some(member.epoch) {
+            process.alive_us = Some(standing.sent_us);
+        }
+        self.members(scene)
+            .stands(self.slot, standing)
+            .map_err(|(rule, text)| (rule, format!("{}: {text}", self.group)))
+    }
+}
+
+impl Script for GroupMember {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        if scene.history.drills.are_over
+            || scene.findings.now_us < self.wakes_us
+            || !scene.history.metadata.topics.contains_key(FEEDS[1])
+        {
+            return None;
+        }
+        if let Some(deed) = self.next_deed(scene) {
+            self.begin(deed, scene);
+        }
+        if scene.findings.now_us < self.wakes_us
+            || (self.process.is_none() && self.members(scene).absent.contains(&self.slot))
+        {
+            return None;
+        }
+        self.version = None;
+        let Some(node) = self.coordinator else {
+            return Some(scene.find_coordinator(self.group));
+        };
+        let mut process = self.process.take().unwrap_or_else(|| self.start(scene));
+        if !self.holds_on(&mut process, scene) {
+            process.member.comply();
+        }
+        let member = &mut process.member;
+        let request = member.request(scene).or_else(|| self.work(member, scene));
+        match request {
+            Some(Request::JoinGroup(_)) => {
+                self.version = Some(scene.draw.between(
+                    if member.config.instance.is_some() {
+                        5
+                    } else {
+                        1
+                    },
+                    9,
+                ) as i16)
+            }
+            None => self.wakes_us = member.heartbeat_due_us,
+            _ => {}
+        }
+        if member.state != MemberState::Stable {
+            self.members(scene).standings.remove(&self.slot);
+        }
+        self.process = Some(process);
+        Some((node, request?))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let error = first_error(&response);
+        self.wakes_us = scene.findings.now_us + scene.draw.between(100, 16_000);
+        if scene.may_retry(error) {
+            scene.findings.count("coordinator-away");
+            self.missed(scene);
+            return Ok(true);
+        }
+        if let Response::FindCoordinator(told) = &response {
+            self.coordinator = scene.coordinator(told)?;
+            return Ok(true);
+        }
+        let Some(mut process) = self.process.take() else {
+            return Ok(true);
+        };
+        if matches!(process.member.state, MemberState::Leaving(_)) {
+            self.end(scene);
+            return Ok(true);
+        }
+        // A member acts on the response of a former coordinator too, but that proves nothing.
+        let is_stale = scene.may_be_deposed(scene.home_of(self.group));
+        if !is_stale {
+            self.judge(&mut process, &response, scene)?;
+        }
+        if matches!(
+            error,
+            ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId
+        ) && process.member.config.instance.is_some()
+        {
+            scene.findings.count("instance-fenced");
+            self.end(scene);
+            return Ok(true);
+        }
+        let member = &mut process.member;
+        member.hear(&response, scene)?;
+        if error == ErrorCode::None
+            && matches!(
+                response,
+                Response::SyncGroup(_) | Response::ConsumerGroupHeartbeat(_)
+            )
+        {
+            process.stored_epoch = Some(member.epoch);
+            if std::mem::take(&mut process.must_resubscribe) {
+                member.resubscribe();
+            }
+        }
+        // A member that is to give something up may be evicted for being slow at it.
+        if is_stale || member.is_asked() || member.state != MemberState::Stable {
+            process.alive_us = None;
+        }
+        if member.id.is_empty() {
+            process = Process {
+                must_resubscribe: member.is_classic() && member.config.instance.is_some(),
+                member: process.member,
+                ..Process::default()
+            };
+        }
+        let drill = scene
+            .history
+            .drills
+            .drill
+            .as_mut()
+            .filter(|it| it.group == self.group && it.orders.is_empty());
+        if let Some((_, responses)) = drill.and_then(|it| it.blow.as_mut()) {
+            *responses = responses.saturating_sub(1);
+        }
+        self.process = Some(process);
+        Ok(true)
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        if let (Some(_), Some(process)) = (self.coordinator.take(), &mut self.process) {
+            process.member.missed();
+            process
+                .alive_us
+                .take_if(|_| process.member.state != MemberState::Stable);
+            self.missed_us = scene.findings.now_us;
+        }
+        self.wakes_us = scene.findings.now_us + scene.draw.between(20_000, 80_000);
+    }
+
+    fn timeout_us(&self, _: &mut Scene) -> u64 {
+        match &self.process {
+            _ if self.coordinator.is_none() => 300_000,
+            Some(it) if it.member.is_classic() && it.member.state != MemberState::Stable => {
+                PATIENT_US + REBALANCE_US + SESSION_US
+            }
+            _ => PATIENT_US,
+        }
+    }
+
+    fn version(&self) -> Option<i16> {
+        self.version
+    }
+
+    fn wakes_us(&self) -> Option<u64> {
+        Some(self.wakes_us)
+    }
+}

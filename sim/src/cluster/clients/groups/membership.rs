@@ -1,0 +1,370 @@
+//! A member's side of its group, as a client library has it. The application decides when it gives partitions up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::embedded::{self, Assignment, Subscription};
+use seedlog_core::ids::PartitionId;
+
+use super::assignor::{assign, by_id, by_name, named_ids};
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::scene::Scene;
+use crate::cluster::report::findings::Verdict;
+use crate::cluster::scenario::workload::SHORT_SESSION_MS;
+
+const HEARTBEAT_US: u64 = 150_000;
+
+/// The errors that tell a member where it stands.
+pub const OF_MEMBERSHIP: &[ErrorCode] = &[
+    ErrorCode::UnknownMemberId,
+    ErrorCode::FencedMemberEpoch,
+    ErrorCode::StaleMemberEpoch,
+    ErrorCode::IllegalGeneration,
+    ErrorCode::RebalanceInProgress,
+    ErrorCode::MemberIdRequired,
+    ErrorCode::GroupIdNotFound,
+];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum GroupProtocol {
+    /// Classic. The member gives up all partitions before it joins.
+    #[default]
+    Eager,
+    /// Classic. The member gives up only what it is no longer assigned (KIP-429).
+    Cooperative,
+    /// KIP-848.
+    Consumer,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct MemberConfig {
+    pub group: &'static str,
+    pub name: String,
+    pub protocol: GroupProtocol,
+    pub instance: Option<String>,
+    pub topics: Vec<String>,
+    /// It subscribes with this expression, which matches `topics`.
+    pub regex: Option<&'static str>,
+    pub assignor: Option<&'static str>,
+    pub rebalance_ms: u64,
+}
+
+impl MemberConfig {
+    pub fn new(
+        group: &'static str,
+        name: &str,
+        protocol: GroupProtocol,
+        topic: &str,
+    ) -> MemberConfig {
+        MemberConfig {
+            group,
+            name: name.into(),
+            protocol,
+            topics: vec![topic.into()],
+            rebalance_ms: SHORT_SESSION_MS,
+            ..MemberConfig::default()
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum MemberState {
+    #[default]
+    Joining,
+    /// With the assignments of all members, if it is the leader of a classic group.
+    Syncing(Vec<MemberAssignment>),
+    Stable,
+    /// With the epoch of its last heartbeat: -1, or -2 if a static member will return.
+    Leaving(i32),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    pub config: MemberConfig,
+    pub state: MemberState,
+    /// Empty until it is in the group.
+    pub id: String,
+    /// Its generation, or its member epoch.
+    pub epoch: i32,
+    /// Each partition with the time from which the member has it.
+    pub owned: BTreeMap<PartitionId, u64>,
+    revoking: BTreeSet<PartitionId>,
+    must_rejoin: bool,
+    /// The number of partitions that it subscribed to when it joined.
+    partitions: usize,
+    /// Only a classic join with other bytes than the last begins a rebalance.
+    subscriptions: u64,
+    /// The partitions that its last heartbeat has listed. Without them, the next one has all fields.
+    listed: Option<BTreeSet<PartitionId>>,
+    /// A heartbeat that it has given up may still arrive, and undo a later one.
+    has_missed: bool,
+    pub heartbeat_due_us: u64,
+}
+
+pub fn partition_ids(topics: &[PartitionsById]) -> BTreeSet<PartitionId> {
+    topics
+        .iter()
+        .flat_map(|it| {
+            it.partitions.iter().map(|index| PartitionId {
+                topic: it.topic_id,
+                index: *index as u32,
+            })
+        })
+        .collect()
+}
+
+impl Membership {
+    pub fn new(config: MemberConfig) -> Membership {
+        Membership {
+            config,
+            ..Membership::default()
+        }
+    }
+
+    /// What a commit names.
+    pub fn identity(&self) -> (String, i32) {
+        (self.id.clone(), self.epoch)
+    }
+
+    pub fn is_classic(&self) -> bool {
+        self.config.protocol != GroupProtocol::Consumer
+    }
+
+    /// It has to give partitions up, or to join again.
+    pub fn is_asked(&self) -> bool {
+        self.must_rejoin || !self.revoking.is_empty()
+    }
+
+    pub fn comply(&mut self) {
+        if !self.is_asked() {
+            return;
+        }
+        self.owned.retain(|id, _| {
+            !self.revoking.contains(id) && self.config.protocol != GroupProtocol::Eager
+        });
+        self.revoking.clear();
+        self.must_rejoin = false;
+        self.heartbeat_due_us = 0;
+        if self.is_classic() {
+            self.state = MemberState::Joining;
+        }
+    }
+
+    /// Sends the subscription of its config anew.
+    pub fn resubscribe(&mut self) {
+        self.subscriptions += 1;
+        self.listed = None;
+        self.must_rejoin = self.is_classic();
+    }
+
+    pub fn leave(&mut self, will_return: bool) {
+        self.lose_partitions();
+        self.state = MemberState::Leaving(if will_return && self.config.instance.is_some() {
+            -2
+        } else {
+            -1
+        });
+    }
+
+    fn lose_partitions(&mut self) {
+        self.owned.clear();
+        self.revoking.clear();
+        self.must_rejoin = false;
+        self.listed = None;
+        self.state = MemberState::Joining;
+    }
+
+    fn subscribed(&self, scene: &Scene) -> usize {
+        self.config
+            .topics
+            .iter()
+            .map(|it| scene.history.metadata.partitions_of(it).len())
+            .sum()
+    }
+
+    /// Its next request to the coordinator, if one is due.
+    pub fn request(&mut self, scene: &mut Scene) -> Option<Request> {
+        if self.state == MemberState::Stable && scene.findings.now_us < self.heartbeat_due_us {
+            return None;
+        }
+        self.heartbeat_due_us = scene.findings.now_us + HEARTBEAT_US;
+        let (group_id, member_id, generation_id) =
+            (self.config.group.to_string(), self.id.clone(), self.epoch);
+        let group_instance_id = self.config.instance.clone();
+        Some(match &self.state {
+            _ if !self.is_classic() => self.heartbeat(scene),
+            MemberState::Joining => self.join(scene),
+            MemberState::Syncing(assignments) => Request::SyncGroup(SyncGroupRequest {
+                group_id,
+                member_id,
+                generation_id,
+                group_instance_id,
+                assignments: assignments.clone(),
+                ..Default::default()
+            }),
+            MemberState::Stable => Request::Heartbeat(HeartbeatRequest {
+                group_id,
+                member_id,
+                generation_id,
+                group_instance_id,
+            }),
+            MemberState::Leaving(_) => Request::LeaveGroup(LeaveGroupRequest {
+                group_id,
+                members: vec![LeavingMember {
+                    member_id,
+                    group_instance_id,
+                }],
+                ..Default::default()
+            }),
+        })
+    }
+
+    fn heartbeat(&mut self, scene: &mut Scene) -> Request {
+        let config = &self.config;
+        if self.id.is_empty() {
+            self.id = format!("{}-{}", config.name, scene.call.number);
+        }
+        let owned = BTreeSet::from_iter(self.owned.keys().copied());
+        let listed = self
+            .listed
+            .replace(owned.clone())
+            .filter(|_| !self.has_missed || scene.draw.chance(2, 3));
+        let mut request = ConsumerGroupHeartbeatRequest {
+            group_id: config.group.into(),
+            member_id: self.id.clone(),
+            member_epoch: match self.state {
+                MemberState::Leaving(epoch) => epoch,
+                _ => self.epoch,
+            },
+            instance_id: config.instance.clone(),
+            owned: (listed.as_ref() != Some(&owned)).then(|| by_id(&owned)),
+            names_itself: true,
+            ..Default::default()
+        };
+        if listed.is_none() {
+            request.rebalance_timeout_ms = config.rebalance_ms as i32;
+            request.topic_names = Some(if config.regex.is_some() {
+                Vec::new()
+            } else {
+                config.topics.clone()
+            });
+            request.topic_regex = Some(config.regex.unwrap_or_default().into());
+            request.server_assignor = config.assignor.map(String::from);
+        }
+        Request::ConsumerGroupHeartbeat(request)
+    }
+
+    fn join(&mut self, scene: &Scene) -> Request {
+        self.partitions = self.subscribed(scene);
+        let subscription = Subscription {
+            topics: self.config.topics.clone(),
+            user_data: Some(format!("{} {}", self.partitions, self.subscriptions).into()),
+            owned: by_name(
+                &self.owned.keys().copied().collect(),
+                &scene.history.metadata,
+            ),
+            generation: self.epoch,
+            rack_id: None,
+        };
+        Request::JoinGroup(JoinGroupRequest {
+            group_id: self.config.group.into(),
+            session_timeout_ms: SHORT_SESSION_MS as i32,
+            rebalance_timeout_ms: self.config.rebalance_ms as i32,
+            member_id: self.id.clone(),
+            group_instance_id: self.config.instance.clone(),
+            protocol_type: embedded::CONSUMER.into(),
+            protocols: vec![Protocol {
+                name: "roundrobin".into(),
+                metadata: embedded::write(&subscription, 3),
+            }],
+            ..Default::default()
+        })
+    }
+
+    /// Its last request has an unknown outcome.
+    pub fn missed(&mut self) {
+        self.listed = None;
+        self.has_missed = true;
+        match self.state {
+            MemberState::Joining if !self.is_classic() => self.id.clear(),
+            MemberState::Syncing(_) => self.state = MemberState::Joining,
+            _ => {}
+        }
+    }
+
+    /// Takes the coordinator's response to its last request, or to a commit.
+    pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
+        match (response, first_error(response)) {
+            (Response::JoinGroup(told), ErrorCode::MemberIdRequired) => {
+                self.id.clone_from(&told.member_id)
+            }
+            (_, ErrorCode::None) => self.succeeded(response, scene),
+            (_, ErrorCode::StaleMemberEpoch) => {}
+            (Response::SyncGroup(_), ErrorCode::RebalanceInProgress) => {
+                self.state = MemberState::Joining
+            }
+            (_, ErrorCode::RebalanceInProgress) => self.must_rejoin = true,
+            (_, ErrorCode::IllegalGeneration) if self.is_classic() => self.lose_partitions(),
+            (_, error) if OF_MEMBERSHIP.contains(&error) => {
+                self.lose_partitions();
+                self.id.clear();
+                self.epoch = 0;
+            }
+            (_, error) => {
+                self.missed();
+                scene.allows(error, &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn succeeded(&mut self, response: &Response, scene: &mut Scene) {
+        let given = match response {
+            Response::ConsumerGroupHeartbeat(told) => {
+                self.epoch = told.member_epoch;
+                self.state = MemberState::Stable;
+                told.assignment.as_ref().map(|it| partition_ids(&it.topics))
+            }
+            Response::JoinGroup(told) => {
+                self.id.clone_from(&told.member_id);
+                self.epoch = told.generation_id;
+                self.state = MemberState::Syncing(assign(told, &scene.history.metadata));
+                None
+            }
+            Response::SyncGroup(told) => {
+                self.state = MemberState::Stable;
+                scene.findings.count("member-synced");
+                scene
+                    .findings
+                    .count_many("cooperative-kept", (!self.owned.is_empty()).into());
+                Some(named_ids(
+                    &embedded::read::<Assignment>(&told.assignment)
+                        .unwrap_or_default()
+                        .topics,
+                    &scene.history.metadata,
+                ))
+            }
+            Response::Heartbeat(_) => {
+                self.must_rejoin |= self.partitions != self.subscribed(scene);
+                None
+            }
+            _ => None,
+        };
+        let Some(given) = given else {
+            return;
+        };
+        self.revoking = self
+            .owned
+            .keys()
+            .copied()
+            .filter(|it| !given.contains(it))
+            .collect();
+        scene
+            .findings
+            .count_many("member-revokes", (!self.revoking.is_empty()).into());
+        for id in given {
+            self.owned.entry(id).or_insert(scene.findings.now_us);
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Members of consumer groups that leave, die and misbehave, and the operator of their groups.
+
+mod assignor;
+pub mod member;
+pub mod membership;
+pub mod operator;
+
+use seedlog_core::api::*;
+
+use super::probes;
+use super::scene::Scene;
+
+/// Members subscribe to the first two by name. A drill creates the third, which only a regular expression matches.
+pub const FEEDS: [&str; 3] = ["topic-feed0", "topic-feed1", "topic-feed2"];
+
+/// A commit of random offsets for these partitions, by no member.
+fn commit(group: &str, partitions: &[(&str, i32)], scene: &mut Scene) -> OffsetCommitRequest {
+    let offset = scene.draw.below(1 << 30) as i64;
+    let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|rows| {
+        let row = |&(_, index): &(&str, i32)| PartitionCommit {
+            index,
+            offset,
+            leader_epoch: -1,
+            metadata: Some(offset.to_string()),
+        };
+        TopicCommit {
+            topic: probes::named(rows[0].0),
+            partitions: rows.iter().map(row).collect(),
+        }
+    });
+    OffsetCommitRequest {
+        group_id: group.into(),
+        topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
+/// An OffsetFetch for the first partitions of these topics, or for all offsets.
+fn fetch_offsets(group: &str, topics: &[&str], scene: &mut Scene) -> Request {
+    let topics = topics.iter().map(|it| TopicIndexes {
+        topic: probes::named(it),
+        partitions: vec![0, 1, 2],
+    });
+    let query = GroupOffsetQuery {
+        group_id: group.into(),
+        topics: scene.draw.chance(3, 4).then(|| topics.collect()),
+        ..Default::default()
+    };
+    Request::OffsetFetch(OffsetFetchRequest {
+        groups: vec![query],
+        require_stable: scene.draw.chance(1, 2),
+        ..Default::default()
+    })
+}

@@ -1,0 +1,301 @@
+//! The operator of the standard groups. While faults strike, it deletes their offsets and changes their topics. After
+//! the faults it waits until they are stable, and then orders one drill after another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+
+use super::{commit, fetch_offsets, FEEDS};
+use crate::choices::Choices;
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::probes;
+use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
+use crate::cluster::history::drills::{Deed, Drill, MEMBER_GROUPS, SLOTS};
+use crate::cluster::history::Phase;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::plan::Kind;
+use crate::cluster::scenario::workload::{TopicPlan, SHORT_SESSION_MS};
+
+/// It commits offsets of this topic to this group without members, and deletes and recreates the topic.
+const OWN_GROUP: &str = "g2";
+const OWN_TOPIC: &str = "topic-own";
+const PARTITIONS_MAX: usize = 6;
+/// A group is stable so long after its last change.
+const STABLE_WITHIN_US: u64 = 10_000_000;
+/// The ids of processes that have ended stay in a group for a session, and then make it rebalance.
+const SETTLES_US: u64 = SHORT_SESSION_MS * 1_500;
+/// Once the coordinator knows that a member is gone, the others have its partitions within less than a session.
+const HANDOVER_US: u64 = SHORT_SESSION_MS * 900;
+
+#[derive(Clone, Default)]
+pub struct GroupOperator {
+    coordinators: BTreeMap<String, NodeId>,
+    /// A change of a topic, until it is acknowledged.
+    change: Option<Request>,
+    wakes_us: u64,
+    is_done: bool,
+}
+
+fn create(name: &str, scene: &Scene) -> Request {
+    TopicPlan::new(name, 3, scene.plan.holders().min(3), &[]).request()
+}
+
+fn grow(scene: &mut Scene) -> Option<Request> {
+    let name = scene.draw.pick(&FEEDS[..2]);
+    let count = scene.history.metadata.partitions_of(name).len();
+    let topics = vec![TopicGrowth {
+        name: name.into(),
+        total: count as i32 + 1,
+        assignments: None,
+    }];
+    (count < PARTITIONS_MAX).then_some(Request::CreatePartitions(CreatePartitionsRequest {
+        topics,
+        timeout_ms: 1_000,
+        validate_only: false,
+    }))
+}
+
+/// One member gets a deed, or two do. At least one stays.
+fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, Deed> {
+    use Deed::*;
+    let deeds = [
+        Leaves,
+        Leaves,
+        Dies,
+        Restarts,
+        Restarts,
+        Freezes,
+        Resubscribes,
+        Lingers,
+        HoldsOn,
+        SkipsSync,
+    ];
+    let mut staying = SLOTS - absent.len();
+    let slots = (draw.below(SLOTS as u64) as usize..).take(draw.between(1, 2) as usize);
+    slots
+        .map(|it| {
+            let deed = if absent.contains(&(it % SLOTS)) {
+                Joins
+            } else {
+                draw.pick(&deeds[if staying == 1 { 3 } else { 0 }..])
+            };
+            staying -= usize::from(matches!(deed, Leaves | Dies));
+            (it % SLOTS, deed)
+        })
+        .collect()
+}
+
+impl GroupOperator {
+    fn meddle(&mut self, scene: &mut Scene) -> Option<Call> {
+        let group = scene
+            .draw
+            .pick(&[MEMBER_GROUPS[0], MEMBER_GROUPS[1], OWN_GROUP, OWN_GROUP]);
+        let Some(&node) = self.coordinators.get(group) else {
+            return Some(scene.find_coordinator(group));
+        };
+        let (topic, index) = (scene.draw.pick(&FEEDS[..2]), scene.draw.below(3) as i32);
+        let groups = vec![group.to_string()];
+        Some((
+            node,
+            match scene.draw.below(24) {
+                0 if scene.draw.chance(1, 3) => grow(scene)?,
+                1 => Request::DeleteTopics(DeleteTopicsRequest {
+                    topics: vec![probes::named(OWN_TOPIC).into()],
+                    timeout_ms: 1_000,
+                    ..Default::default()
+                }),
+                2 | 3 => Request::DeleteGroups(DeleteGroupsRequest { groups }),
+                4 => Request::DescribeGroups(DescribeGroupsRequest {
+                    groups,
+                    ..Default::default()
+                }),
+                5 => Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+                    groups,
+                    ..Default::default()
+                }),
+                6..=8 => Request::OffsetDelete(OffsetDeleteRequest {
+                    group_id: group.into(),
+                    topics: vec![TopicOffsetDelete {
+                        name: topic.into(),
+                        partitions: vec![PartitionIndex { index }],
+                    }],
+                }),
+                9..=16 => Request::OffsetCommit(commit(
+                    group,
+                    &[(topic, index), (OWN_TOPIC, index)],
+                    scene,
+                )),
+                _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], scene),
+            },
+        ))
+    }
+
+    /// Whether all groups are stable. Fails if that is overdue.
+    fn are_stable(scene: &Scene) -> Result<bool, Violation> {
+        let (history, drills, now_us) = (
+            &*scene.history,
+            &scene.history.drills,
+            scene.findings.now_us,
+        );
+        let Some(sound_us) = history
+            .sound_us
+            .filter(|_| drills.drill.as_ref().is_none_or(|it| it.orders.is_empty()))
+        else {
+            return Ok(false);
+        };
+        let elections = MEMBER_GROUPS
+            .iter()
+            .filter_map(|it| history.metadata.partitions.get(&scene.home_of(it)));
+        let settled_us = elections
+            .map(|it| it.elected_us)
+            .fold(sound_us.max(history.phase_since_us), u64::max)
+            + SETTLES_US;
+        let since_us = drills.changed_us.max(settled_us);
+        let deeds = Vec::from_iter(drills.drill.iter().flat_map(|it| it.deeds.values()));
+        let within_us = match deeds[..] {
+            [Deed::Leaves] if settled_us < drills.changed_us => HANDOVER_US,
+            [Deed::Dies] if settled_us < drills.changed_us => {
+                SHORT_SESSION_MS * 1_000 + HANDOVER_US
+            }
+            _ => STABLE_WITHIN_US,
+        };
+        for (name, members) in &drills.groups {
+            if let Some(why) = members.unstable(&history.metadata, since_us) {
+                require!(now_us < since_us + within_us, "G6", "{name}: {why}");
+                return Ok(false);
+            }
+        }
+        // The last id of a process is a member for a session yet, even if no partition misses it.
+        Ok(now_us
+            > since_us
+                + if deeds.contains(&&Deed::Dies) {
+                    SETTLES_US
+                } else {
+                    0
+                })
+    }
+
+    fn begin_drill(&mut self, scene: &mut Scene) {
+        let (is_alone, now_us) = (scene.plan.brokers == 1, scene.findings.now_us);
+        scene
+            .findings
+            .count_many("drill", scene.history.drills.drill.take().is_some().into());
+        // One broker is cheap, so it has more drills.
+        self.is_done =
+            now_us > scene.history.phase_since_us + if is_alone { 20_000_000 } else { 6_000_000 };
+        if self.is_done {
+            return;
+        }
+        let mut drill = Drill {
+            group: scene.draw.pick(&MEMBER_GROUPS),
+            ..Drill::default()
+        };
+        self.change = match scene.draw.below(10) {
+            0 => grow(scene),
+            1 if !scene.history.metadata.topics.contains_key(FEEDS[2]) => {
+                Some(create(FEEDS[2], scene))
+            }
+            _ => None,
+        };
+        if self.change.is_none() {
+            drill.orders = draw_orders(
+                &scene
+                    .history
+                    .drills
+                    .groups
+                    .entry(drill.group)
+                    .or_default()
+                    .absent,
+                &mut scene.draw,
+            );
+        }
+        if !scene.plan.faults.is_empty() && scene.draw.chance(1, 3) {
+            // In a cluster, a paused coordinator would hold the members' requests while its successor lets them expire.
+            let kinds = [
+                Kind::Crash,
+                Kind::PowerLoss,
+                if is_alone {
+                    Kind::Pause
+                } else {
+                    Kind::HandOver
+                },
+            ];
+            drill.blow = Some((scene.draw.pick(&kinds), scene.draw.between(1, 12)));
+        }
+        scene.history.drills.drill = Some(drill);
+        scene.history.drills.changed_us = now_us;
+    }
+}
+
+impl Script for GroupOperator {
+    fn check(&mut self, scene: &mut Scene) -> Verdict {
+        if scene.history.phase != Phase::Reading || self.is_done {
+            return Ok(());
+        }
+        self.is_done = scene.history.is_fork;
+        if self.change.is_some() {
+            scene.history.drills.changed_us = scene.findings.now_us;
+        } else if !self.is_done && GroupOperator::are_stable(scene)? {
+            self.begin_drill(scene);
+        }
+        scene.history.drills.are_over = self.is_done;
+        Ok(())
+    }
+
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        let missing = [FEEDS[0], FEEDS[1], OWN_TOPIC]
+            .into_iter()
+            .find(|it| !scene.history.metadata.topics.contains_key(*it));
+        match self.change.clone().or(missing.map(|it| create(it, scene))) {
+            Some(request) => Some((scene.any_node(), request)),
+            None if scene.history.phase == Phase::Chaos => self.meddle(scene),
+            None => None,
+        }
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        use ErrorCode::*;
+        let refusals: &[ErrorCode] = match &response {
+            Response::FindCoordinator(told) => {
+                self.coordinators.extend(
+                    scene
+                        .coordinator(told)?
+                        .map(|it| (told.coordinators[0].key.clone(), it)),
+                );
+                &[]
+            }
+            Response::CreateTopics(_) => &[TopicAlreadyExists],
+            Response::CreatePartitions(_) => &[InvalidPartitions],
+            Response::DeleteTopics(_) => &[UnknownTopicOrPartition],
+            Response::OffsetCommit(_) => &[UnknownMemberId],
+            Response::OffsetDelete(_) => &[GroupSubscribedToTopic, GroupIdNotFound],
+            Response::DeleteGroups(_) => &[NonEmptyGroup, GroupIdNotFound],
+            Response::DescribeGroups(_) | Response::ConsumerGroupDescribe(_) => &[GroupIdNotFound],
+            _ => &[],
+        };
+        let error = first_error(&response);
+        scene.allows(error, refusals)?;
+        if scene.may_retry(error) {
+            self.coordinators.clear();
+        } else {
+            self.change.take();
+        }
+        self.wakes_us = scene.findings.now_us + scene.draw.between(20_000, 120_000);
+        Ok(true)
+    }
+
+    fn missed(&mut self, scene: &mut Scene) {
+        self.coordinators.clear();
+        self.wakes_us = scene.findings.now_us + 50_000;
+    }
+
+    fn wakes_us(&self) -> Option<u64> {
+        Some(self.wakes_us)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase != Phase::Reading || self.is_done
+    }
+}

@@ -1,0 +1,144 @@
+//! Clients that use every option of Produce, Fetch, ListOffsets and OffsetForLeaderEpoch. They judge little themselves,
+//! because the white box holds each response to the committed log.
+
+mod batches;
+pub mod producer;
+pub mod reader;
+pub mod session;
+pub mod table;
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+
+use super::scene::{Route, Scene};
+use crate::choices::Choices;
+use crate::cluster::scenario::plan::Plan;
+use crate::cluster::scenario::workload::{
+    TopicPlan, CLEANUP_POLICY, EXPIRING, FLUSH_MS, KEYED, PLAIN, RETENTION_BYTES, RETENTION_MS,
+    STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED,
+};
+
+/// The `max.message.bytes` of the topic `stamped`.
+const BATCH_MAX: usize = 16 << 10;
+
+/// The topics that these clients add to the standard ones. The seed draws their configs.
+pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
+    let (mut draw, replicas, mut all) = (
+        Choices::new(plan.seed, "topic-configs", 0),
+        plan.holders().min(3),
+        Vec::new(),
+    );
+    if plan.mixed_clients > 0 {
+        let retention = draw.pick(&[
+            &[(RETENTION_MS, "3000"), ("segment.ms", "1000")][..],
+            &[
+                (RETENTION_BYTES, "20000"),
+                ("internal.segment.bytes", "14000"),
+            ],
+        ]);
+        all.push(TopicPlan::new(EXPIRING, 2, replicas, retention));
+        // Timestamps are up to 30 days old, and the wrong ones are 10 days ahead.
+        let configs = [
+            ("max.message.bytes", &BATCH_MAX.to_string()[..]),
+            (
+                TIMESTAMP_TYPE,
+                if is_stamped(plan) {
+                    "LogAppendTime"
+                } else {
+                    "CreateTime"
+                },
+            ),
+            (
+                "message.timestamp.before.max.ms",
+                draw.pick(&["3024000000", "9223372036854775807"]),
+            ),
+            (
+                "message.timestamp.after.max.ms",
+                draw.pick(&["3600000", "432000000"]),
+            ),
+            (
+                "compression.type",
+                draw.pick(&["producer", "producer", "uncompressed", "lz4", "snappy"]),
+            ),
+        ];
+        all.push(TopicPlan::new(STAMPED, 1, replicas, &configs));
+    }
+    if plan.tombstones > 0 {
+        // With a short maximum, a pass takes the last segment too.
+        let (least, most) = draw.pick(&[
+            ("0", "200"),
+            ("0", "1800"),
+            ("1200", "1400"),
+            ("1200", "3000"),
+        ]);
+        let configs = [
+            (CLEANUP_POLICY, "compact"),
+            ("internal.segment.bytes", "4000"),
+            ("min.cleanable.dirty.ratio", "0.1"),
+            ("min.compaction.lag.ms", least),
+            ("max.compaction.lag.ms", most),
+            ("delete.retention.ms", "1500"),
+        ];
+        all.push(TopicPlan::new(TABLE, 1, replicas, &configs));
+    }
+    if plan.flush_messages > 0 {
+        all.push(TopicPlan::new(
+            UNSYNCED,
+            1,
+            1,
+            &[
+                ("flush.messages", &plan.flush_messages.to_string()),
+                ("flush.ms", &FLUSH_MS.to_string()),
+            ],
+        ));
+    }
+    all
+}
+
+fn is_stamped(plan: &Plan) -> bool {
+    Choices::new(plan.seed, "stamped", 0).chance(1, 2)
+}
+
+/// The admin deletes and recreates the other topics, so a name does not say which of those has got a record.
+fn is_lasting(route: &Route) -> bool {
+    [PLAIN, TRIMMED, KEYED, EXPIRING, STAMPED].contains(&&route.name[..])
+}
+
+/// Up to `count` partitions that this broker leads, in the order of their ids.
+fn some_led_by<'a>(
+    leader: NodeId,
+    count: u64,
+    routes: impl Iterator<Item = &'a Route> + Clone,
+    scene: &mut Scene,
+) -> Vec<&'a Route> {
+    let drawn =
+        (0..count).filter_map(|_| scene.any_of(routes.clone().filter(|it| it.leader == leader)));
+    BTreeMap::from_iter(drawn.map(|it| (it.id, it)))
+        .into_values()
+        .collect()
+}
+
+/// Groups the rows of a request by their topics.
+fn by_topic<'a, T: PerTopic>(
+    rows: impl Iterator<Item = (&'a Route, T::Partition)>,
+    by_id: bool,
+) -> Vec<T> {
+    let mut topics: Vec<(TopicRef, Vec<T::Partition>)> = Vec::new();
+    for (route, row) in rows {
+        let topic = if by_id {
+            route.by_id()
+        } else {
+            route.by_name()
+        };
+        match topics.last_mut().filter(|(last, _)| *last == topic) {
+            Some((_, rows)) => rows.push(row),
+            None => topics.push((topic, vec![row])),
+        }
+    }
+    topics
+        .into_iter()
+        .map(|(topic, rows)| T::new(topic, rows))
+        .collect()
+}

@@ -1,0 +1,288 @@
+//! A producer that pipelines requests for several partitions. An idempotent one raises its epoch, and lets its sequences
+//! wrap. The other uses every value of `acks`.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::records::Record;
+
+use super::batches::MixedBatch;
+use super::{by_topic, is_lasting, some_led_by};
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
+use crate::cluster::history::Phase;
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::workload::{PLAIN, STAMPED};
+
+#[derive(Clone, Default)]
+pub struct MixedProducer {
+    is_idempotent: bool,
+    id: Option<i64>,
+    epoch: i16,
+    first_sequence: i32,
+    /// The next sequence of each partition that has had a batch of this epoch.
+    sequences: BTreeMap<PartitionId, i32>,
+    /// The batches of each open request, and those that it must send again.
+    open: VecDeque<Vec<MixedBatch>>,
+    again: Vec<MixedBatch>,
+    unsent: Vec<Request>,
+    /// Its last call has acks=0, and with this an invalid batch.
+    is_silent: bool,
+    must_be_closed: bool,
+    reconnects: bool,
+}
+
+fn request(batches: &[MixedBatch], acks: i16, by_id: bool) -> Request {
+    let rows = batches.iter().map(|it| {
+        (
+            &it.route,
+            PartitionProduce {
+                index: it.route.id.index as i32,
+                records: Some(it.bytes.clone()),
+            },
+        )
+    });
+    Request::Produce(ProduceRequest {
+        acks,
+        timeout_ms: 1_000,
+        by_id,
+        topics: by_topic(rows, by_id),
+        ..Default::default()
+    })
+}
+
+impl MixedProducer {
+    pub fn new(is_idempotent: bool) -> MixedProducer {
+        MixedProducer {
+            is_idempotent,
+            ..MixedProducer::default()
+        }
+    }
+
+    fn batch(&mut self, route: &Route, is_alone: bool, scene: &mut Scene) -> MixedBatch {
+        let known = self
+            .id
+            .zip(self.sequences.get(&route.id).copied())
+            .filter(|_| is_alone);
+        let batch = match (scene.draw.below(20), known) {
+            (0, _) => MixedBatch::invalid(route, scene),
+            (1, Some((id, _))) if self.epoch > 0 => MixedBatch::refused(
+                route,
+                (id, self.epoch - 1, 0),
+                ErrorCode::InvalidProducerEpoch,
+                scene,
+            ),
+            // Its first sequence is used, and its others are not.
+            (2, Some((id, next @ 1..))) => MixedBatch::refused(
+                route,
+                (id, self.epoch, next - 1),
+                ErrorCode::OutOfOrderSequenceNumber,
+                scene,
+            ),
+            _ => {
+                let next = self
+                    .sequences
+                    .entry(route.id)
+                    .or_insert(self.first_sequence);
+                let batch =
+                    MixedBatch::valid(route, self.id.map(|id| (id, self.epoch, *next)), scene);
+                *next = next.wrapping_add(batch.records.len() as i32) & i32::MAX;
+                return batch;
+            }
+        };
+        scene.findings.count("bad-batch");
+        batch
+            .records
+            .iter()
+            .try_for_each(|it| scene.history.refused(it))
+            .expect("they are new");
+        batch
+    }
+
+    /// Makes the batches of its next call, and returns their leader.
+    fn fill(&mut self, routes: &Routes, scene: &mut Scene) -> Option<NodeId> {
+        if self.is_idempotent && scene.draw.chance(1, 20) {
+            self.epoch += 1;
+            self.first_sequence = 0;
+            self.sequences.clear();
+        }
+        // The leader must remember the producer to refuse its wrong batches.
+        let is_idempotent = self.is_idempotent;
+        let usable = routes
+            .values()
+            .filter(move |it| !is_idempotent || [PLAIN, STAMPED].contains(&&it.name[..]));
+        let leader = scene.any_of(usable.clone())?.leader;
+        let chosen = some_led_by(leader, scene.draw.pick(&[1, 1, 3]), usable, scene);
+        // A leader takes any sequence from a producer that it does not know, so the first batch goes alone.
+        let is_known = chosen.iter().all(|it| self.sequences.contains_key(&it.id));
+        let count = if is_known {
+            scene.draw.pick(&[1, 1, 1, 2, 5])
+        } else {
+            1
+        };
+        for _ in 0..count {
+            let batches = chosen
+                .iter()
+                .map(|it| self.batch(it, count == 1, scene))
+                .collect();
+            self.open.push_back(batches);
+        }
+        Some(leader)
+    }
+
+    fn retry(&mut self, batch: MixedBatch) {
+        if self.is_idempotent && batch.refusal.is_none() {
+            self.again.push(batch);
+        }
+    }
+
+    fn produced(
+        &mut self,
+        batch: MixedBatch,
+        told: &PartitionProduced,
+        scene: &mut Scene,
+    ) -> Verdict {
+        let id = batch.route.id;
+        if told.error == ErrorCode::None {
+            for (record, offset) in batch.records.into_iter().zip(told.base_offset..) {
+                scene
+                    .history
+                    .acknowledged(id, &Record { offset, ..record })?;
+            }
+            return Ok(());
+        }
+        let is_stale =
+            told.error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id);
+        if !scene.findings.excuses(Excuse::FormerLeader, is_stale) {
+            scene.allows(told.error, batch.refusal.as_slice())?;
+        }
+        self.retry(batch);
+        Ok(())
+    }
+}
+
+impl Script for MixedProducer {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        self.reconnects = std::mem::take(&mut self.is_silent);
+        let leader = match self.again.first().map(|it| it.route.id) {
+            Some(id) => {
+                let Some(route) = routes.get(&id) else {
+                    return Some(scene.fetch_metadata());
+                };
+                self.open = self
+                    .again
+                    .extract_if(.., |it| it.route.id == id)
+                    .map(|it| vec![it])
+                    .collect();
+                route.leader
+            }
+            None if scene.history.phase != Phase::Chaos => return None,
+            None if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 40)) => {
+                return Some(scene.ask_for_producer_id())
+            }
+            None => self.fill(routes, scene)?,
+        };
+        let acks = if self.is_idempotent {
+            -1
+        } else {
+            scene.draw.pick(&[-1, -1, 1, 0])
+        };
+        self.is_silent = acks == 0;
+        self.must_be_closed =
+            self.is_silent && self.open.iter().flatten().any(|it| it.refusal.is_some());
+        let by_id =
+            !self.open.iter().flatten().all(|it| is_lasting(&it.route)) || scene.draw.chance(1, 4);
+        self.unsent = self
+            .open
+            .iter()
+            .map(|it| request(it, acks, by_id))
+            .collect();
+        if self.must_be_closed || (!self.is_silent && scene.draw.chance(1, 6)) {
+            self.unsent
+                .push(Request::DescribeCluster(Default::default()));
+        }
+        Some((leader, self.unsent.remove(0)))
+    }
+
+    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+        // Without a producer id, only a connection keeps an order.
+        if let Some(sender) = self.id.or(scene.call.conn.map(|it| -(it.0 as i64))) {
+            self.open
+                .iter()
+                .flatten()
+                .flat_map(|it| &it.records)
+                .for_each(|it| scene.history.sent_by(sender, it));
+        }
+        if self.is_silent {
+            scene.findings.count("acks-0");
+            let batches = Vec::from_iter(self.open.drain(..).flatten());
+            let is_safe = |it: &MixedBatch| {
+                [PLAIN, STAMPED].contains(&&it.route.name[..])
+                    && scene.history.logs[&it.route.id].end() > 0
+                    && scene.has_led(it.route.id)
+            };
+            if !self.must_be_closed
+                && scene.plan.dead == 0
+                && scene.history.sound_us.is_some()
+                && batches.iter().all(is_safe)
+            {
+                scene
+                    .history
+                    .unacknowledged
+                    .extend(batches.into_iter().flat_map(|it| it.records));
+            }
+        }
+        self.unsent.drain(..).map(|it| (0, it)).collect()
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        match &response {
+            Response::InitProducerId(told) => {
+                if let Some(id) = scene.producer_id(told)? {
+                    let near_end = i32::MAX - scene.draw.below(10) as i32;
+                    *self = MixedProducer {
+                        id: Some(id),
+                        first_sequence: scene.draw.pick(&[0, near_end]),
+                        ..MixedProducer::new(true)
+                    };
+                }
+            }
+            Response::Produce(told) => {
+                let rows = told.topics.iter().flat_map(|it| &it.partitions);
+                for (batch, told) in self.open.pop_front().into_iter().flatten().zip(rows) {
+                    self.produced(batch, told, scene)?;
+                }
+            }
+            _ => {
+                require!(
+                    !self.must_be_closed,
+                    "abuse-taken",
+                    "a connection stays open after an invalid batch with acks=0"
+                );
+            }
+        }
+        Ok(first_error(&response) == ErrorCode::None)
+    }
+
+    fn missed(&mut self, _: &mut Scene) {
+        std::mem::take(&mut self.open)
+            .into_iter()
+            .flatten()
+            .for_each(|it| self.retry(it));
+    }
+
+    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+        scene.draw.pick(&[400_000, 2_000_000, 2_000_000, 7_000_000])
+    }
+
+    fn takes_new_connection(&mut self) -> bool {
+        std::mem::take(&mut self.reconnects)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase == Phase::Chaos || self.again.is_empty()
+    }
+}

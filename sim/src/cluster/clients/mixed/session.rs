@@ -1,0 +1,112 @@
+//! A consumer with a fetch session (KIP-227). It adds, moves and forgets partitions that others write to and trim.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{ConnId, NodeId, PartitionId};
+
+use super::{by_topic, is_lasting};
+use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::history::Phase;
+use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::scenario::workload::FAR_OFFSET;
+
+#[derive(Clone, Default)]
+pub struct SessionReader {
+    node: NodeId,
+    conn: Option<ConnId>,
+    id: i32,
+    epoch: i32,
+    offsets: BTreeMap<PartitionId, i64>,
+    /// Its last request names a wrong epoch on purpose.
+    is_wrong: bool,
+}
+
+impl Script for SessionReader {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let toggled = scene
+            .any_of(routes.values().filter(|it| is_lasting(it)))
+            .filter(|_| scene.history.phase == Phase::Chaos)?;
+        if self.id == 0 {
+            *self = SessionReader {
+                node: toggled.leader,
+                ..SessionReader::default()
+            };
+        }
+        self.is_wrong = self.id != 0 && scene.draw.chance(1, 60);
+        let mut request = FetchRequest {
+            session_id: self.id,
+            session_epoch: self.epoch + i32::from(self.is_wrong),
+            max_wait_ms: scene.draw.pick(&[0, 40, 80]),
+            min_bytes: 1,
+            max_bytes: 20_000,
+            ..Default::default()
+        };
+        if self.offsets.len() > 1
+            && scene.draw.chance(1, 8)
+            && self.offsets.remove(&toggled.id).is_some()
+        {
+            request.forgotten.push(ForgottenTopic {
+                topic: toggled.by_name(),
+                partitions: vec![toggled.id.index as i32],
+            });
+        } else {
+            self.offsets.entry(toggled.id).or_insert(-1);
+        }
+        let moved = self.offsets.iter_mut().filter_map(|(id, offset)| {
+            let route = routes.get(id)?;
+            let fetch_offset = match scene.draw.below(60) {
+                0 => FAR_OFFSET,
+                1..=20 if *offset >= 0 => *offset,
+                _ => scene.history.log(*id).end(),
+            };
+            (std::mem::replace(offset, fetch_offset) != fetch_offset).then(|| {
+                (
+                    route,
+                    PartitionFetch {
+                        index: id.index as i32,
+                        fetch_offset,
+                        max_bytes: 4_000,
+                        ..Default::default()
+                    },
+                )
+            })
+        });
+        request.topics = by_topic(moved, false);
+        Some((self.node, Request::Fetch(request)))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let Response::Fetch(told) = &response else {
+            return Err(unasked(&response));
+        };
+        let has_reconnected = std::mem::replace(&mut self.conn, scene.call.conn) != self.conn;
+        let expected = if self.is_wrong {
+            ErrorCode::InvalidFetchSessionEpoch
+        } else {
+            ErrorCode::None
+        };
+        require!(
+            told.error == expected
+                || (has_reconnected && told.error == ErrorCode::FetchSessionIdNotFound),
+            "session",
+            "a fetch in a session gets {}",
+            told.error.name()
+        );
+        for row in told.topics.iter().flat_map(|it| &it.partitions) {
+            scene.allows(row.error, &[ErrorCode::OffsetOutOfRange])?;
+        }
+        self.id = if told.error == ErrorCode::None {
+            told.session_id
+        } else {
+            0
+        };
+        self.epoch += 1;
+        Ok(true)
+    }
+
+    fn missed(&mut self, _: &mut Scene) {
+        self.id = 0;
+    }
+}

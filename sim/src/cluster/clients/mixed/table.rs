@@ -1,0 +1,135 @@
+//! The clients of the compacted topic with tombstones, and of the topic that opts out of syncing.
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records;
+use seedlog_net::records::Record;
+
+use crate::choices::Choices;
+use crate::cluster::clients::errors::first_error;
+use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
+use crate::cluster::history::{records_of, Phase};
+use crate::cluster::report::excuses::Excuse;
+use crate::cluster::report::findings::{require, Violation};
+use crate::cluster::scenario::workload::TABLE;
+
+/// It writes to its topic alone, and reads that from the start again and again.
+#[derive(Clone, Default)]
+pub struct TableClient {
+    topic: &'static str,
+    producer: Option<records::Producer>,
+    /// The batch that it sends until that is acknowledged, with the number of its records.
+    batch: Option<(Bytes, i64)>,
+    is_keyless: bool,
+    end: i64,
+    position: i64,
+}
+
+impl TableClient {
+    pub fn new(topic: &'static str) -> TableClient {
+        TableClient {
+            topic,
+            ..TableClient::default()
+        }
+    }
+
+    fn next_batch(&mut self, scene: &mut Scene) -> (Bytes, i64) {
+        // Few keys fit into one pass, and many do not.
+        let keys = Choices::new(scene.plan.seed, "keys", 0).between(8, 200);
+        let count = scene
+            .draw
+            .between(1, if self.topic == TABLE { 12 } else { 3 }) as i64;
+        let record = |offset: i64| Record {
+            // Keys go out of use, so that no later value hides what a pass has left.
+            key: Some(vec![(offset as u64 / 4 + scene.draw.below(keys)) as u8].into()),
+            // An empty value is no tombstone.
+            value: scene
+                .draw
+                .chance(5, 6)
+                .then(|| offset.to_be_bytes().repeat(offset as usize % 17).into()),
+            timestamp: 1_000 + offset * 7 % 50,
+            ..Record::default()
+        };
+        let batch = records::build(
+            &Vec::from_iter((self.end..self.end + count).map(record)),
+            self.producer,
+        );
+        if let Some((_, _, sequence)) = &mut self.producer {
+            *sequence += count as i32;
+        }
+        (batch, count)
+    }
+}
+
+impl Script for TableClient {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let route = routes
+            .values()
+            .find(|it| it.name == self.topic && scene.history.phase == Phase::Chaos)?;
+        let compacts = self.topic == TABLE;
+        self.is_keyless = compacts && scene.draw.chance(1, 40);
+        if self.is_keyless {
+            return Some((
+                route.leader,
+                route.produce(records::build(&[Record::default()], None), 1_000),
+            ));
+        }
+        if compacts && scene.draw.chance(3, 5) {
+            return Some((
+                route.leader,
+                Request::Fetch(route.fetch(self.position, scene.draw.between(1, 8_000) as i32)),
+            ));
+        }
+        if self.batch.is_none() {
+            if compacts && (self.producer.is_none() || scene.draw.chance(1, 15)) {
+                return Some(scene.ask_for_producer_id());
+            }
+            self.batch = Some(self.next_batch(scene));
+        }
+        Some((route.leader, route.produce(self.batch.clone()?.0, 1_000)))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let (error, id) = (
+            first_error(&response),
+            scene.history.metadata.partition(self.topic, 0),
+        );
+        match &response {
+            Response::InitProducerId(told) => {
+                self.producer = scene.producer_id(told)?.map(|id| (id, 0, 0))
+            }
+            Response::Produce(_) if self.is_keyless => {
+                require!(
+                    error == ErrorCode::InvalidRecord || scene.may_retry(error),
+                    "abuse-taken",
+                    "{id:?} answers a record without a key with {}",
+                    error.name()
+                );
+            }
+            Response::Produce(told) if error == ErrorCode::None => {
+                let offset = told.topics[0].partitions[0].base_offset;
+                require!(
+                    self.producer.is_none() || offset == self.end,
+                    "duplicated",
+                    "{id:?}: a batch is at offset {offset}, and {} is next",
+                    self.end
+                );
+                self.end += self.batch.take().map_or(0, |(_, count)| count);
+            }
+            Response::Fetch(told) if !scene.may_retry(error) => {
+                self.position = records_of(&told.topics[0].partitions[0].records)?.1
+            }
+            _ if scene.findings.excuses(
+                Excuse::FormerLeader,
+                error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id),
+            ) => {}
+            _ => scene.allows(error, &[])?,
+        }
+        Ok(error == ErrorCode::None)
+    }
+
+    fn is_private(&self) -> bool {
+        true
+    }
+}

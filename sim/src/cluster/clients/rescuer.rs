@@ -1,0 +1,152 @@
+//! An operator who forces unclean elections, and aborts open transactions by hand.
+//!
+//! After a recovery it does so in all partitions. Otherwise it keeps to the topic of the unclean elections, where it also
+//! aborts transactions whose producer is alive.
+
+use std::collections::BTreeSet;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+
+use super::errors::first_error;
+use super::scene::{Call, Route, Routes, Scene, Script};
+use crate::cluster::history::Phase;
+use crate::cluster::report::findings::Violation;
+use crate::cluster::scenario::workload::UNCLEAN;
+
+#[derive(Clone, Default)]
+pub struct Rescuer {
+    /// Its partitions by the last metadata, also those without a leader.
+    partitions: Vec<Route>,
+    route: Route,
+    /// The abort that it sends next.
+    abort: Option<Request>,
+    /// The partitions in which it has found no open transaction after the faults.
+    clean: BTreeSet<PartitionId>,
+    has_all_partitions: bool,
+}
+
+impl Rescuer {
+    pub fn new(has_all_partitions: bool) -> Rescuer {
+        Rescuer {
+            has_all_partitions,
+            ..Rescuer::default()
+        }
+    }
+
+    fn elect(route: &Route) -> Request {
+        let topic = TopicElections {
+            name: route.name.clone(),
+            partitions: vec![route.id.index as i32],
+        };
+        Request::ElectLeaders(ElectLeadersRequest {
+            election_type: ELECTION_UNCLEAN,
+            topics: Some(vec![topic]),
+            timeout_ms: 1_500,
+        })
+    }
+
+    fn described(&mut self, told: &PartitionProducers, scene: &mut Scene) {
+        let Some(open) = told
+            .producers
+            .iter()
+            .find(|it| it.current_txn_start_offset >= 0)
+        else {
+            self.clean
+                .extend((scene.history.phase == Phase::Reading).then_some(self.route.id));
+            return;
+        };
+        let (producer_id, producer_epoch) = (open.producer_id, open.producer_epoch as i16);
+        scene
+            .history
+            .aborted_by_hand
+            .insert((producer_id, producer_epoch));
+        let topics = vec![WritableTxnTopic {
+            name: self.route.name.clone(),
+            partitions: vec![told.index],
+        }];
+        let markers = vec![WritableTxnMarker {
+            producer_id,
+            producer_epoch,
+            committed: false,
+            topics,
+            coordinator_epoch: open.coordinator_epoch,
+        }];
+        self.abort = Some(Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers }));
+    }
+}
+
+impl Script for Rescuer {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        if let Some(request) = self.abort.take() {
+            return Some((self.route.leader, request));
+        }
+        let is_chaos = scene.history.phase == Phase::Chaos;
+        let is_due = |it: &&Route| {
+            if is_chaos {
+                it.leader.0 < 0 || !self.has_all_partitions
+            } else {
+                it.leader.0 >= 0 && !self.clean.contains(&it.id)
+            }
+        };
+        self.route = scene
+            .any_of(self.partitions.iter().filter(is_due))
+            .filter(|_| is_chaos || scene.history.phase == Phase::Reading)?
+            .clone();
+        if is_chaos && (self.route.leader.0 < 0 || scene.draw.chance(3, 4)) {
+            return Some((scene.any_node(), Rescuer::elect(&self.route)));
+        }
+        let topics = vec![TopicIndexes {
+            topic: self.route.by_name(),
+            partitions: vec![self.route.id.index as i32],
+        }];
+        Some((
+            self.route.leader,
+            Request::DescribeProducers(DescribeProducersRequest { topics }),
+        ))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        use ErrorCode::*;
+        match (&response, first_error(&response)) {
+            (Response::DescribeProducers(told), None) => {
+                self.described(&told.topics[0].partitions[0], scene);
+                return Ok(true);
+            }
+            (Response::ElectLeaders(_), None) => scene.findings.count("elected-uncleanly"),
+            (Response::ElectLeaders(_), error) => {
+                scene.allows(error, &[ElectionNotNeeded, EligibleLeadersNotAvailable])?
+            }
+            (_, None) => scene.findings.count("aborted-by-hand"),
+            // The transaction may have ended meanwhile.
+            (_, error) => scene.allows(
+                error,
+                &[
+                    InvalidProducerEpoch,
+                    InvalidTxnState,
+                    TransactionCoordinatorFenced,
+                ],
+            )?,
+        }
+        Ok(false)
+    }
+
+    fn learn(&mut self, told: &MetadataResponse) {
+        let topics = told
+            .topics
+            .iter()
+            .filter(|it| self.has_all_partitions || it.name() == UNCLEAN);
+        self.partitions = topics
+            .flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)))
+            .collect();
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        self.partitions.iter().all(|it| match phase {
+            Phase::Chaos => it.leader.0 >= 0,
+            Phase::Reading => self.clean.contains(&it.id),
+            _ => true,
+        })
+    }
+}

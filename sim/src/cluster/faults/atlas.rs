@@ -1,0 +1,128 @@
+//! The atlas: which bytes of which replicas are damaged, and how much more the cluster is bound to survive.
+//!
+//! The budget is one for damaged, wiped and lagging copies together: every damaged range keeps one good, durable copy.
+//! That allows all that a budget of f does, and more.
+
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::METADATA;
+
+use super::wounds::{has_recovered, log_of, overlap, Harm, Wound};
+use crate::cluster::world::World;
+
+impl World {
+    /// Those that a replica of this log would ask.
+    pub fn holders(&self, id: PartitionId) -> Vec<NodeId> {
+        match id {
+            METADATA => (0..self.plan.brokers as i32).map(NodeId).collect(),
+            _ => self
+                .monitor
+                .newest()
+                .partition(id)
+                .map_or(Vec::new(), |it| it.replicas.clone()),
+        }
+    }
+
+    /// The node is being added as a replica, and may still have its log from before it was removed. It discards that
+    /// log once it reads the metadata, so that the log is no copy to count on.
+    fn may_discard(&self, node: usize, id: PartitionId) -> bool {
+        let node = &self.nodes[node];
+        self.monitor.newest().partition(id).is_some_and(|state| {
+            state.added_replicas().contains(&node.id)
+                && log_of(node, id).is_none_or(|log| log.seen() <= state.added_at)
+        })
+    }
+
+    fn has_good_copy(&self, wound: &Wound, without: Option<usize>) -> bool {
+        let is_good = |node: usize| {
+            let held = self
+                .monitor
+                .commits
+                .get(&wound.id)
+                .and_then(|it| it.held.get(&node));
+            let mut own = self
+                .damage
+                .wounds
+                .iter()
+                .filter(|it| (it.node, it.id) == (node, wound.id) && !it.is_passing);
+            held.is_some_and(|it| it.marks.durable.min(it.marks.watermark) >= wound.reach.end)
+                && !own.any(|it| overlap(&it.reach, &wound.reach))
+                && !self.may_discard(node, wound.id)
+        };
+        self.holders(wound.id)
+            .iter()
+            .map(|it| it.0 as usize)
+            .any(|it| Some(it) != without && is_good(it))
+    }
+
+    /// Every damaged range has a good copy, also `without` this node's folder.
+    pub fn is_within_budget(&self, without: Option<usize>) -> bool {
+        let mut wounds = self
+            .damage
+            .wounds
+            .iter()
+            .filter(|it| Some(it.node) != without);
+        wounds.all(|it| self.has_good_copy(it, without))
+    }
+
+    /// Inflict it, if the budget allows that.
+    pub fn inflict(&mut self, mut wound: Wound) -> bool {
+        let mut own = self
+            .damage
+            .wounds
+            .iter()
+            .filter(|it| (it.node, it.id) == (wound.node, wound.id));
+        let is_apart = !own.any(|it| overlap(&it.reach, &wound.reach));
+        wound.replicas = self.holders(wound.id);
+        wound.metadata_offset = self.monitor.newest().offset();
+        self.damage.wounds.push(wound.clone());
+        if !is_apart || !self.is_within_budget(None) {
+            self.damage.wounds.pop();
+            return false;
+        }
+        self.findings.count("wound");
+
+        self.findings.tell("fault", format_args!("{wound:?}"));
+        let node = &mut self.nodes[wound.node];
+        self.damage.strike_file(node.place(0), &wound.file);
+        node.changed.insert(wound.file.to_string());
+        wound.apply(&mut node.disk);
+        self.findings.count_many(
+            "misdirected-write",
+            matches!(wound.harm, Harm::Overwritten | Harm::Unwritten).into(),
+        );
+        true
+    }
+
+    /// Forget the wounds that no start would find again, and undo those that nobody is bound to repair: below the log
+    /// start, where the audit would stumble over them, and where an operator has taken the good copy away.
+    pub fn review_wounds(&mut self) {
+        for index in (0..self.damage.wounds.len()).rev() {
+            let wound = &self.damage.wounds[index];
+            let (node, is_due) = (
+                &self.nodes[wound.node],
+                wound.is_passing && self.damage.siege.is_none(),
+            );
+            // A replica may be removed and added again between two reviews.
+            let state = self.monitor.newest().partition(wound.id);
+            let has_new = state.is_some_and(|it| it.added_at > wound.metadata_offset);
+            let is_moved = (has_new || self.holders(wound.id) != wound.replicas)
+                && !self.has_good_copy(wound, None);
+            match log_of(node, wound.id) {
+                _ if !has_recovered(node) => continue,
+                Some(log) if wound.is_in(log, node) => {
+                    if log.start() < wound.offsets.end && !is_due && !is_moved {
+                        continue;
+                    }
+                    self.findings
+                        .tell("fault", format_args!("undone: {wound:?}"));
+                    self.nodes[wound.node]
+                        .disk
+                        .patch(&wound.file, wound.at, &wound.before);
+                }
+                Some(log) if log.has_unproved_swap() => continue,
+                Some(_) | None => {}
+            }
+            self.damage.wounds.remove(index);
+        }
+    }
+}

@@ -1,0 +1,329 @@
+//! Faults that damage segments, as far as the atlas (`atlas.rs`) allows, and what brokers must do about them.
+//!
+//! Rot is repaired within milliseconds once it is found. What a broker owes while it cannot repair shows only in a
+//! siege: a fault that lasts, and the chaos with it, until that is done. Beyond the budget it owes a loud refusal, under
+//! all rules of safety; then one copy comes back, and as nothing may have been given up, all must be whole again.
+
+use seedlog_core::contract::Note;
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::metadata::METADATA;
+
+use super::wounds::{log_of, Harm, Siege, Wound};
+use crate::choices::Choices;
+use crate::cluster::check::voters::are_most;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::plan::Kind;
+use crate::cluster::scenario::workload::UNCLEAN;
+use crate::cluster::world::node::{replicas_of, Place};
+use crate::cluster::world::World;
+use crate::disk::faults::FaultKind;
+use crate::disk::is_compacted;
+
+const SIEGE_WITHIN_US: u64 = 30_000_000;
+/// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
+const READ_BYTES_MIN: u64 = 29_000;
+
+impl World {
+    fn arm_file_error(&mut self, node: usize, mut draw: Choices) {
+        use FaultKind::*;
+        let of_reads = draw.pick(&[ReadError, ShortRead, MisdirectedRead]);
+        let kind = draw.pick(&[
+            of_reads,
+            of_reads,
+            WriteError,
+            ShortWrite,
+            SyncError,
+            CompactedError,
+        ]);
+        // Lower values would aim the others at journals.
+        let value = draw.between(if kind == CompactedError { 0 } else { 2 }, 3);
+        self.nodes[node].disk.arm(kind, value);
+    }
+
+    /// Damage a node's log somewhere between these offsets. False if that cannot be, or is beyond the budget.
+    pub fn wound(
+        &mut self,
+        node: usize,
+        (id, first, last): (PartitionId, u64, u64),
+        is_passing: bool,
+    ) -> bool {
+        let mut draw = self.draws.of("wound", node as u64);
+        let harm = Harm::draw(&mut draw);
+        let at = (id, draw.between(first, last) as i64);
+        let mut wound = Wound::at(
+            &self.nodes[node],
+            at,
+            if is_passing { Harm::FlipBatch } else { harm },
+            &mut draw,
+        );
+        wound.iter_mut().for_each(|it| it.is_passing = is_passing);
+        wound.is_some_and(|it| self.inflict(it))
+    }
+
+    pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
+        self.review_wounds();
+        let is_free = self.damage.siege.is_none();
+        let logs = self.nodes[node]
+            .replicas()
+            .filter(|it| kind != Kind::StuckRot || it.leader_epoch() >= 0);
+        let logs = logs
+            .map(|it| it.log())
+            .filter(|it| it.start() < it.tail_start());
+        // The atlas does not know which copies an unclean election leaves.
+        let unclean = self.monitor.newest().named(UNCLEAN).map(|it| it.0);
+        let logs = logs.filter(|it| Some(it.id().topic) != unclean);
+        // The metadata log has segments only now and then.
+        let logs =
+            logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 6 } else { 1 }));
+        let logs =
+            Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
+        match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {
+            (Kind::FileError, _) => self.arm_file_error(node, draw),
+            (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
+            (Kind::StuckFolder, _) if is_free => {
+                let plain = self
+                    .monitor
+                    .newest()
+                    .named(self.plan.workload.first_topic());
+                self.damage.siege =
+                    plain.map(|(topic, _)| Siege::Folder(node, PartitionId { topic, index: 0 }));
+            }
+            (Kind::StuckRot, Some(log)) if is_free => {
+                self.damage.siege = self
+                    .wound(node, log, false)
+                    .then_some(Siege::Stuck(node, log.0));
+            }
+            (Kind::Ruin, Some((id, first, last))) if is_free => {
+                let offset = draw.between(first, last);
+                if self.wound(node, (id, offset, offset), true) {
+                    self.damage.siege = Some(Siege::Ruin(id, offset as i64));
+                    (0..self.nodes.len())
+                        .for_each(|other| _ = self.wound(other, (id, offset, offset), false));
+                }
+            }
+            (Kind::Rot, Some(_)) => {
+                for _ in 0..draw.between(1, 4) {
+                    let log = draw.pick(&logs);
+                    for next in 0..draw.pick(&[1, 3, 6, 12]) {
+                        self.wound((node + next) % self.nodes.len(), log, false);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A siege gets in the way of an operation. True if that fails at once.
+    pub fn besiege(&mut self, node: usize, request: &DiskRequest) -> bool {
+        match (self.damage.siege, request) {
+            (Some(Siege::Full(of)), _) if of == node => {
+                let node = &mut self.nodes[node];
+                (node.disk.room, node.full_until) = (Some(0), node.full_until.max(self.now_us));
+                false
+            }
+            (Some(Siege::Folder(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+                let fails = !is_compacted(file)
+                    && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()));
+                if fails {
+                    self.damage.blocked_life = Some(self.nodes[node].life);
+                    self.nodes[node].blocked_us = self.now_us;
+                }
+                fails
+            }
+            (Some(Siege::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+                is_compacted(file)
+                    && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()))
+            }
+            _ => false,
+        }
+    }
+
+    /// It leads, and a replica without a wound could.
+    fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
+        let others = match self.monitor.newest().partition(id) {
+            // One that cannot store the news of its successor leads nobody.
+            Some(state) if state.leader.0 as usize != node => return false,
+            Some(state) => state.isr.clone(),
+            None => self
+                .holders(id)
+                .into_iter()
+                .filter(|it| self.monitor.voters.newest() & 1 << it.0 != 0)
+                .collect(),
+        };
+        let is_whole = |other| {
+            !self
+                .damage
+                .wounds
+                .iter()
+                .any(|it| (it.node, it.id) == (other, id))
+        };
+        self.nodes[node]
+            .replicas()
+            .any(|it| it.log().id() == id && it.leads_others())
+            && others
+                .iter()
+                .map(|it| it.0 as usize)
+                .any(|it| it != node && is_whole(it))
+    }
+
+    fn has_answered(&self, siege: Siege) -> Verdict {
+        let mut wounds = self.damage.wounds.iter();
+        match siege {
+            Siege::Ruin(id, offset) => {
+                let is_told = |wound: &Wound| {
+                    self.damage
+                        .refused
+                        .iter()
+                        .any(|it| it.0 == wound.node && wound.file.starts_with(&it.1))
+                };
+                let silent =
+                    wounds.find(|it| it.id == id && it.offsets.contains(&offset) && !is_told(it));
+                require!(
+                    silent.is_none(),
+                    "silent-damage",
+                    "no broker reports the {}",
+                    silent.words()
+                );
+            }
+            Siege::Stuck(node, id) => {
+                let wound = wounds
+                    .find(|it| (it.node, it.id) == (node, id) && self.is_in_the_way(node, id));
+                require!(
+                    wound.is_none(),
+                    "unfit-leads",
+                    "the leader has {}",
+                    wound.words()
+                );
+            }
+            Siege::Folder(node, id) => {
+                let knows = self.damage.blocked_life == Some(self.nodes[node].life);
+                require!(
+                    !(knows && self.is_in_the_way(node, id)),
+                    "unfit-leads",
+                    "n{node} cannot write {id:?}"
+                );
+            }
+            // With the folders that are not admitted, that is more than a quorum outlives: nothing can be decided.
+            Siege::Full(node)
+                if !are_most(
+                    !(self.monitor.unadmitted | 1 << node),
+                    self.monitor.voters.newest(),
+                ) => {}
+            Siege::Full(node) => {
+                let (life, shards) = (
+                    self.nodes[node].life,
+                    self.nodes[node].shards.iter().enumerate(),
+                );
+                let full =
+                    shards.filter(|(shard, _)| self.damage.full.contains(&(node, life, *shard)));
+                let mut ids = full
+                    .flat_map(|it| replicas_of(it.1))
+                    .map(|it| it.log().id());
+                let led = ids.find(|id| self.is_in_the_way(node, *id));
+                require!(
+                    led.is_none(),
+                    "unfit-leads",
+                    "n{node} is full, and leads {}",
+                    led.words()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// True if the chaos goes on for a siege alone.
+    pub fn is_besieged(&mut self) -> Result<bool, Violation> {
+        self.review_wounds();
+        if self.damage.siege.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
+            return Ok(false);
+        }
+        match self.damage.siege.map(|it| self.has_answered(it)) {
+            Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + SIEGE_WITHIN_US => {
+                return Ok(true)
+            }
+            verdict => verdict.unwrap_or(Ok(()))?,
+        }
+        if self.damage.wounds.iter().any(|it| it.is_passing) {
+            self.findings.count("refused-beyond-budget");
+        }
+        (self.damage.siege, self.damage.relieved_us) = (None, self.now_us);
+        Ok(false)
+    }
+
+    /// No replica is damaged, or takes itself to be.
+    pub fn is_whole(&self) -> Verdict {
+        require!(
+            self.damage.wounds.is_empty(),
+            "not-repaired",
+            "{}",
+            self.damage.wounds.words()
+        );
+        for node in &self.nodes {
+            let marked = node
+                .replicas()
+                .map(|it| it.log())
+                .find(|it| it.is_in_doubt_from(0));
+            require!(
+                marked.is_none(),
+                "not-repaired",
+                "{} takes {} for damaged",
+                node.id.words(),
+                marked.map(|it| it.id()).words()
+            );
+        }
+        Ok(())
+    }
+
+    /// True if damage accounts for this note.
+    pub fn note_damage(&mut self, place: Place, note: &Note) -> Result<bool, Violation> {
+        let key = (place.node, place.life, place.shard);
+        match note {
+            Note::DiskFull => drop(self.damage.full.insert(key)),
+            Note::DiskFullOver => drop(self.damage.full.remove(&key)),
+            Note::CannotRepair { dir, .. } => {
+                self.damage.refused.insert((place.node, dir.clone()));
+            }
+            Note::Repaired { file } => {
+                let is_metadata = log_of(&self.nodes[place.node], METADATA)
+                    .is_some_and(|it| file.starts_with(it.dir()));
+                self.findings
+                    .count(match file.contains("__consumer_offsets") {
+                        _ if is_metadata => "repaired-metadata",
+                        true => "repaired-offsets",
+                        false => "repaired",
+                    });
+            }
+            Note::Scrubbed { .. } => {
+                let config = self.nodes[place.node].shards[0].config();
+                let least_us = READ_BYTES_MIN * 1_000_000 * u64::from(config.shards + 1)
+                    / config.settings.scrub_bytes;
+                let last = self.damage.scrubbed_us.entry(key).or_default();
+                require!(
+                    last[0] + least_us <= self.now_us,
+                    "scrub-rate",
+                    "{} has read three times since {} us",
+                    place.words(),
+                    last[0]
+                );
+                *last = [last[1], self.now_us];
+            }
+            _ => {}
+        }
+        Ok(match note {
+            // No other file: a second repair would hide a first one that has gone wrong.
+            Note::FaultyRange { file } => {
+                self.damage
+                    .struck
+                    .contains(&(place.node, place.life, file.clone()))
+            }
+            Note::Repaired { file: text }
+            | Note::CannotRepair { dir: text, .. }
+            | Note::CannotCompact { dir: text, .. }
+            | Note::CannotLoad { why: text }
+            | Note::CannotReplicate { why: text } => self.damage.explains(place, text),
+            _ => false,
+        })
+    }
+}

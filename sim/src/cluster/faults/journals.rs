@@ -1,0 +1,97 @@
+//! A node whose journal, checkpoint log or local store is damaged, or does not list one of its segments.
+//!
+//! With damage, it must refuse to start and leave the file alone, or else still have all that it had. After a refusal the
+//! operator gives it an empty folder, and its peers fill that.
+
+use crate::choices::Choices;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::world::World;
+use crate::disk::faults::Ending;
+use crate::kernel::foreign::{is_kept, Placement};
+use crate::kernel::paths::dir_of;
+
+impl World {
+    /// Does the damage that waits for this node's next start, if the cluster can spare its folder.
+    pub fn damage_journal(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let is_due = std::mem::take(&mut node.has_damage_coming) && node.has_served;
+        if !is_due || !self.can_spare(index) {
+            return;
+        }
+        let (node, mut draw) = (
+            &mut self.nodes[index],
+            self.draws.of("journal", index as u64),
+        );
+        // After a crash, rot in the last block cannot be told from a torn write.
+        let rot = if node.has_stopped_cleanly {
+            Ending::JournalRot
+        } else {
+            Ending::JournalLost
+        };
+        let others = [
+            Ending::JournalLost,
+            Ending::JournalsLost,
+            Ending::JournalCut,
+            Ending::NewerFormat,
+        ];
+        let kind = if draw.chance(1, 2) {
+            rot
+        } else {
+            draw.pick(&others)
+        };
+        let file = node.disk.damage_journal(kind, true, &mut draw);
+        let text = format!("{} in {file}", kind.name());
+        node.damaged_journal = Some((node.disk.bytes(&file), file));
+        node.has_served = false;
+        self.findings.count("journal-damaged");
+        self.findings
+            .tell("fault", format_args!("n{index}: {text}"));
+        self.observe_node_fault(index, &text, self.now_us);
+    }
+
+    /// A node with such damage has halted for this reason.
+    pub fn refused_journal(&mut self, index: usize, reason: &str) -> Verdict {
+        let node = &mut self.nodes[index];
+        let (bytes, file) = node.damaged_journal.take().expect("it is damaged");
+        require!(
+            reason.contains("journal/"),
+            "refusal",
+            "n{index} names no file: {reason}"
+        );
+        let is_as_it_was = bytes.is_none() || node.disk.bytes(&file) == bytes;
+        require!(is_as_it_was, "refusal", "n{index} has changed {file}");
+        self.findings.count("journal-refused");
+        self.kill(index, self.now_us + 200_000);
+        self.wipe(index);
+        Ok(())
+    }
+
+    /// Crashes a node, and puts a foreign segment into one of its partitions.
+    pub fn place_foreign(&mut self, index: usize, until_us: u64, mut draw: Choices) {
+        let placement = Placement::draw(&self.nodes[index], &mut draw);
+        self.kill(index, until_us);
+        if let Some((path, bytes)) = placement.and_then(|it| it.put(&mut self.nodes[index].disk)) {
+            self.findings.count("foreign-placed");
+            self.findings
+                .tell("fault", format_args!("n{index} finds {path}"));
+            self.damage.foreign.insert((index, path), bytes);
+        }
+    }
+
+    /// No broker has destroyed a foreign segment of a replica that it still has.
+    pub fn keeps_foreign_segments(&self) -> Verdict {
+        for ((index, path), bytes) in &self.damage.foreign {
+            let node = &self.nodes[*index];
+            let replica = node.replicas().find(|it| it.log().dir() == dir_of(path));
+            let known = replica.and_then(|it| self.history.metadata.partitions.get(&it.log().id()));
+            // A replica that was moved away and back begins with an empty directory, and a restored one with an older.
+            let is_same = known.is_some_and(|it| it.former_replicas & 1 << index == 0);
+            require!(
+                !is_same || node.was_restored || is_kept(&node.disk, path, bytes),
+                "foreign-destroyed",
+                "n{index}: {path}"
+            );
+        }
+        Ok(())
+    }
+}

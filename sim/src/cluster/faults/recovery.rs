@@ -1,0 +1,232 @@
+//! The fault `lose-quorum`: in a copy of the world most voters are lost, and an operator recovers the cluster.
+//!
+//! Whatever the survivors did not know to be committed may be lost. All else must stay, and the cluster must work again.
+
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::METADATA;
+use seedlog_core::shard::Takeover;
+use seedlog_core::shard::LOCAL_STORE;
+
+use super::wounds::log_of;
+use crate::choices::Choices;
+use crate::cluster::check::monitor::partitions_of;
+use crate::cluster::check::restart::Restarted;
+use crate::cluster::clients::Client;
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::plan::Plan;
+use crate::cluster::world::node::Node;
+use crate::cluster::world::{Event, Options, World};
+use crate::disk::SimDisk;
+use crate::kernel::queue::Queue;
+
+/// The lost nodes come back after this time: one with its old directory, and the others with empty ones.
+const REPLACED_AFTER_US: u64 = 3_000_000;
+
+fn metadata_end(restarted: &Restarted) -> Option<(i32, i64)> {
+    restarted
+        .replica(METADATA)
+        .map(|it| (it.log().last_epoch(), it.log().end()))
+}
+
+impl World {
+    /// Does to `disk` what `seedlog recover` does. All other nodes but those in `keep` are lost.
+    pub fn take_over(
+        &self,
+        node: usize,
+        restarted: &Restarted,
+        disk: &mut SimDisk,
+        keep: &[NodeId],
+    ) -> Option<()> {
+        let node = &self.nodes[node];
+        let lost = Vec::from_iter(
+            self.nodes
+                .iter()
+                .map(|it| it.id)
+                .filter(|it| *it != node.id && !keep.contains(it)),
+        );
+        let takeover = Takeover::new(
+            disk.bytes(LOCAL_STORE)?,
+            node.id,
+            node.directory(),
+            metadata_end(restarted)?,
+            keep,
+            &lost,
+        )
+        .ok()?;
+        for (offset, page) in takeover.writes {
+            disk.patch(LOCAL_STORE, offset as usize, &page);
+        }
+        Some(())
+    }
+
+    /// The voters that survive: up to half of them. Each is a broker whose directory is whole.
+    fn draw_survivors(&self, draw: &mut Choices) -> Vec<usize> {
+        let voters = self.monitor.voters.newest();
+        let is_whole = |it: &&Node| {
+            voters & 1 << it.index != 0
+                && it.serves()
+                && !it.is_restored
+                && !self.history.unregistered.contains(&it.id)
+                && !self
+                    .damage
+                    .wounds
+                    .iter()
+                    .any(|wound| wound.node == it.index)
+                && log_of(it, METADATA).is_some_and(|log| {
+                    log.start().max(log.pending_start()) < self.monitor.applied_by(it.place(0))
+                })
+        };
+        let mut whole = Vec::from_iter(
+            self.nodes[..self.plan.holders() as usize]
+                .iter()
+                .filter(is_whole)
+                .map(|it| it.index),
+        );
+        whole.sort_by_cached_key(|_| draw.below(1 << 20));
+        whole.truncate(draw.pick(&[1, 3]).min(voters.count_ones() as usize / 2));
+        whole
+    }
+
+    pub fn lose_quorum(&mut self, value: u64) -> Verdict {
+        let survivors = self.draw_survivors(&mut Choices::new(value, "survivors", 0));
+        let mut disks =
+            Vec::from_iter((0..self.nodes.len()).map(|it| self.disk_after_power_cut(it)));
+        let restarted = survivors
+            .iter()
+            .map(|it| (*it, self.restart_on(*it, disks[*it].clone())));
+        let taken =
+            restarted
+                .max_by_key(|(_, it)| metadata_end(it))
+                .and_then(|(first, restarted)| {
+                    let keep = Vec::from_iter(
+                        survivors
+                            .iter()
+                            .filter(|it| **it != first)
+                            .map(|it| self.nodes[*it].id),
+                    );
+                    self.take_over(first, &restarted, &mut disks[first], &keep)
+                });
+        if taken.is_none() {
+            self.findings
+                .not_as_planned
+                .push("lose-quorum: no voter could take the cluster over".into());
+            return Ok(());
+        }
+        let mut fork = self.after_takeover(&survivors, disks);
+        let verdict = fork
+            .run()
+            .and_then(|()| self.check_recovery(&survivors, &fork));
+        self.findings.count("quorum-recovered");
+        self.end_fork(fork, verdict, "a recovery of the quorum")
+    }
+
+    /// The committed logs go back, so the white box is off in this world, and its clients know no offsets.
+    fn after_takeover(&self, survivors: &[usize], disks: Vec<SimDisk>) -> World {
+        let plan = Plan {
+            chaos_ms: (self.now_us + REPLACED_AFTER_US) / 1_000,
+            pace_ms: 400,
+            nap_ms: 0,
+            ..self.plan_of_fork()
+        };
+        let mut fork = World::new(
+            &plan,
+            Options {
+                clients_only: true,
+                ..self.options
+            },
+        );
+        fork.queue = Queue::default();
+        fork.now_us = self.now_us;
+        fork.findings = self.findings.clone();
+        fork.history = self.history.after_recovery(self.now_us);
+        fork.clients = Client::after_recovery();
+        let returns = self.nodes.iter().position(|it| {
+            !survivors.contains(&it.index)
+                && it.serves()
+                && self.monitor.voters.of(it.index).count_ones() > 1
+        });
+        for (old, disk) in self.nodes.iter().zip(disks) {
+            let (node, is_lost) = (&mut fork.nodes[old.index], !survivors.contains(&old.index));
+            node.disk = disk;
+            node.life = old.life + 1;
+            node.clock = old.clock;
+            node.wipes = old.wipes;
+            node.wanted_shards = old.wanted_shards;
+            node.is_lost = is_lost;
+            if is_lost && returns != Some(old.index) {
+                fork.wipe(old.index);
+            }
+            fork.keep_down(
+                old.index,
+                self.now_us + u64::from(is_lost) * REPLACED_AFTER_US,
+            );
+        }
+        (0..fork.clients.len()).for_each(|it| fork.after(0, Event::Act(it)));
+        fork.after(0, Event::Look);
+        fork
+    }
+
+    fn check_recovery(&mut self, survivors: &[usize], fork: &World) -> Verdict {
+        let applied = survivors
+            .iter()
+            .map(|it| self.monitor.applied_by(self.nodes[*it].place(0)))
+            .max();
+        let known = self.monitor.images[&applied.unwrap_or(-1)].clone();
+        for (id, before) in partitions_of(&known) {
+            let name = self.monitor.name_of(id);
+            let Some(state) = fork.monitor.newest().partition(id) else {
+                require!(
+                    !self.plan.workload.topic_names().contains(&name),
+                    "recovery",
+                    "{id:?} is gone"
+                );
+                continue;
+            };
+            let log = log_of(&fork.nodes[state.leader.0 as usize], id)
+                .expect("the cluster has converged");
+            require!(
+                log.open_transactions().next().is_none(),
+                "hanging-transaction",
+                "{id:?} keeps an open transaction"
+            );
+            // A move that the survivors had not applied may or may not have taken effect.
+            if self.plan.mover + self.plan.balancer > 0 || self.monitor.forfeited.contains(&id) {
+                continue;
+            }
+            if before
+                .replicas
+                .iter()
+                .any(|it| !survivors.contains(&(it.0 as usize)))
+            {
+                require!(
+                    state.leader_epoch > self.history.metadata.partitions[&id].leader_epoch,
+                    "two-leaders",
+                    "{id:?} repeats a leader epoch"
+                );
+                require!(
+                    state.loss.is_some(),
+                    "recovery",
+                    "{id:?} has lost a replica, and records no loss"
+                );
+            }
+            let held = survivors
+                .iter()
+                .filter_map(|it| self.monitor.commits.get(&id)?.held.get(it));
+            let owed = held
+                .filter(|it| it.marks.watermark > it.marks.start)
+                .map(|it| it.marks.watermark.min(it.marks.durable))
+                .max()
+                .unwrap_or(0);
+            require!(
+                log.end() >= owed,
+                "recovery",
+                "{id:?} ends at {}, and a survivor had committed {owed}",
+                log.end()
+            );
+            if owed > 0 && !log.config().compacts {
+                self.check_files(log, &fork.nodes[state.leader.0 as usize].disk, owed)?;
+            }
+        }
+        Ok(())
+    }
+}

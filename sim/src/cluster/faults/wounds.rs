@@ -1,0 +1,272 @@
+//! What is damaged on the disks of a cluster, and what its brokers have said of that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::disk::Path;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
+use seedlog_core::log::{Log, Segment, SET_ASIDE};
+
+use crate::choices::Choices;
+use crate::cluster::world::node::{Node, Place};
+use crate::disk::{SimDisk, SECTOR};
+use crate::kernel::paths::dir_of;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// A bit of a batch's offset or epoch, which its own checksum does not cover.
+    FlipPlace,
+    FlipBatch,
+    FlipRow,
+    /// A write that was meant for another segment has landed on a batch.
+    Overwritten,
+    /// The write of a batch has landed elsewhere, and left zeros.
+    Unwritten,
+    BadSector,
+    LoseSegment,
+    LoseRows,
+}
+
+impl Harm {
+    pub fn draw(draw: &mut Choices) -> Harm {
+        use Harm::*;
+        let lost = draw.pick(&[LoseSegment, LoseRows]);
+        let misdirected = draw.pick(&[Overwritten, Overwritten, Unwritten]);
+        draw.pick(&[FlipPlace, FlipBatch, FlipRow, BadSector, lost, misdirected])
+    }
+}
+
+/// Damage to one file.
+#[derive(Clone)]
+pub struct Wound {
+    pub node: usize,
+    pub id: PartitionId,
+    pub file: Path,
+    pub harm: Harm,
+    /// What stood there, and where.
+    pub before: Bytes,
+    pub at: usize,
+    /// The offsets that cannot be read for sure, and those that may not.
+    pub offsets: Range<i64>,
+    pub reach: Range<i64>,
+    /// Who had the log then.
+    pub replicas: Vec<NodeId>,
+    /// How far the metadata was then.
+    pub metadata_offset: i64,
+    /// It will be undone, so its copy counts as good.
+    pub is_passing: bool,
+}
+
+impl std::fmt::Debug for Wound {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "n{} {:?} {:?} {} {:?}",
+            self.node, self.harm, self.id, self.file, self.offsets
+        )
+    }
+}
+
+pub fn overlap<T: Ord>(one: &Range<T>, other: &Range<T>) -> bool {
+    one.start < other.end && other.start < one.end
+}
+
+/// A node's log, if it runs and has read its journals.
+pub fn log_of(node: &Node, id: PartitionId) -> Option<&Log> {
+    node.replicas()
+        .map(|it| it.log())
+        .find(|it| it.id() == id)
+        .filter(|_| has_recovered(node))
+}
+
+pub fn has_recovered(node: &Node) -> bool {
+    node.is_up() && node.shards.iter().all(|it| it.has_recovered())
+}
+
+/// The rows of a segment with this side file, unless one is damaged; if it `is_last`, with those that are written through.
+fn rows_in(log: &Log, segment: &Segment, is_last: bool, side: &[u8]) -> Option<Vec<Row>> {
+    let listed = decode_rows(Owner::of(log.cluster(), log.id()), side, false);
+    let through = log.tail().iter().map(|it| it.row);
+    let through = through.take_while(|it| is_last && it.next <= log.through_end());
+    let listed = listed.into_iter().take(segment.row_count as usize);
+    listed.chain(through.map(Some)).collect()
+}
+
+impl Wound {
+    /// One that is not inflicted yet, at the batch of this offset if that is in a segment. It may reach on into what is written through.
+    pub fn at(
+        node: &Node,
+        (id, offset): (PartitionId, i64),
+        harm: Harm,
+        draw: &mut Choices,
+    ) -> Option<Wound> {
+        let log = log_of(node, id).filter(|it| it.start() <= offset)?;
+        let segment = log.segment_at(offset)?;
+        let (data, side) = (
+            log.segment_path(segment.name()),
+            log.rows_path(segment.name()),
+        );
+        let is_last = log.segments().last().map(Segment::name) == Some(segment.name());
+        let rows = rows_in(log, segment, is_last, &node.disk.bytes(&side)?)?;
+        let span = |it: &Row| it.position as usize..(it.position + u64::from(it.size)) as usize;
+        let index = rows.iter().position(|it| it.next > offset)?;
+        let (row, last) = (rows[index], rows.last()?);
+        let size = span(last).end;
+        let (one, all) = (row.base..row.next, segment.base..last.next);
+        // How far it would reach is not known yet.
+        let is_growing = is_last && log.is_writing_through();
+        let (any, byte) = (
+            span(&row).start + draw.below(row.size.into()) as usize,
+            |at| at..at + 1,
+        );
+        let (file, bytes, offsets) = match harm {
+            Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
+            Harm::FlipBatch => (data, byte(any), one),
+            Harm::Overwritten | Harm::Unwritten => (data, span(&row), one),
+            Harm::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
+            Harm::LoseSegment | Harm::LoseRows if is_growing => return None,
+            Harm::LoseSegment => (data, 0..size, all),
+            Harm::LoseRows => (side, 0..rows.len() * ROW_LEN, all),
+            Harm::BadSector => {
+                // A read that ends where the sector begins touches it.
+                let sector = (any / SECTOR * SECTOR).saturating_sub(1)..(any / SECTOR + 1) * SECTOR;
+                let hit = Vec::from_iter(rows.iter().filter(|it| overlap(&span(it), &sector)));
+                let is_listed = sector.end <= size || (log.job().is_none() && !is_growing);
+                (
+                    data,
+                    byte(any),
+                    hit.first().filter(|_| is_listed)?.base..hit.last()?.next,
+                )
+            }
+        };
+        let page = segment.pages_from(offset).next()?.range();
+        Some(Wound {
+            node: node.id.0 as usize,
+            id,
+            before: node
+                .disk
+                .peek(&file, bytes.clone())
+                .filter(|it| it.len() == bytes.len())?,
+            file,
+            harm,
+            at: bytes.start,
+            reach: if harm == Harm::FlipRow {
+                page.from..page.to
+            } else {
+                offsets.clone()
+            },
+            offsets,
+            replicas: Vec::new(),
+            metadata_offset: 0,
+            is_passing: false,
+        })
+    }
+
+    pub fn apply(&self, disk: &mut SimDisk) {
+        match self.harm {
+            Harm::FlipPlace | Harm::FlipBatch | Harm::FlipRow => {
+                disk.patch(&self.file, self.at, &[self.before[0] ^ 1])
+            }
+            Harm::Overwritten | Harm::Unwritten => {
+                let bytes = self.misdirected_bytes(disk);
+                disk.patch(&self.file, self.at, &bytes);
+            }
+            Harm::BadSector => disk.spoil(&self.file, self.at),
+            Harm::LoseSegment | Harm::LoseRows => disk.lose(&self.file),
+        }
+    }
+
+    /// The bytes that a misdirected write leaves in its place. Another segment's begin with a valid batch.
+    fn misdirected_bytes(&self, disk: &SimDisk) -> Vec<u8> {
+        let others = disk
+            .paths()
+            .filter(|it| it.ends_with(".log") && **it != *self.file);
+        let mut starts = others.filter_map(|it| disk.peek(it, 0..self.before.len()));
+        let other = starts.find(|it| !it.is_empty() && !self.before.starts_with(it));
+        let other = other.filter(|_| self.harm == Harm::Overwritten);
+        let mut bytes = other.map_or(Vec::new(), |it| it.to_vec());
+        bytes.resize(self.before.len(), 0);
+        bytes
+    }
+
+    /// Its file counts, and is not as it was. A start may have gone back to the journal's copy, and written that anew.
+    pub fn is_in(&self, log: &Log, node: &Node) -> bool {
+        let segment = log.file_of(self.offsets.start);
+        let is_listed = segment
+            .is_some_and(|it| [log.segment_path(it), log.rows_path(it)].contains(&self.file));
+        let found = node
+            .disk
+            .peek(&self.file, self.at..self.at + self.before.len());
+        is_listed && found.is_none_or(|it| it.is_empty() || !self.before.starts_with(&it))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Siege {
+    /// All copies of a batch are damaged, until each of their brokers has said so.
+    Ruin(PartitionId, i64),
+    /// This node cannot write what would repair this log, until another leads that.
+    Stuck(usize, PartitionId),
+    /// Nothing can be written in this folder of that node, until another leads its log.
+    Folder(usize, PartitionId),
+    /// Its disk is full, until others lead.
+    Full(usize),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Damage {
+    pub wounds: Vec<Wound>,
+    pub siege: Option<Siege>,
+    /// The life of its node in which that has last kept a tail from being written behind.
+    pub blocked_life: Option<u64>,
+    /// When the last one has ended.
+    pub relieved_us: u64,
+    /// By node: the directories of which it has said that it cannot repair them.
+    pub refused: BTreeSet<(usize, String)>,
+    /// Files that a compaction has made of records which a start had only in its journal, by the names that it gave them.
+    pub of_unlisted: BTreeSet<(usize, String)>,
+    /// The foreign segments that a fault has placed, by node and path.
+    pub foreign: BTreeMap<(usize, String), Bytes>,
+    /// By node and life: the files that have had a wound, or whose reads or writes a fault has spoilt.
+    pub struck: BTreeSet<(usize, u64, String)>,
+    /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
+    pub full: BTreeSet<(usize, u64, usize)>,
+    pub scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
+}
+
+impl Damage {
+    pub fn strike_file(&mut self, place: Place, path: &str) {
+        self.struck.insert((place.node, place.life, path.into()));
+    }
+
+    /// A new process may find the wounds that its node still has.
+    pub fn inherit_wounds(&mut self, Place { node, life, .. }: Place) {
+        let own = self.wounds.iter().filter(|it| it.node == node);
+        self.struck
+            .extend(own.map(|it| (node, life, it.file.to_string())));
+    }
+
+    /// This process has reason to complain of the file or folder that this text begins with.
+    pub fn explains(&self, place: Place, text: &str) -> bool {
+        let mut struck = self
+            .struck
+            .iter()
+            .filter(|it| (it.0, it.1) == (place.node, place.life));
+        struck.any(|it| text.starts_with(dir_of(&it.2)))
+    }
+
+    /// This is a foreign segment, under its first name or set aside.
+    pub fn is_foreign(&self, node: usize, path: &str) -> bool {
+        let mut placed = self.foreign.keys();
+        placed.any(|it| it.0 == node && path.starts_with(&it.1))
+    }
+
+    /// Beside damage a start keeps what a crash has left: it may be the better copy.
+    pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
+        let is_beside = |it: &(usize, u64, String)| it.0 == node && dir_of(&it.2) == dir_of(path);
+        let is_damaged = self.struck.iter().any(is_beside);
+        (path.contains(SET_ASIDE) && is_damaged) || self.of_unlisted.contains(&(node, path.into()))
+    }
+}

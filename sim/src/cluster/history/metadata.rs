@@ -1,0 +1,127 @@
+//! The topics and leaders of the committed metadata, by which the black box tells a current response from a stale one.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::group::partition_of;
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::image::TRANSACTIONS_TOPIC;
+use seedlog_core::metadata::OFFSETS_TOPIC;
+
+use crate::cluster::scenario::workload::{OFFSETS_PARTITIONS, TRANSACTION_PARTITIONS};
+
+/// Two leases on the slowest clock: a former controller grants leases while its own lasts.
+pub const LEASE_US: u64 = 3_070_000;
+
+#[derive(Clone, Debug, Default)]
+pub struct Partition {
+    /// -1 if it has none, or is deleted.
+    pub leader: NodeId,
+    pub leader_epoch: i32,
+    /// A bit for each replica.
+    pub replicas: u8,
+    /// A bit for each node that has had to delete its replica: after a move, or after an unclean election.
+    pub former_replicas: u8,
+    /// Until when it had eligible leader replicas outside its ISR.
+    pub elr_until_us: u64,
+    /// When its leader epoch began.
+    pub elected_us: u64,
+    /// The metadata offset of its last unclean election.
+    pub lost_at: Option<i64>,
+    /// When the last epoch of each former leader ended.
+    pub replaced_us: BTreeMap<NodeId, u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Metadata {
+    pub partitions: BTreeMap<PartitionId, Partition>,
+    /// The id of each topic that exists.
+    pub topics: BTreeMap<String, Uuid>,
+}
+
+impl Metadata {
+    /// The topic of this name exists, and has this partition.
+    pub fn has_partition(&self, name: &str, index: u32) -> bool {
+        let id = self
+            .topics
+            .get(name)
+            .map(|&topic| PartitionId { topic, index });
+        id.is_some_and(|it| self.partitions.contains_key(&it))
+    }
+
+    pub fn leads(&self, id: PartitionId, node: NodeId) -> bool {
+        self.partitions.get(&id).is_some_and(|it| it.leader == node)
+    }
+
+    /// This node has led this partition in one epoch since then.
+    pub fn has_led(&self, id: PartitionId, node: NodeId, since_us: u64) -> bool {
+        self.leads(id, node) && self.partitions[&id].elected_us < since_us
+    }
+
+    /// The partition of this name. Its topic's id is zero if there is no such topic.
+    pub fn partition(&self, topic: &str, index: u32) -> PartitionId {
+        let topic = self.topics.get(topic).copied().unwrap_or_default();
+        PartitionId { topic, index }
+    }
+
+    /// The partition that holds this group.
+    pub fn home_of(&self, group: &str) -> PartitionId {
+        self.partition(OFFSETS_TOPIC, partition_of(group, OFFSETS_PARTITIONS))
+    }
+
+    /// The partition that holds this transactional id.
+    pub fn coordinator_of(&self, id: &str) -> PartitionId {
+        self.partition(TRANSACTIONS_TOPIC, partition_of(id, TRANSACTION_PARTITIONS))
+    }
+
+    pub fn name_of(&self, topic: Uuid) -> &str {
+        self.topics
+            .iter()
+            .find(|(_, id)| **id == topic)
+            .map_or("", |(name, _)| name)
+    }
+
+    /// The partitions of the topic of this name.
+    pub fn partitions_of(&self, name: &str) -> Vec<PartitionId> {
+        let ids = (0..).map(|index| self.partition(name, index));
+        ids.take_while(|it| self.partitions.contains_key(it))
+            .collect()
+    }
+
+    /// At some time since then, this node may have held the lease of a leader epoch that had ended.
+    pub fn may_be_deposed(&self, id: PartitionId, node: NodeId, since_us: u64) -> bool {
+        let replaced_us = self
+            .partitions
+            .get(&id)
+            .and_then(|it| it.replaced_us.get(&node));
+        replaced_us.is_some_and(|it| it + LEASE_US >= since_us)
+    }
+
+    /// The same for any node.
+    pub fn may_have_former_leader(&self, id: PartitionId, since_us: u64) -> bool {
+        let former = self
+            .partitions
+            .get(&id)
+            .into_iter()
+            .flat_map(|it| it.replaced_us.values());
+        former.max().is_some_and(|it| it + LEASE_US >= since_us)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_former_leader_may_be_stale_and_only_for_its_lease() {
+        let (mut metadata, id) = (Metadata::default(), PartitionId::default());
+        metadata
+            .partitions
+            .entry(id)
+            .or_default()
+            .replaced_us
+            .insert(NodeId(2), 10_000_000);
+        let deposed = |at_us| [0, 1, 2].map(|it| metadata.may_be_deposed(id, NodeId(it), at_us));
+        assert_eq!(deposed(13_000_000), [false, false, true]);
+        assert_eq!(deposed(14_000_000), [false; 3]);
+    }
+}

@@ -1,0 +1,575 @@
+//! The black box: what clients have sent, and what they were told.
+
+pub mod drills;
+pub mod groups;
+mod http;
+pub mod metadata;
+pub mod ndjson;
+pub mod outcomes;
+pub mod proxy;
+pub mod tenancy;
+
+pub mod transactions;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::api::AbortedTransaction;
+use seedlog_core::batch::{verify, BatchHeader, HEAD_LEN};
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::work::plain;
+use seedlog_net::records::{self, Record};
+
+use super::history::drills::Drills;
+use super::history::groups::Group;
+use super::history::metadata::Metadata;
+use super::history::outcomes::{Outcomes, Written};
+use super::history::proxy::Proxy;
+use super::history::tenancy::Tenancy;
+use super::report::facts::{Contradicted, Fact};
+use super::report::findings::{require, Verdict, Violation};
+use super::Records;
+use crate::cluster::report::words::InWords;
+
+/// The two keys of [`History::record`] whose bytes are those of an abort marker's and a commit marker's key.
+pub const MARKER_KEYS: [u8; 2] = [254, 255];
+
+/// The phases of a run, in their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    /// Faults strike.
+    #[default]
+    Chaos,
+    /// All is mended, but some brokers stay broken.
+    Minority,
+    /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
+    Healed,
+    /// Nothing happens for the plan's `idle_s`. Another `Healed` follows.
+    Idle,
+    /// Every partition is written to.
+    Writing,
+    /// Everything is read from its start.
+    Reading,
+    Resting,
+    /// The plan's `expiry_days` pass without power, and then old state must expire.
+    Expiring,
+    Over,
+}
+
+/// What a response implies of the brokers' state. Only the white box can check it at once.
+#[derive(Clone, Debug)]
+pub enum Promise {
+    /// The partition is committed up to this offset.
+    Committed(PartitionId, i64),
+    /// This batch was committed below this offset, from where it may be deleted.
+    Deleted {
+        id: PartitionId,
+        producer: i64,
+        sequence: i32,
+        below: i64,
+    },
+    /// Every replica that may lead the partition starts at this offset or later.
+    Trimmed(PartitionId, i64),
+    /// Every transaction below this offset is decided.
+    Stable(PartitionId, i64),
+    /// These aborted transactions, and no others that begin at `log_start` or later, overlap these offsets.
+    Aborted {
+        id: PartitionId,
+        log_start: i64,
+        offsets: Range<i64>,
+        listed: Vec<AbortedTransaction>,
+    },
+    /// No batch of this producer id is committed any more with an epoch below this one.
+    Fenced(i64, i16),
+    Topic(TopicChange),
+    /// The partition is moving to these replicas, or with `None` is not moving.
+    Reassigned(PartitionId, Option<Vec<NodeId>>),
+    /// Whether this node is a voter.
+    Voter(NodeId, bool),
+    /// The cluster has this feature level.
+    Level(i16),
+}
+
+/// A step of the admin client. Each of its creations and changes of configs has a number of its own, its tag.
+#[derive(Clone, Copy, Debug)]
+pub enum TopicChange {
+    Sent(u64),
+    Refused(u64),
+    Created(Uuid, u64),
+    Altered(&'static str, u64),
+    Grown(&'static str, u32),
+    Deleting(Uuid),
+    Deleted(Uuid),
+}
+
+/// A record that was sent. Its value begins with its index among all.
+#[derive(Clone, Debug)]
+struct Sent {
+    id: PartitionId,
+    record: Record,
+    /// The end of what had been acknowledged or read when it was first sent.
+    not_before: i64,
+    offset: Option<i64>,
+    is_refused: bool,
+    is_acknowledged: bool,
+    /// A reader got it in [`Phase::Reading`].
+    is_read_back: bool,
+    /// Its producer, if that keeps an order among the records that it has under way.
+    producer: Option<i64>,
+}
+
+/// What clients know of a partition.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    /// Records that were acknowledged or read.
+    numbers: BTreeMap<i64, usize>,
+    /// Those that a reader of a compacted topic did not get.
+    skipped: BTreeSet<i64>,
+    /// The offsets of the markers that were read.
+    markers: BTreeSet<i64>,
+    /// The highest last stable offset that was told.
+    pub stable: i64,
+    /// Offsets by producer and record.
+    ordered: BTreeMap<(i64, usize), i64>,
+    /// The highest log start that was asked for or that retention has reached, and the highest that was acknowledged.
+    pub start_asked: i64,
+    pub start_acked: i64,
+    /// The highest log start at which a replica has begun anew. As in Kafka, it knows no producer's batches below that.
+    pub restarted_at: i64,
+}
+
+impl Known {
+    /// This producer's records stand as it has sent them, but for second copies of what is deleted.
+    fn keeps_order(&mut self, key: (i64, usize), offset: i64) -> bool {
+        let before = self
+            .ordered
+            .range((key.0, 0)..key)
+            .next_back()
+            .map(|it| (*it.1, offset));
+        let after = self
+            .ordered
+            .range((key.0, key.1 + 1)..(key.0, usize::MAX))
+            .next()
+            .map(|it| (offset, *it.1));
+        self.ordered.insert(key, offset);
+        before
+            .into_iter()
+            .chain(after)
+            .all(|(first, second)| first < second || second < self.restarted_at)
+    }
+
+    pub fn end(&self) -> i64 {
+        self.numbers.keys().next_back().map_or(0, |last| last + 1)
+    }
+}
+
+/// What all clients know together.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    pub phase: Phase,
+    pub phase_since_us: u64,
+    /// Partitions that have done what this phase asks of them.
+    pub done: BTreeSet<PartitionId>,
+    /// The minority that stays broken in this phase: a bit mask.
+    pub frozen: u8,
+    /// Those for which UnregisterBroker was sent.
+    pub unregistered: BTreeSet<NodeId>,
+    /// Those of them whose decommissioning was asked for. The controller then changes the voters by itself.
+    pub decommissioned: BTreeSet<NodeId>,
+    /// The declared consumer groups, by name.
+    pub groups: BTreeMap<String, Group>,
+    pub outcomes: Outcomes,
+    pub proxy: Proxy,
+    pub tenancy: Tenancy,
+    pub metadata: Metadata,
+    pub drills: Drills,
+    /// Since when the cluster is sound, if it is.
+    pub sound_us: Option<u64>,
+    /// This is a copy of the world, which leaves out the slow checks.
+    pub is_fork: bool,
+    /// It is the copy in which the quorum was recovered.
+    pub is_recovered: bool,
+    /// Records that were sent with acks=0 in a run without faults.
+    pub unacknowledged: Vec<Record>,
+    /// The producer ids and epochs whose transactions an operator has tried to abort by hand.
+    pub aborted_by_hand: BTreeSet<(i64, i16)>,
+    /// When the idle phase ends, once it has begun.
+    pub idle_until_us: u64,
+    pub logs: BTreeMap<PartitionId, Known>,
+    /// Those that the white box has not seen yet.
+    pub promises: Vec<Promise>,
+    /// For each write to the first topic since the faults have ended: was it acknowledged?
+    pub goodput: Vec<bool>,
+    pub contradicted: Contradicted,
+    sent: Vec<Sent>,
+    producer_ids: BTreeSet<i64>,
+}
+
+/// The records in the body of a batch, which may be compressed.
+pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
+    let body = plain(head.attributes, body, 1 << 20);
+    let body = body.map_err(|_| {
+        (
+            "garbled",
+            format!("{} cannot be decompressed", head.words()),
+        )
+    })?;
+    records::read(head, body).map_err(|it| ("garbled", it.0.to_string()))
+}
+
+/// Whole batches, each with its records.
+pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, Violation> {
+    let garbled = |why: &str| ("garbled", why.to_string());
+    let (mut found, mut next) = (Vec::new(), 0);
+    for (head, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
+        require!(
+            verify(&batch).is_ok() && head.base_offset >= next,
+            "garbled",
+            "{} is damaged, or begins below offset {next}",
+            head.words()
+        );
+        found.push((head, records_in(&head, &batch.slice(HEAD_LEN..))?));
+        next = head.next_offset();
+    }
+    Ok(found)
+}
+
+/// The records of whole batches, markers included, and the offset after the last batch.
+pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
+    let batches = batches_of(pieces)?;
+    let next = batches.last().map_or(0, |it| it.0.next_offset());
+    Ok((batches.into_iter().flat_map(|it| it.1).collect(), next))
+}
+
+/// Whether this control batch commits. Some clients fail on one without a record, so compaction must leave none.
+pub fn is_commit_marker(head: &BatchHeader, records: &[Record]) -> Result<bool, Violation> {
+    match Vec::from_iter(records.iter().map(|it| it.key.as_deref()))[..] {
+        [Some([0, 0, 0, kind @ (0 | 1)])] if head.is_transactional() => Ok(*kind == 1),
+        _ => Err(("garbled", format!("{} is no valid marker", head.words()))),
+    }
+}
+
+/// What stands for this record among the writes of transactions.
+pub fn written(record: &Record) -> Written {
+    Written::Record(number_of(record).unwrap_or(usize::MAX))
+}
+
+pub fn number_of(record: &Record) -> Option<usize> {
+    Some(u64::from_be_bytes(*record.value.as_ref()?.first_chunk()?) as usize)
+}
+
+impl History {
+    pub fn begin(&mut self, phase: Phase, now_us: u64) {
+        (self.phase, self.phase_since_us) = (phase, now_us);
+        self.done.clear();
+        if phase == Phase::Writing {
+            // The brokers were at rest, so none still has a request that a client has given up.
+            self.outcomes.inits.values_mut().for_each(|it| it.open = 0);
+        }
+    }
+
+    pub fn is_sound_since(&self, since_us: u64) -> bool {
+        self.sound_us.is_some_and(|it| it < since_us)
+    }
+
+    /// What clients can still count on after a recovery: the records that were sent, and the producer ids that are taken.
+    pub fn after_recovery(&self, now_us: u64) -> History {
+        let unplaced = |it: &Sent| Sent {
+            not_before: 0,
+            offset: None,
+            is_acknowledged: false,
+            producer: None,
+            ..it.clone()
+        };
+        let trimmed = |it: &Known| Known {
+            start_asked: it.start_asked,
+            restarted_at: it.restarted_at,
+            ..Known::default()
+        };
+        History {
+            phase_since_us: now_us,
+            is_fork: true,
+            is_recovered: true,
+            sent: self.sent.iter().map(unplaced).collect(),
+            logs: self
+                .logs
+                .iter()
+                .map(|(id, it)| (*id, trimmed(it)))
+                .collect(),
+            producer_ids: self.producer_ids.clone(),
+            ..History::default()
+        }
+    }
+
+    /// Once all is read: without a fault, acks=0 has lost nothing.
+    pub fn has_unacknowledged(&self) -> Verdict {
+        for number in self
+            .unacknowledged
+            .iter()
+            .filter_map(number_of)
+            .filter(|_| !self.is_fork)
+        {
+            require!(
+                self.sent[number].offset.is_some(),
+                "lost",
+                "{:?}: record {number} was sent with acks=0, and has never arrived",
+                self.sent[number].id
+            );
+        }
+        Ok(())
+    }
+
+    pub fn log(&mut self, id: PartitionId) -> &mut Known {
+        self.logs.entry(id).or_default()
+    }
+
+    /// The timestamp of the record that was acknowledged or read at this offset.
+    pub fn timestamp_at(&self, id: PartitionId, offset: i64) -> Option<i64> {
+        let number = self.logs.get(&id)?.numbers.get(&offset)?;
+        Some(self.sent[*number].record.timestamp)
+    }
+
+    /// A record like no other, which is about to be sent.
+    pub fn record(&mut self, id: PartitionId, key: u8, size: usize, timestamp: i64) -> Record {
+        let mut record = crate::wire::records::record(self.sent.len() as u64, timestamp, size);
+        record.key = Some(match MARKER_KEYS.iter().position(|it| *it == key) {
+            Some(kind) => vec![0, 0, 0, kind as u8].into(),
+            None => vec![0, key].into(),
+        });
+        let not_before = self.log(id).end();
+        self.sent.push(Sent {
+            id,
+            record: record.clone(),
+            not_before,
+            offset: None,
+            is_refused: false,
+            is_acknowledged: false,
+            is_read_back: false,
+            producer: None,
+        });
+        record
+    }
+
+    /// This record is to stand behind all that its producer has sent before.
+    pub fn sent_by(&mut self, producer: i64, record: &Record) {
+        self.sent[number_of(record).expect("it was made here")].producer = Some(producer);
+    }
+
+    pub fn producer_id(&mut self, id: i64) -> Verdict {
+        require!(
+            self.producer_ids.insert(id),
+            "producer-id",
+            "{id} is given out twice"
+        );
+        Ok(())
+    }
+
+    /// A broker has said that it did not append this record, and it is not sent again.
+    pub fn refused(&mut self, record: &Record) -> Verdict {
+        let sent = &mut self.sent[number_of(record).expect("it was made here")];
+        sent.is_refused = true;
+        require!(
+            sent.offset.is_none(),
+            "refused-is-there",
+            "{}: the record at offset {} is refused",
+            sent.id.words(),
+            sent.offset.words()
+        );
+        Ok(())
+    }
+
+    /// A broker has acknowledged this record at its offset.
+    pub fn acknowledged(&mut self, id: PartitionId, record: &Record) -> Verdict {
+        self.stands(id, record)?;
+        self.sent[number_of(record).expect("it was made here")].is_acknowledged = true;
+        Ok(())
+    }
+
+    /// What has become of the acknowledged records. A partition that no longer `exists` was deleted with its records.
+    pub fn records(&self, exists: impl Fn(PartitionId) -> bool) -> Records {
+        let mut last_of_key = BTreeMap::new();
+        for (number, sent) in self.sent.iter().enumerate() {
+            let last = last_of_key
+                .entry((sent.id, &sent.record.key))
+                .or_insert(None);
+            *last = sent.offset.filter(|_| self.is_committed(number)).max(*last);
+        }
+        let mut records = Records::default();
+        for (number, sent) in self
+            .sent
+            .iter()
+            .enumerate()
+            .filter(|it| it.1.is_acknowledged)
+        {
+            let (log, offset) = (&self.logs[&sent.id], sent.offset.unwrap_or_default());
+            let is_skipped = log.skipped.contains(&offset);
+            let is_replaced = last_of_key[&(sent.id, &sent.record.key)] > sent.offset;
+            let is_compacted = is_skipped && (is_replaced || !self.is_committed(number));
+            records.acknowledged += 1;
+            if sent.is_read_back {
+                records.read_back += 1;
+            } else if is_compacted || offset < log.start_asked || !exists(sent.id) {
+                records.deleted += 1;
+            } else if is_skipped
+                || matches!(self.phase, Phase::Resting | Phase::Expiring | Phase::Over)
+            {
+                records.lost += 1;
+            }
+        }
+        records
+    }
+
+    /// The record of this number is in no transaction, or in one that is known to have committed.
+    fn is_committed(&self, number: usize) -> bool {
+        self.outcomes.fate(Written::Record(number)) == Some(true)
+    }
+
+    /// A broker has told this last stable offset.
+    pub fn told_stable(&mut self, id: PartitionId, offset: i64) {
+        let log = self.log(id);
+        log.stable = log.stable.max(offset);
+        self.promises.push(Promise::Stable(id, offset));
+    }
+
+    /// A broker has said that this record stands at its offset.
+    pub fn stands(&mut self, id: PartitionId, record: &Record) -> Verdict {
+        let (offset, number) = (record.offset, number_of(record).unwrap_or(usize::MAX));
+        let unplaced = Record {
+            offset: 0,
+            ..record.clone()
+        };
+        let was_sent = self
+            .sent
+            .get(number)
+            .is_some_and(|it| it.id == id && it.record == unplaced);
+        require!(
+            was_sent,
+            "never-sent",
+            "{id:?}: no client has sent {}",
+            record.words()
+        );
+        let (sent, log) = (&mut self.sent[number], self.logs.entry(id).or_default());
+        require!(
+            !sent.is_refused,
+            "refused-is-there",
+            "{id:?}: offset {offset} holds a record that was refused"
+        );
+        require!(
+            !log.markers.contains(&offset),
+            "changed",
+            "{id:?}: offset {offset} held a marker, and now holds record {number}"
+        );
+        let known = *log.numbers.entry(offset).or_insert(number);
+        require!(
+            self.contradicted
+                .unless(known == number, || Fact::record(id, offset)),
+            "changed",
+            "{id:?}: offset {offset} held record {known}, and now holds record {number}"
+        );
+        require!(
+            self.contradicted
+                .unless(offset >= sent.not_before, || Fact::record(
+                    id,
+                    sent.not_before - 1
+                )),
+            "reordered",
+            "{id:?}: record {number} is at {offset}, and the log ended at {} before it was sent",
+            sent.not_before
+        );
+        let other = sent.offset.replace(offset).unwrap_or(offset);
+        let is_once = other == offset || other.min(offset) < log.restarted_at;
+        require!(
+            self.contradicted
+                .unless(is_once, || Fact::record(id, other)),
+            "duplicated",
+            "{id:?}: record {number} at {other} and {offset}"
+        );
+        let is_in_order = sent
+            .producer
+            .is_none_or(|it| log.keeps_order((it, number), offset));
+        require!(
+            is_in_order,
+            "reordered",
+            "{id:?}: record {number} at {offset}"
+        );
+        Ok(())
+    }
+
+    /// A fetch from this offset has brought these batches. Returns where the next begins.
+    pub fn read(
+        &mut self,
+        id: PartitionId,
+        from: i64,
+        pieces: &[Bytes],
+        compacts: bool,
+    ) -> Result<i64, Violation> {
+        let (mut records, mut end, log) = (Vec::new(), 0, self.log(id));
+        for (head, found) in batches_of(pieces)? {
+            end = head.next_offset();
+            if !head.is_control() {
+                records.extend(found);
+                continue;
+            }
+            is_commit_marker(&head, &found)?;
+            let offset = head.base_offset;
+            require!(
+                !log.numbers.contains_key(&offset),
+                "changed",
+                "{id:?}: offset {offset} held a record, and now holds a marker"
+            );
+            log.markers.insert(offset);
+        }
+        self.polled(id, from..end, &records, compacts)
+            .map(|()| end.max(from))
+    }
+
+    /// A reader has passed these offsets, and got these records.
+    pub fn polled(
+        &mut self,
+        id: PartitionId,
+        passed: Range<i64>,
+        records: &[Record],
+        compacts: bool,
+    ) -> Verdict {
+        let from = passed.start;
+        // No run has so many records, and a history from outside may name any offset.
+        let mut skipped: BTreeSet<i64> = passed.take(1 << 20).collect();
+        for record in records.iter().filter(|it| it.offset >= from) {
+            self.stands(id, record)?;
+            skipped.remove(&record.offset);
+            let sent = &mut self.sent[number_of(record).expect("it was sent")];
+            sent.is_read_back |= self.phase == Phase::Reading;
+        }
+        let markers = &self.log(id).markers;
+        skipped.retain(|it| !markers.contains(it));
+        let missed = skipped.first().copied().unwrap_or(from);
+        require!(
+            self.contradicted
+                .unless(compacts || skipped.is_empty(), || Fact::record(id, missed)),
+            "lost",
+            "{id:?}: a reader did not get offset {missed}"
+        );
+        self.log(id).skipped.extend(skipped);
+        Ok(())
+    }
+
+    /// Once all is read: compaction has taken no key's last committed record.
+    pub fn keeps_last_values(&self) -> Verdict {
+        for (id, log) in &self.logs {
+            let keys = log
+                .numbers
+                .iter()
+                .filter(|it| self.is_committed(*it.1))
+                .map(|(offset, it)| (self.sent[*it].record.key.as_deref(), offset));
+            for offset in keys.collect::<BTreeMap<_, _>>().into_values() {
+                require!(
+                    !log.skipped.contains(offset),
+                    "lost",
+                    "{id:?}: {offset} is the last of its key"
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! The state of a cluster, for whoever has to find out what went wrong.
+
+use seedlog_core::metadata::{Image, METADATA};
+
+use crate::cluster::check::monitor::min_isr;
+use crate::cluster::world::World;
+
+impl World {
+    pub fn dump(&self) -> String {
+        let image = self.monitor.newest();
+        let mut lines = vec![format!(
+            "{:?}, newest image @{}",
+            self.history.phase,
+            image.offset()
+        )];
+        for node in &self.nodes {
+            let (id, life, folder) = (node.id, node.life, node.directory());
+            let (vote, registered) = (self.monitor.votes.get(&folder), image.brokers().get(&id));
+            lines.push(format!(
+                "{id:?} life {life} on {folder:?}, vote {vote:?}, {registered:?}"
+            ));
+            lines.push(format!(
+                "  {:?}",
+                self.monitor.voters.held.get(&(id.0 as usize))
+            ));
+            for shard in &node.shards {
+                let (name, stage) = (
+                    shard.config().shard_name(),
+                    shard.has_recovered().then(|| shard.stage_name()),
+                );
+                let (offset, unrest) = (shard.image().map(Image::offset), shard.unrest());
+                let room = if stage.is_some() && shard.waits_for_room() {
+                    ", waits for room"
+                } else {
+                    ""
+                };
+                lines.push(format!(
+                    "  {name}: {stage:?}, image {offset:?}, unrest {unrest:?}{room}"
+                ));
+            }
+        }
+        for (&id, commits) in &self.monitor.commits {
+            let state = image.partition(id);
+            if state.is_none() && id != METADATA {
+                continue;
+            }
+            let (end, least) = (commits.end, min_isr(image, id));
+            lines.push(format!("{id:?} committed {end}, min {least}, {state:?}"));
+            for (node, held) in &commits.held {
+                let is_past = held.marks.life != self.nodes[*node].life;
+                let past = if is_past { " (when it died)" } else { "" };
+                lines.push(format!(
+                    "  {id:?} n{node}{past} {:?} {:?}",
+                    held.marks, held.epochs
+                ));
+            }
+        }
+        lines.join("\n") + "\n"
+    }
+}

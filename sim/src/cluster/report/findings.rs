@@ -1,0 +1,121 @@
+//! What a run tells.
+
+use std::collections::BTreeMap;
+use std::fmt::{Arguments, Write as _};
+
+use seedlog_core::ids::Uuid;
+
+use crate::cluster::Records;
+
+/// The kinds of events in a trace. The second word of each line is one of them.
+pub const TRACE_KINDS: [&str; 12] = [
+    "phase", "fault", "life", "note", "role", "image", "log", "status", "control", "bulk",
+    "client", "disk",
+];
+
+/// A rule that is broken, and how.
+pub type Violation = (&'static str, String);
+
+/// What a checker says.
+pub type Verdict = Result<(), Violation>;
+
+/// Return the violation of this rule unless the condition holds.
+macro_rules! require {
+    ($holds:expr, $rule:literal, $($text:tt)*) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(($rule, format!($($text)*)));
+        }
+    };
+}
+pub(crate) use require;
+
+/// The outcome of a run. It ends with the first rule that is broken.
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    /// That rule, and how.
+    pub violation: Option<Violation>,
+    /// Of every input and effect, and when it was.
+    pub hash: u64,
+    /// How far the run has come.
+    pub now_us: u64,
+    /// How often each thing of interest has happened.
+    pub counters: BTreeMap<&'static str, u64>,
+    /// A line for each event, if that was asked for.
+    pub trace: Option<String>,
+    /// The state of every replica when the rule was broken.
+    pub dump: String,
+    /// What has become of the acknowledged records.
+    pub records: Records,
+    /// Each fault that did not strike as its line says, and why.
+    pub not_as_planned: Vec<String>,
+}
+
+impl Findings {
+    /// The rule that is broken.
+    pub fn rule(&self) -> Option<&'static str> {
+        self.violation.as_ref().map(|(rule, _)| *rule)
+    }
+
+    pub(crate) fn count(&mut self, name: &'static str) {
+        self.count_many(name, 1);
+    }
+
+    pub(crate) fn count_many(&mut self, name: &'static str, count: u64) {
+        if count > 0 {
+            *self.counters.entry(name).or_default() += count;
+        }
+    }
+
+    /// Puts the name of each topic where a partition is named by its id, or by the four letters that [`readable`] leaves.
+    pub(crate) fn name_topics(&mut self, names: &BTreeMap<Uuid, String>) {
+        let violation = self.violation.iter_mut().map(|it| &mut it.1);
+        for text in violation.chain(&mut self.trace).chain([&mut self.dump]) {
+            for (id, name) in names {
+                let id = id.to_base64();
+                for told in [&id[..], &id[..4]] {
+                    *text = text.replace(&format!("{told}/"), &format!("{name}/"));
+                }
+            }
+        }
+    }
+
+    pub(crate) fn tell(&mut self, kind: &str, text: Arguments) {
+        if let Some(trace) = &mut self.trace {
+            assert!(TRACE_KINDS.contains(&kind), "{kind} is no kind of event");
+            let (seconds, us) = (self.now_us / 1_000_000, self.now_us % 1_000_000);
+            let _ = writeln!(
+                trace,
+                "{seconds}.{us:06} {kind} {}",
+                readable(&text.to_string())
+            );
+        }
+    }
+}
+
+/// Debug output without its payloads, and with short names of brokers and partitions.
+pub fn readable(mut text: &str) -> String {
+    let mut kept = String::new();
+    while let Some(at) = text.find("b\"\\") {
+        kept += &text[..at];
+        kept += "..";
+        let mut end = at + 2;
+        while let Some(byte) = text.as_bytes().get(end).filter(|it| **it != b'"') {
+            end += 1 + usize::from(*byte == b'\\');
+        }
+        text = text.get(end + 1..).unwrap_or_default();
+    }
+    kept += text;
+    let kept = rewrite(&kept, ["NodeId(", ")"], |node| format!("n{node}"));
+    rewrite(&kept, ["PartitionId { topic: ", " }"], |id| {
+        let topic = id[..4].replace("AAAA", "meta");
+        format!("{topic}/{}", id.rsplit(' ').next().unwrap_or_default())
+    })
+}
+
+fn rewrite(text: &str, [open, close]: [&str; 2], short: fn(&str) -> String) -> String {
+    let mut parts = text.split(open);
+    let first = parts.next().unwrap_or_default().to_string();
+    let parts = parts.filter_map(|part| part.split_once(close));
+    parts.fold(first, |all, (inner, rest)| all + &short(inner) + rest)
+}

@@ -1,0 +1,191 @@
+//! Seeds in which little has happened are no evidence.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::*;
+
+use crate::cluster::check::security::COUNTERS;
+use crate::cluster::scenario::plan::{Cue, Kind};
+
+/// What forty seeds must come to at least: a third of what they do, or less.
+const FLOORS: &[(&str, u64)] = &[
+    ("abuse-refused", 50),
+    ("acknowledged", 6_000),
+    ("acks-0", 100),
+    ("bad-batch", 25),
+    ("below-log-start", 20),
+    ("bytes-split", 10_000),
+    ("closed-unanswered", 30),
+    ("cold-read", 9_000),
+    ("compacted", 1_000),
+    ("compacted-read", 1_000),
+    ("controller-elected", 60),
+    ("coordinator-away", 150),
+    ("drill", 5),
+    ("duplicate-sequence", 250),
+    ("elected-from-elr", 60),
+    ("epoch-end", 30),
+    ("goodput-back", 1),
+    ("halted", 3),
+    ("isr-grown", 500),
+    ("librdkafka-acknowledged", 500),
+    ("looked-up", 200),
+    ("member-died", 40),
+    ("member-revokes", 40),
+    ("member-synced", 40),
+    ("metadata-truncated", 8),
+    ("minority-dead", 3),
+    ("misdirected-write", 2),
+    ("nap", 50),
+    ("not-enough-replicas", 300),
+    ("offset-deleted", 200),
+    ("offset-fetched", 500),
+    ("paused-by-appetite", 100),
+    ("pipelined", 800),
+    ("preferred-elected", 10),
+    ("producer-id", 200),
+    ("read", 3_500),
+    ("reassigned", 100),
+    ("reassignment-cancelled", 5),
+    ("records-deleted", 300),
+    ("repaired", 10),
+    ("repaired-metadata", 1),
+    ("repaired-offsets", 2),
+    ("replica-removed", 40),
+    ("ring-full", 20),
+    ("sent-to-follower", 80),
+    ("session-incremental", 100),
+    ("snapshot-sent", 25),
+    ("stale-datagram", 600),
+    ("steady-look", 40),
+    ("stopped-cleanly", 24),
+    ("timed-out", 400),
+    ("timeouts-changed", 10),
+    ("topic-altered", 450),
+    ("topic-deleted", 100),
+    ("topic-grown", 18),
+    ("truncated", 50),
+    ("voter-added", 50),
+    ("voter-removed", 50),
+    ("written-through", 1_000),
+];
+
+/// The same for 280 seeds, of which forty have `security`.
+const SECURITY_FLOORS: &[(&str, u64)] = &[
+    ("assigned-by-regex", 150),
+    ("closed-before-login", 15),
+    ("closed-login-failed", 120),
+    ("closed-login-timeout", 3),
+    ("closed-session-expired", 40),
+    ("closed-user-deleted", 25),
+    ("denial-logged", 150),
+    ("hidden-like-absent", 200),
+    ("logged-in", 250),
+    ("login-renewed", 100),
+    ("quota-shared", 2),
+    ("revoked-during-fetch", 2),
+    ("revoked-in-session", 200),
+    ("security-changed", 400),
+    ("throttled", 150),
+    ("topic-left-out", 80),
+];
+/// The same for forty seeds with transactions.
+const TRANSACTION_FLOORS: &[(&str, u64)] = &[
+    ("aborted-dropped", 200),
+    ("copied", 60),
+    ("end-repeated", 25),
+    ("late-marker", 3),
+    ("ledger-replayed", 2_000),
+    ("new-producer-id", 20),
+    ("next-add", 3),
+    ("next-marker", 3),
+    ("next-prepare", 3),
+    ("offset-unstable", 3),
+    ("producer-vanished", 10),
+    ("read-committed", 400),
+    ("read-committed-from-follower", 80),
+    ("request-held", 50),
+    ("stable-offset-listed", 30),
+    ("transaction-aborted", 100),
+    ("transaction-committed", 300),
+    ("transaction-fenced", 25),
+    ("transaction-timed-out", 20),
+];
+/// What few of those seeds have. It must happen once in 120 of them.
+const RARE_IN_TRANSACTIONS: [&str; 2] = ["late-end-refused", "void-grant"];
+/// The same for eight seeds with the HTTP API's producer.
+const HTTP_FLOORS: &[(&str, u64)] = &[
+    ("http-acknowledged", 1_500),
+    ("http-concurrent", 300),
+    ("http-failed", 150),
+    ("http-in-doubt", 300),
+    ("http-invalid-batch", 60),
+    ("http-late", 30),
+    ("http-merged", 250),
+    ("http-repeated", 40),
+    ("http-resent", 400),
+    ("http-restarted", 2),
+];
+/// The APIs that need no right.
+const OPEN_APIS: [i16; 5] = [
+    ListTransactionsRequest::API.key,
+    DescribeClusterRequest::API.key,
+    ListGroupsRequest::API.key,
+    SaslAuthenticateRequest::API.key,
+    SaslHandshakeRequest::API.key,
+];
+
+/// Besides those, each API is both allowed and denied.
+fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
+    let apis = COUNTERS.iter().flat_map(|(key, [allowed, denied])| {
+        [Some(allowed), (!OPEN_APIS.contains(key)).then_some(denied)]
+    });
+    let apis = apis.flatten().map(|name| (*name, 5));
+    apis.chain(SECURITY_FLOORS.iter().copied())
+}
+
+/// What so many seeds have counted less often than they must.
+pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
+    let names = Kind::GENERAL
+        .iter()
+        .map(|it| it.name())
+        .chain(Cue::GENERAL.iter().map(|it| it.name()));
+    let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
+    let floors = floors.map(|(name, floor)| (name, floor * seeds / 40));
+    let of_security = security_floors().map(|(name, floor)| (name, floor * (seeds / 280)));
+    let mut short = short_of(floors.chain(of_security), counters);
+    short.extend(too_few_transactions(counters));
+    short.extend(too_few_http(counters));
+    short
+}
+
+/// What the seeds with transactions among them have counted less often than they must.
+pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+    let seeds = counters.get("with-transactions").copied().unwrap_or(0);
+    let floors = TRANSACTION_FLOORS.iter();
+    let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 40)));
+    let rare = RARE_IN_TRANSACTIONS.map(|name| (name, seeds / 120));
+    short_of(floors.chain(rare), counters)
+}
+
+/// The same for the seeds with the HTTP API's producer.
+pub fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+    let seeds = counters.get("with-http").copied().unwrap_or(0);
+    let floors = HTTP_FLOORS.iter();
+    short_of(
+        floors.map(|(name, floor)| (*name, floor * (seeds / 8))),
+        counters,
+    )
+}
+
+fn short_of(
+    floors: impl Iterator<Item = (&'static str, u64)>,
+    counters: &BTreeMap<&str, u64>,
+) -> Vec<String> {
+    let short = floors.filter_map(|(name, floor)| {
+        let count = counters.get(name).copied().unwrap_or(0);
+        (count < floor).then(|| format!("{name}: {count} of {floor}"))
+    });
+    short.collect()
+}

@@ -1,0 +1,333 @@
+//! Puts a client's request and its response into words, with the facts that the response establishes.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{PartitionId, Uuid};
+
+use super::event::{name_of, Event, Kind, METADATA_NAME};
+use super::transactions;
+use crate::cluster::history::records_of;
+use crate::cluster::report::facts::Fact;
+
+/// Builds the event of one request or response.
+struct Words<'a> {
+    names: &'a BTreeMap<Uuid, String>,
+    phrases: Vec<String>,
+    event: Event,
+}
+
+fn group_of(request: &Request) -> Option<&str> {
+    match request {
+        Request::FindCoordinator(it) if it.key_type == 0 => it.keys.first().map(|it| &it[..]),
+        Request::AddOffsetsToTxn(it) => Some(&it.group_id),
+        _ => crate::cluster::check::responses::group_of(request),
+    }
+}
+
+/// The topic that an admin request changes.
+fn admin_topic(request: &Request) -> Option<&str> {
+    match request {
+        Request::CreateTopics(it) => it.topics.first().map(|it| &it.name[..]),
+        Request::CreatePartitions(it) => it.topics.first().map(|it| &it.name[..]),
+        Request::DeleteTopics(_) => Some(""),
+        Request::IncrementalAlterConfigs(it) => {
+            it.resources.first().map(|it| &it.resource_name[..])
+        }
+        _ => None,
+    }
+}
+
+fn record_count(part: &PartitionProduce) -> i64 {
+    records_of(part.records.as_slice()).map_or(0, |it| it.0.len() as i64)
+}
+
+fn offsets(from: i64, to: i64) -> String {
+    match to - from {
+        1 => format!("offset {from}"),
+        _ => format!("offsets {from} to {}", to - 1),
+    }
+}
+
+impl<'a> Words<'a> {
+    fn new(request: &Request, names: &'a BTreeMap<Uuid, String>) -> Words<'a> {
+        let of_admin = admin_topic(request).map(|_| METADATA_NAME);
+        let mut subjects = Vec::from_iter(group_of(request).or(of_admin).map(String::from));
+        subjects.extend(transactions::subjects(request));
+        let event = Event {
+            kind: Kind::Call,
+            subjects,
+            is_routine: true,
+            ..Event::default()
+        };
+        let phrases = Vec::from_iter(transactions::asked(request));
+        Words {
+            names,
+            phrases,
+            event,
+        }
+    }
+
+    fn id(&self, topic: &TopicRef, index: i32) -> PartitionId {
+        let named = self.names.iter().find(|it| *it.1 == topic.name);
+        let (topic, index) = (named.map_or(topic.id, |it| *it.0), index as u32);
+        PartitionId { topic, index }
+    }
+
+    fn about(&mut self, id: PartitionId, phrase: String) {
+        let name = name_of(id, self.names);
+        self.phrases.push(format!("{name} {phrase}"));
+        self.event.subjects.push(name);
+    }
+
+    /// Tells of a partition's error. Returns true if there is none.
+    fn succeeded(&mut self, id: PartitionId, error: ErrorCode) -> bool {
+        if error != ErrorCode::None {
+            self.about(id, error.name().into());
+            self.event.is_routine = false;
+        }
+        error == ErrorCode::None
+    }
+
+    fn outcome(&mut self, error: ErrorCode, success: String) {
+        self.event.is_routine &= error == ErrorCode::None;
+        self.phrases.push(match error {
+            ErrorCode::None => success,
+            error => error.name().into(),
+        });
+    }
+
+    fn finish(mut self, request: &Request) -> Event {
+        let group = group_of(request).map(|it| format!(" of group {it}"));
+        let (api, colon) = (
+            request.api().name,
+            if self.phrases.is_empty() { "" } else { ": " },
+        );
+        self.event.text = format!(
+            "{api}{}{colon}{}",
+            group.unwrap_or_default(),
+            self.phrases.join("; ")
+        );
+        self.event
+    }
+
+    fn produced(&mut self, asked: &ProduceRequest, told: &ProduceResponse) {
+        let counts = asked
+            .topics
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .map(record_count);
+        let parts = told
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+        for ((topic, part), count) in parts.zip(counts) {
+            let (id, from) = (self.id(&topic.topic, part.index), part.base_offset);
+            if self.succeeded(id, part.error) {
+                self.about(id, format!("{} acknowledged", offsets(from, from + count)));
+                self.event.facts.push(Fact::Records(id, from..from + count));
+            }
+        }
+    }
+
+    fn fetched(&mut self, id: PartitionId, told: &PartitionFetched) {
+        if !self.succeeded(id, told.error) {
+            return;
+        }
+        let (records, end) = records_of(&told.records).unwrap_or_default();
+        let read = records
+            .first()
+            .map_or("no record".into(), |it| offsets(it.offset, end));
+        let (start, watermark) = (told.log_start_offset, told.high_watermark);
+        let isolation = transactions::isolation(told);
+        self.about(
+            id,
+            format!("{read}, log start {start}, high watermark {watermark}{isolation}"),
+        );
+        let first = records.first();
+        self.event
+            .facts
+            .extend(first.map(|it| Fact::Records(id, it.offset..end)));
+    }
+
+    fn assigned(
+        &mut self,
+        asked: &ConsumerGroupHeartbeatRequest,
+        told: &ConsumerGroupHeartbeatResponse,
+    ) {
+        self.outcome(
+            told.error,
+            format!("{} has epoch {}", asked.member_id, told.member_epoch),
+        );
+        let Some(assignment) = &told.assignment else {
+            return;
+        };
+        let mut names = Vec::new();
+        for assigned in &assignment.topics {
+            for index in &assigned.partitions {
+                let (topic, index) = (assigned.topic_id, *index as u32);
+                let id = PartitionId { topic, index };
+                names.push(name_of(id, self.names));
+                self.event
+                    .facts
+                    .push(Fact::Assignment(asked.group_id.clone(), id));
+            }
+        }
+        self.event.is_routine &=
+            asked.member_epoch > 0 && asked.owned.as_ref() == Some(&assignment.topics);
+        self.phrases.push(match names.is_empty() {
+            true => "assigned nothing".into(),
+            false => format!("assigned {}", names.join(" ")),
+        });
+    }
+
+    fn committed(&mut self, asked: &OffsetCommitRequest, told: &OffsetCommitResponse) {
+        let errors = told
+            .topics
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .map(|it| it.error);
+        let parts = asked
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+        for ((topic, part), error) in parts.zip(errors) {
+            let id = self.id(&topic.topic, part.index);
+            self.outcome(
+                error,
+                format!("{} committed at {}", name_of(id, self.names), part.offset),
+            );
+            if error == ErrorCode::None {
+                self.event
+                    .facts
+                    .push(Fact::GroupOffset(asked.group_id.clone(), id));
+            }
+        }
+    }
+
+    fn of_partitions(&mut self, response: &Response) {
+        match response {
+            Response::Fetch(told) => {
+                for (topic, parts) in told.topics.iter().map(PerTopic::parts) {
+                    parts
+                        .iter()
+                        .for_each(|it| self.fetched(self.id(topic, it.index), it));
+                }
+            }
+            Response::ListOffsets(told) => {
+                for (topic, part) in told
+                    .topics
+                    .iter()
+                    .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+                {
+                    let id = self.id(&topic.topic, part.index);
+                    if self.succeeded(id, part.error) {
+                        self.about(id, format!("offset {}", part.offset));
+                    }
+                }
+            }
+            Response::DeleteRecords(told) => {
+                for (topic, part) in told
+                    .topics
+                    .iter()
+                    .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+                {
+                    let id = self.id(&topic.topic, part.index);
+                    if self.succeeded(id, part.error) {
+                        self.about(id, format!("now starts at {}", part.low_watermark));
+                        self.event.facts.push(Fact::LogStart(id));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn of_whole(&mut self, response: &Response) -> Option<()> {
+        let done = || "done".to_string();
+        let (error, success) = match response {
+            Response::FindCoordinator(it) => {
+                let it = it.coordinators.first()?;
+                (it.error, format!("n{}", it.node.0))
+            }
+            Response::OffsetFetch(it) => {
+                let group = it.groups.first()?;
+                let part = group.topics.first().and_then(|it| it.partitions.first());
+                (
+                    group.error,
+                    format!("offset {}", part.map_or(-1, |it| it.offset)),
+                )
+            }
+            Response::JoinGroup(it) => (it.error, format!("generation {}", it.generation_id)),
+            Response::SyncGroup(it) => (it.error, done()),
+            Response::Heartbeat(it) => (it.error, done()),
+            Response::InitProducerId(it) if it.producer_epoch == 0 => {
+                (it.error, format!("producer id {}", it.producer_id))
+            }
+            Response::CreateTopics(it) => (it.topics.first()?.error, done()),
+            Response::CreatePartitions(it) => (it.topics.first()?.error, done()),
+            Response::DeleteTopics(it) => (it.topics.first()?.error, done()),
+            Response::IncrementalAlterConfigs(it) => (it.results.first()?.error, done()),
+            _ => transactions::told(response)?,
+        };
+        self.outcome(error, success);
+        Some(())
+    }
+}
+
+/// The event of sending `request`, without its time and its ends.
+pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
+    let mut words = Words::new(request, names);
+    match request {
+        Request::Produce(asked) => {
+            for topic in &asked.topics {
+                for part in &topic.partitions {
+                    let count = record_count(part);
+                    let plural = if count == 1 { "" } else { "s" };
+                    words.about(
+                        words.id(&topic.topic, part.index),
+                        format!("{count} record{plural}"),
+                    );
+                }
+            }
+        }
+        Request::Fetch(asked) => {
+            for topic in &asked.topics {
+                for part in &topic.partitions {
+                    let id = words.id(&topic.topic, part.index);
+                    words.about(id, format!("from {}", part.fetch_offset));
+                }
+            }
+        }
+        Request::ConsumerGroupHeartbeat(it) => {
+            words
+                .phrases
+                .push(format!("{} in epoch {}", it.member_id, it.member_epoch));
+        }
+        _ => {
+            let topic = admin_topic(request).filter(|it| !it.is_empty());
+            words.phrases.extend(topic.map(|it| format!("topic {it}")));
+        }
+    }
+    words.finish(request)
+}
+
+/// The event of answering `request` with `response`, without its time and its ends.
+pub fn told(request: &Request, response: &Response, names: &BTreeMap<Uuid, String>) -> Event {
+    let mut words = Words::new(request, names);
+    match (request, response) {
+        (Request::Produce(asked), Response::Produce(told)) => words.produced(asked, told),
+        (Request::OffsetCommit(asked), Response::OffsetCommit(told)) => {
+            words.committed(asked, told)
+        }
+        (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(told)) => {
+            words.assigned(asked, told)
+        }
+        _ => {
+            words.of_whole(response);
+            words.of_partitions(response);
+        }
+    }
+    words.finish(request)
+}

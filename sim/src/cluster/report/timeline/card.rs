@@ -1,0 +1,34 @@
+//! The failure card: the broken rule, what was seen, and the earlier observation that this contradicts.
+
+use super::event::seconds;
+use super::explanation::Explanation;
+use crate::cluster::check::rules::{statement, telling_name};
+
+/// A checker may print a whole image or response.
+const SEEN_CHARS_MAX: usize = 600;
+
+impl Explanation {
+    /// The card of a run that has broken a rule.
+    pub fn card(&self) -> Option<String> {
+        let (rule, seen) = self.findings.violation.as_ref()?;
+        let mut lines = vec![format!("FAIL {}  seed {}", telling_name(rule), self.seed)];
+        lines.extend(statement(rule).map(|it| format!("  rule     {it}")));
+        let more = if seen.chars().count() > SEEN_CHARS_MAX {
+            " ..."
+        } else {
+            ""
+        };
+        let (at, seen) = (seconds(self.findings.now_us), seen.replace('\n', " "));
+        lines.push(format!("  seen     {at} s: {seen:.SEEN_CHARS_MAX$}{more}"));
+        lines.extend(
+            self.disputed
+                .iter()
+                .map(|it| format!("  record   {}", it.text)),
+        );
+        if let Some(event) = self.earlier.map(|it| &self.events[it]) {
+            let (at, what) = (seconds(event.at_us), self.sentence(event));
+            lines.push(format!("  earlier  {at} s: {what}"));
+        }
+        Some(lines.join("\n") + "\n")
+    }
+}

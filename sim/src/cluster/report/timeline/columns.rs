@@ -1,0 +1,128 @@
+//! The events of one partition or group as text, with a column for each node.
+
+use super::event::{seconds, Event, Kind, Lane};
+use super::explanation::Explanation;
+use crate::cluster::check::commits::Marks;
+
+/// So many routine events are told before a failure.
+const LAST_EVENTS: usize = 12;
+
+/// What a column shows of a node.
+#[derive(Clone, Copy, Default)]
+struct Cell {
+    is_up: bool,
+    replica: Option<Marks>,
+}
+
+impl Cell {
+    fn text(self) -> String {
+        match self.replica {
+            _ if !self.is_up => "down".into(),
+            None => ".".into(),
+            Some(it) => {
+                let role = it.leads.map_or("F".into(), |epoch| format!("L{epoch}"));
+                format!("{role} {}/{}", it.watermark, it.end)
+            }
+        }
+    }
+}
+
+impl Explanation {
+    /// For each event, whether the account tells it.
+    fn selection(&self, log: &str) -> Vec<bool> {
+        let is_near = |it: &Event| it.concerns(&self.subject) || it.concerns(log);
+        let is_news = |it: &Event| {
+            let is_general = it.subjects.is_empty() && it.kind != Kind::Call;
+            !it.is_routine && (is_general || is_near(it))
+        };
+        let mut told = Vec::from_iter(self.events.iter().map(is_news));
+        if self.findings.violation.is_some() {
+            let all = self.events.iter().enumerate().rev();
+            // A response says what its request was about.
+            let is_request = |it: &Event| matches!(it.lane, Lane::Client(_));
+            let near =
+                all.filter(|(_, it)| is_near(it) && it.kind != Kind::Heartbeat && !is_request(it));
+            let last = near.take(LAST_EVENTS).map(|it| it.0);
+            last.chain(self.earlier).for_each(|at| told[at] = true);
+        }
+        told
+    }
+
+    fn heading(&self, log: &str, width: usize) -> Vec<String> {
+        let title = match self.subject == log {
+            true => format!("Partition {log}, seed {}.", self.seed),
+            false => format!(
+                "Group {}, whose coordinator leads {log}, seed {}.",
+                self.subject, self.seed
+            ),
+        };
+        let names = (0..self.nodes).map(|node| format!("{:width$}", format!("n{node}")));
+        vec![
+            title,
+            "A column shows a replica: L and its epoch for a leader, or F; then high watermark/log end.".into(),
+            String::new(),
+            format!("{:>11}  {}", "seconds", String::from_iter(names).trim_end()),
+        ]
+    }
+
+    /// The account of the partition or group in focus. It leaves out routine events, except the last before a failure.
+    pub fn columns(&self) -> String {
+        let log = Explanation::log_of(&self.subject);
+        let replicas = self
+            .events
+            .iter()
+            .filter(|it| it.concerns(&log))
+            .map(|it| it.replica);
+        let widths = replicas.map(|replica| {
+            Cell {
+                is_up: true,
+                replica,
+            }
+            .text()
+            .len()
+        });
+        let width = widths.fold("down".len(), usize::max) + 2;
+        let (mut lines, mut cells) = (self.heading(&log, width), vec![Cell::default(); self.nodes]);
+        // A client that retries gets the same error many times. It is told again only after other news.
+        let mut told_calls = Vec::new();
+        for ((at, event), is_told) in self.events.iter().enumerate().zip(self.selection(&log)) {
+            if let Lane::Node(node) = event.lane {
+                match event.kind {
+                    Kind::Start | Kind::Death => {
+                        let is_up = event.kind == Kind::Start;
+                        cells[node] = Cell {
+                            is_up,
+                            replica: None,
+                        };
+                    }
+                    _ if event.concerns(&log) => {
+                        cells[node].replica = event.replica.or(cells[node].replica)
+                    }
+                    _ => {}
+                }
+            }
+            if !is_told {
+                continue;
+            }
+            let (sentence, is_earlier) = (self.sentence(event), self.earlier == Some(at));
+            match event.kind {
+                Kind::Call if event.is_routine || is_earlier => {}
+                Kind::Call | Kind::Replication
+                    if !event.is_routine && told_calls.contains(&sentence) =>
+                {
+                    continue
+                }
+                Kind::Call | Kind::Replication => told_calls.push(sentence.clone()),
+                Kind::State if event.is_routine || event.subjects.is_empty() => {}
+                _ => told_calls.clear(),
+            }
+            let states = String::from_iter(cells.iter().map(|it| format!("{:width$}", it.text())));
+            let mark = if is_earlier { "EARLIER " } else { "" };
+            lines.push(format!(
+                "{:>11}  {states}{mark}{sentence}",
+                seconds(event.at_us)
+            ));
+        }
+        lines.join("\n") + "\n"
+    }
+}

@@ -1,0 +1,45 @@
+//! Finds the producer and the marker of a record that a failure is about, in the committed log.
+
+use seedlog_core::ids::PartitionId;
+
+use super::event::name_of;
+use super::transactions::outcome;
+use crate::cluster::report::facts::Fact;
+use crate::cluster::world::World;
+
+#[derive(Clone, Debug)]
+pub struct Disputed {
+    pub text: String,
+    /// The commit of its marker.
+    pub marker: Option<Fact>,
+}
+
+impl Disputed {
+    /// `None` unless the committed log has a transactional record at this offset.
+    pub fn at(world: &World, id: PartitionId, offset: i64) -> Option<Disputed> {
+        let batches = &world.monitor.commits.get(&id)?.batches;
+        let (_, (head, _)) = batches.range(..=offset).next_back()?;
+        if !head.is_transactional() || head.last_offset() < offset {
+            return None;
+        }
+        let marker = world.transactions.fold(id)?.marker_of(head);
+        let end = marker.map_or("no marker has ended its transaction".into(), |it| {
+            format!(
+                "its {} marker is at offset {}",
+                outcome(it.is_commit),
+                it.offset
+            )
+        });
+        let owner = world.history.outcomes.ids.get(&head.producer_id);
+        Some(Disputed {
+            text: format!(
+                "{} offset {offset} is from producer {}{} in epoch {}; {end}",
+                name_of(id, &world.monitor.names),
+                head.producer_id,
+                owner.map_or(String::new(), |it| format!(" ({it})")),
+                head.producer_epoch
+            ),
+            marker: marker.map(|it| Fact::Committed(id, it.offset..it.offset + 1)),
+        })
+    }
+}

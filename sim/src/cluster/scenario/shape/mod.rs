@@ -1,0 +1,493 @@
+//! The plan of a seed. Each seed has only some kinds of faults (swarm testing), and they come in bursts: what breaks a
+//! protocol is the second fault, while it deals with the first.
+
+mod http;
+mod transactions;
+
+use super::plan::{Cue, Fault, Kind, Plan, Target};
+use crate::choices::Choices;
+
+/// One seed in so many runs its shards as madsim's tasks.
+const TASKS_ONE_IN: u64 = 16;
+/// The faults that need no second node. The first six stop the broker.
+const LOCAL: &[Kind] = {
+    use Kind::*;
+    &[
+        Crash,
+        PowerLoss,
+        Stop,
+        Reshard,
+        ForeignSegment,
+        Pause,
+        ClockJump,
+        PauseShard,
+        SlowDisk,
+        StalledDisk,
+        FullDisk,
+        JournalError,
+        FileError,
+        FileError,
+        FolderError,
+        FolderError,
+        StuckFolder,
+        SlowJobs,
+        SlowClients,
+    ]
+};
+
+/// Draws whether a seed has something, independently of all else.
+fn has(seed: u64, what: &str, one_in: u64) -> bool {
+    Choices::new(seed, what, 0).chance(1, one_in)
+}
+
+impl Plan {
+    fn without_faults(seed: u64, draw: &mut Choices) -> Plan {
+        let brokers = draw.pick(&[1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7]);
+        Plan {
+            seed,
+            brokers,
+            shards: draw.pick(&[1, 1, 2, 3]),
+            journal_kib: draw.pick(&[256, 256, 1024]),
+            tail_kib: if seed % 100 >= 80 { 16 } else { 65_536 },
+            through_bytes: Choices::new(seed, "cluster-through", 0).pick(&[0, 0, 0, 0, 1, 400]),
+            least_copies: draw.between(1, 2).min(brokers),
+            hints_percent: draw.pick(&[0, 50, 100, 100]),
+            latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),
+            pace_ms: draw.pick(&[40, 100, 200, 400]),
+            ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),
+            chaos_ms: draw.between(6, 24) * 1_000,
+            dead: draw.pick(&[0, 0, brokers / 2]),
+            frozen: draw.below(8),
+            observers: draw.pick(&[0, 0, 1]) * draw.below(brokers),
+            controllers: draw.below(2) * draw.below(brokers.max(3) - 2),
+            operator: draw.pick(&[0, 0, 1]),
+            pipeliners: draw.pick(&[0, 1, 2]),
+            mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
+            racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
+            abuser: Choices::new(seed, "cluster-abuser", 0).chance(1, 5).into(),
+            sustained: Choices::new(seed, "cluster-sustained", 0)
+                .chance(1, 3)
+                .into(),
+            balancer: balancer(seed, brokers),
+            security: has(seed, "security", 6).into(),
+            tasks: (seed % TASKS_ONE_IN == 5).into(),
+            ..Plan::with_clients(seed, brokers)
+        }
+    }
+
+    /// Draws which further clients a seed has, and what they meet. One broker is cheap, so it has more of them.
+    fn with_clients(seed: u64, brokers: u64) -> Plan {
+        let mut draw = Choices::new(seed, "cluster-clients", 0);
+        let times = if brokers == 1 { 3 } else { 1 };
+        let mixed_clients = draw.pick(&[4, 6]) * u64::from(draw.chance(times, 4));
+        Plan {
+            mixed_clients,
+            sessions: u64::from(draw.chance(1, 2) && mixed_clients > 0),
+            members: draw.chance(times, 6).into(),
+            classic_members: draw.chance(times, 6).into(),
+            tombstones: draw.chance(times, 6).into(),
+            flush_messages: draw.pick(&[5, 20]) * u64::from(draw.chance(times, 8)),
+            unclean: draw.chance(1, 4).into(),
+            small_pools: draw.chance(1, 4).into(),
+            exact_clocks: draw.chance(1, 2).into(),
+            nap_ms: draw.pick(&[0, 0, 0, 8_000]),
+            idle_s: match draw.below(200) {
+                0 => 660,
+                1..=8 => 90_000,
+                9..=12 => 50,
+                13..=20 => 20_000,
+                21..=50 if brokers == 1 => 660,
+                _ => 0,
+            },
+            expiry_days: draw.pick(&[2, 8]) * u64::from(draw.chance(times, 10)),
+            librdkafka: draw.chance(1, 3).into(),
+            timeouts: draw.chance(1, 5).into(),
+            upgrader: draw.chance(1, 6).into(),
+            ..Plan::default()
+        }
+    }
+
+    /// Availability is then judged throughout the run.
+    fn remove_faults(&mut self) {
+        self.faults.clear();
+        (self.operator, self.balancer, self.mover) = (0, 0, 0);
+        self.chaos_ms = self.chaos_ms.min(8_000);
+    }
+
+    /// The plan of this seed.
+    pub fn of_seed(seed: u64) -> Plan {
+        let mut draw = Choices::new(seed, "cluster-plan", 0);
+        let mut plan = Plan::without_faults(seed, &mut draw);
+        let brokers = plan.brokers;
+        let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
+        kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
+        // Where one copy may be the only one, no folder can be spared.
+        kinds.retain(|kind| !kind.loses_folder() && !kind.strikes_copy());
+        if brokers == 1 {
+            kinds = Vec::from_iter((0..draw.between(3, 9)).map(|_| draw.pick(LOCAL)));
+            kinds.push(Kind::PowerLoss);
+        }
+        if plan.least_copies > 1 && draw.chance(1, 2) {
+            kinds.extend(draw.pick(&[
+                &[Kind::Wipe][..],
+                &[Kind::Restore; 2],
+                &[Kind::JournalDamage; 2],
+            ]));
+        }
+        if !kinds.contains(&Kind::JournalDamage) {
+            kinds.extend(rot(&mut draw));
+        }
+        kinds.extend(draw.chance(1, 2).then_some(Kind::Disconnect));
+        let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
+        let motif = motif(&mut draw, &plan, &kinds).filter(|_| brokers > 1);
+        while at_ms < plan.chaos_ms {
+            if let Some(motif) = motif.filter(|_| at_ms > 0 && draw.chance(3, 4)) {
+                for (after_ms, kind, target, for_ms) in motif(&mut draw, brokers as usize) {
+                    at_ms += after_ms;
+                    let value = draw.below(10_000);
+                    plan.faults
+                        .push(Fault::new(at_ms, kind, target, for_ms, value));
+                }
+                at_ms += draw.between(300, 2_000);
+                continue;
+            }
+            for _ in 0..draw.between(1, 5) {
+                let (kind, target) = (draw.pick(&kinds), target(&mut draw, brokers));
+                let for_ms = up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]);
+                // Nothing happens while the only broker is down.
+                let for_ms = if brokers == 1 && LOCAL[..6].contains(&kind) {
+                    for_ms.min(300)
+                } else {
+                    for_ms
+                };
+                plan.faults
+                    .push(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
+                at_ms += up_to_one_of(&mut draw, &[4, 50, 400, 1_800]);
+            }
+            at_ms += draw.between(200, 4_000);
+        }
+        plan.add_kind_in_turn(&mut draw);
+        plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
+        plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
+        plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
+        if has(seed, "transactions", 4) {
+            plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
+        }
+        if has(seed, "http", 7) {
+            plan.add_http(&mut Choices::new(seed, "cluster-http", 0));
+        }
+        plan.add_fork(&mut draw);
+        if has(seed, "no-faults", 10) {
+            plan.remove_faults();
+        }
+        plan
+    }
+
+    /// Half of the seeds strike a copy of the world once.
+    fn add_fork(&mut self, draw: &mut Choices) {
+        let kind = if self.brokers > 1 && draw.chance(1, 3) {
+            Kind::LoseQuorum
+        } else {
+            Kind::Oracle
+        };
+        let (at_ms, target) = (draw.below(self.chaos_ms), target(draw, self.brokers));
+        if draw.chance(1, 2) {
+            self.insert(Fault::new(at_ms, kind, target, 0, draw.below(10_000)));
+        }
+    }
+
+    /// Seeds take the kinds of faults in turn, so that a short campaign has each.
+    fn add_kind_in_turn(&mut self, draw: &mut Choices) {
+        let kind = Kind::GENERAL[self.seed as usize % Kind::GENERAL.len()];
+        if kind.strikes_copy() || (kind.loses_folder() && self.least_copies == 1) {
+            return;
+        }
+        for _ in 0..2 {
+            let (at_ms, node) = (draw.between(1_000, self.chaos_ms), draw.below(self.brokers));
+            let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
+            self.insert(Fault::new(
+                at_ms,
+                kind,
+                Target::Node(node as usize),
+                for_ms,
+                draw.below(10_000),
+            ));
+        }
+    }
+
+    /// In a secured cluster, some broker decides by old ACLs: once while it still reaches the controller, and once not.
+    fn delay_revocations(&mut self, draw: &mut Choices) {
+        if self.security == 0 {
+            return;
+        }
+        for kind in [Kind::HoldMetadata, Kind::Deafen] {
+            let (at_ms, node) = (
+                draw.between(1_000, self.chaos_ms),
+                draw.below(self.holders()),
+            );
+            let (target, for_ms) = (Target::Node(node as usize), draw.between(1_500, 3_000));
+            self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
+        }
+    }
+
+    /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
+    fn take_rare_shape(&mut self, draw: &mut Choices) {
+        let steps = match self.seed % 50 {
+            // A leader cannot write its folder, and its journal is too large to fill.
+            13 => {
+                (self.journal_kib, self.pace_ms, self.chaos_ms, self.mover) =
+                    (8_192, 200, 12_000, 0);
+                vec![(1_500, Kind::StuckFolder, Target::Leader, 0)]
+            }
+            // A full leader has nobody to give way to, until it cannot store the metadata any more.
+            23 => {
+                (self.brokers, self.observers, self.controllers) = (5, 3, 2);
+                (
+                    self.journal_kib,
+                    self.pace_ms,
+                    self.chaos_ms,
+                    self.ballast_bytes,
+                ) = (8_192, 100, 19_000, 2_000);
+                let full = |node| (500, Kind::FullDisk, Target::Node(node), 14_000);
+                vec![
+                    full(1),
+                    full(2),
+                    (1_500, Kind::StuckFull, Target::Node(0), 0),
+                ]
+            }
+            // Controllers are replaced before they know it, while clients ask them for what changes nothing.
+            49 => {
+                (self.pace_ms, self.chaos_ms, self.abuser, self.mover) = (100, 9_000, 1, 0);
+                let depose = |at_ms| {
+                    [
+                        (at_ms, Kind::Isolate, Target::Controller, 1_200),
+                        (at_ms, Kind::FalseHint, Target::Same, 0),
+                    ]
+                };
+                [1_000, 3_000, 5_000, 7_000].map(depose).concat()
+            }
+            // A new controller finds two brokers gone (KAFKA-13173).
+            43 => {
+                (self.brokers, self.observers, self.controllers) = (5, 0, 0);
+                (self.dead, self.frozen, self.sustained, self.chaos_ms) = (2, 0, 0, 6_000);
+                vec![(5_950, Kind::Crash, Target::Controller, 50)]
+            }
+            _ => return,
+        };
+        let fault = |(at_ms, kind, target, for_ms)| {
+            Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
+        };
+        (self.operator, self.balancer) = (0, 0);
+        self.faults = steps.into_iter().map(fault).collect();
+    }
+
+    /// n0 leaves every ISR, and is back just after n1 has gone. Only an unclean election can then make it lead.
+    fn strand_first_replica(&mut self, draw: &mut Choices) {
+        let at_ms = draw.between(1_000, self.chaos_ms.min(transactions::CHAOS_MAX_MS) - 4_000);
+        for (after_ms, node, for_ms) in [(0, 0, 1_900), (1_800, 1, 2_500)] {
+            self.insert(Fault::new(
+                at_ms + after_ms,
+                Kind::Crash,
+                Target::Node(node),
+                for_ms,
+                0,
+            ));
+        }
+    }
+
+    fn vary(&mut self, draw: &mut Choices) {
+        self.take_rare_shape(draw);
+        // Its topic may be down to one copy, and must stay on its two brokers.
+        self.unclean &=
+            u64::from(!self.loses_folders() && self.holders() > 1 && self.balancer == 0);
+        self.flush_messages *= u64::from(!self.loses_folders() && self.balancer == 0);
+        if self.unclean > 0 && self.faults.len() > 4 {
+            self.strand_first_replica(draw);
+        }
+        // Those move leaders all the time, and writes fail for that.
+        self.sustained &= u64::from(self.operator + self.mover + self.balancer == 0);
+        if self.seed % 25 == 7 {
+            (self.operator, self.balancer) = (0, 0);
+            for fault in &mut self.faults {
+                fault.kind = draw.pick(&[
+                    Kind::SlowDisk,
+                    Kind::SlowDisk,
+                    Kind::Duplicate,
+                    Kind::ClockJump,
+                ]);
+                fault.for_ms += 3_000;
+            }
+        }
+    }
+}
+
+/// Three brokers can spare none, so larger clusters have a balancer more often.
+fn balancer(seed: u64, brokers: u64) -> u64 {
+    let mut draw = Choices::new(seed, "cluster-balancer", 0);
+    let has_one = draw.chance(if brokers > 3 { 4 } else { 1 }, 8);
+    draw.pick(&[5, 20]) * u64::from(has_one)
+}
+
+/// In some seeds disks rot more than anything else happens.
+fn rot(draw: &mut Choices) -> Vec<Kind> {
+    let beside = draw.pick(&[Kind::FileError, Kind::StuckRot, Kind::Ruin]);
+    [Kind::Rot, Kind::Rot, beside].repeat(draw.chance(1, 5).into())
+}
+
+/// A fault of a motif: ms after the one before, what, whom, and for how many ms.
+type Step = (u64, Kind, Target, u64);
+
+/// Faults that chance would seldom bring together, for so many brokers.
+type Motif = fn(&mut Choices, usize) -> Vec<Step>;
+
+fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
+    let any: [Motif; 7] = [
+        duel,
+        duel,
+        long_tail,
+        round_trip,
+        round_trip,
+        late_proposal,
+        zombie,
+    ];
+    match draw.below(5) {
+        0 | 1 => None,
+        2 | 3 if kinds.contains(&Kind::Restore) => Some(relapse),
+        2 if plan.operator > 0 => Some(reshuffle),
+        3 if kinds.contains(&Kind::Rot) => Some(stale_lender),
+        _ => Some(draw.pick(&any)),
+    }
+}
+
+/// An older folder is put back, and an election comes before it is admitted.
+fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let node = Target::Node(draw.below(brokers as u64) as usize);
+    vec![
+        (0, Kind::Restore, node, 50),
+        (1_000, Kind::Restore, node, 50),
+        (0, Kind::HoldMetadata, node, draw.below(900)),
+        (draw.below(300), Kind::Stop, Target::Controller, 500),
+    ]
+}
+
+/// Some miss changes of the voters, and controllers go in the middle of one (Ongaro, 2015).
+fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let (end, changer) = (
+        draw.pick(&[Kind::PowerLoss, Kind::Isolate, Kind::Blackout]),
+        Target::Next(Cue::ChangesVoters),
+    );
+    vec![
+        (0, Kind::Split, Target::Follower, 1_000),
+        (draw.below(900), end, changer, draw.below(1_500)),
+        (0, Kind::HoldSent, changer, draw.below(2_000)),
+    ]
+}
+
+/// Leaders change while little is replicated, so that each log gets a tail of its own (Raft's figure 8, KIP-279).
+fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let (cut, leader) = draw.pick(&[
+        (Kind::HoldMetadata, Target::Controller),
+        (Kind::CutBulk, Target::Leader),
+    ]);
+    let cuts = (0..brokers).map(|node| (0, cut, Target::Node(node), draw.between(800, 3_000)));
+    let mut steps: Vec<Step> = cuts.collect();
+    for _ in 0..draw.between(2, 5) {
+        let end = draw.pick(&[Kind::Stop, Kind::Crash]);
+        steps.push((draw.between(200, 900), end, leader, draw.between(100, 900)));
+    }
+    steps
+}
+
+/// A controller appends much that nobody gets, and is back when its successor has committed little (Raft, 5.4.1).
+fn long_tail(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let nodes = || (0..brokers).map(Target::Node);
+    let mut steps: Vec<Step> = nodes()
+        .map(|node| (0, Kind::HoldMetadata, node, 1_000))
+        .collect();
+    steps.extend(nodes().map(|node| (0, Kind::FalseHint, node, 0)));
+    let away_ms = draw.between(400, 700);
+    steps.push((900, Kind::Stop, Target::Controller, away_ms));
+    steps.push((away_ms - 50, Kind::Stop, Target::Controller, 1_000));
+    steps
+}
+
+/// A leadership goes to a replica that lags and comes back, while a third hears of neither.
+fn round_trip(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let (first, step) = (
+        draw.below(brokers as u64) as usize,
+        draw.pick(&[1, brokers - 1]),
+    );
+    let [leader, next, third] = [0, 1, 2].map(|it| Target::Node((first + it * step) % brokers));
+    let lag_ms = draw.between(200, 900);
+    vec![
+        (0, Kind::CutBulk, next, lag_ms + 250),
+        (lag_ms, Kind::HoldMetadata, third, draw.between(600, 2_000)),
+        (0, Kind::FalseHint, leader, 0),
+    ]
+}
+
+/// A replica comes back while leaders change, and what is proposed for it arrives late, or again.
+fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let node = Target::Node(draw.below(brokers as u64) as usize);
+    let late = draw.pick(&[Kind::HoldMetadata, Kind::HoldSent, Kind::Stop]);
+    let away_ms = draw.between(100, 600);
+    vec![
+        (0, Kind::Echo, Target::Controller, 1_500),
+        (0, Kind::Stop, node, away_ms),
+        (
+            0,
+            late,
+            Target::Next(Cue::AltersIsr),
+            draw.between(50, 1_000),
+        ),
+        (
+            away_ms + draw.below(300),
+            Kind::CutBulk,
+            node,
+            draw.between(500, 3_000),
+        ),
+        (draw.below(300), Kind::FalseHint, node, 0),
+        (
+            draw.below(900),
+            Kind::Stop,
+            Target::Next(Cue::Commits),
+            draw.between(20, 1_500),
+        ),
+    ]
+}
+
+/// A leader is replaced, and does not hear of it for longer than its lease.
+fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let cut = draw.pick(&[Kind::HoldMetadata, Kind::Isolate, Kind::Deafen]);
+    vec![
+        (0, cut, Target::Leader, 6_000),
+        (0, Kind::FalseHint, Target::Same, 0),
+        (5_000, Kind::Pause, Target::Same, 200),
+    ]
+}
+
+/// A former leader still has its own tail when the others ask it for what has rotted at those offsets.
+fn stale_lender(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let mut steps = vec![
+        (0, Kind::HoldMetadata, Target::Leader, 9_000),
+        (0, Kind::Pause, Target::Same, 1_700),
+    ];
+    steps.extend((0..4).map(|_| (draw.between(1_200, 2_200), Kind::Rot, Target::Leader, 0)));
+    steps
+}
+
+fn up_to_one_of(draw: &mut Choices, bounds: &[u64]) -> u64 {
+    let most = draw.pick(bounds);
+    draw.between(most / 4, most)
+}
+
+fn target(draw: &mut Choices, brokers: u64) -> Target {
+    match draw.below(12) {
+        0 | 1 => Target::Node(draw.below(brokers) as usize),
+        2 | 3 => Target::Controller,
+        4 | 5 => Target::Leader,
+        6 => Target::Follower,
+        7 => Target::Same,
+        _ => Target::Next(draw.pick(Cue::GENERAL)),
+    }
+}

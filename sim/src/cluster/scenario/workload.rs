@@ -1,0 +1,277 @@
+//! The topics, clients and consumer groups of a run.
+
+/// A standard topic of three replicas, from which nothing is deleted.
+pub const PLAIN: &str = "plain";
+/// The standard topic whose log start is moved.
+pub const TRIMMED: &str = "trimmed";
+/// The standard topic that is compacted.
+pub const KEYED: &str = "keyed";
+
+/// The topic in which unclean elections are forced.
+pub const UNCLEAN: &str = "topic-400";
+/// The compacted topic with tombstones.
+pub const TABLE: &str = "topic-table";
+/// The topic that opts out of syncing, and its `flush.ms`.
+pub const UNSYNCED: &str = "topic-unsynced";
+pub const FLUSH_MS: u64 = 300;
+/// The mixed clients add a topic with retention, and one whose batches the broker may stamp and compress anew.
+pub const EXPIRING: &str = "expiring";
+pub const STAMPED: &str = "stamped";
+pub const CLEANUP_POLICY: &str = "cleanup.policy";
+pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+/// The special timestamps of ListOffsets.
+pub const LATEST: i64 = -1;
+pub const EARLIEST: i64 = -2;
+pub const MAX_TIMESTAMP: i64 = -3;
+pub const EARLIEST_LOCAL: i64 = -4;
+/// No log reaches this offset.
+pub const FAR_OFFSET: i64 = 1 << 40;
+/// The config in which the admin numbers its changes. It counts from so much that no record expires.
+pub const TAG: &str = RETENTION_MS;
+pub const FIRST_TAG: u64 = 1_000_000_000;
+pub const RETENTION_MS: &str = "retention.ms";
+pub const RETENTION_BYTES: &str = "retention.bytes";
+pub const BROKER_SESSION_MS: &str = "broker.session.timeout.ms";
+/// Partitions of `__consumer_offsets`.
+pub const OFFSETS_PARTITIONS: u32 = 2;
+/// The groups without members that commit offsets of the standard topics.
+pub const COMMITTER_GROUPS: [&str; 2] = ["a", "b"];
+/// The session timeout of the groups that a scenario declares.
+pub const SESSION_MS: u64 = 10_000;
+/// Their heartbeat interval.
+pub const HEARTBEAT_MS: u64 = 1_000;
+
+/// Partitions of `__transaction_state`.
+pub const TRANSACTION_PARTITIONS: u32 = 2;
+/// The groups of the transactional clients: the writers', and the copiers' in the consumer and the classic protocol.
+pub const TRANSACTION_GROUPS: [&str; 3] = ["writers", "copiers", "classic-copiers"];
+/// The session timeout of the copiers and the members, unless a scenario declares groups.
+pub const SHORT_SESSION_MS: u64 = 1_000;
+
+/// A key of a `with` line, its field, and the lowest and the highest value.
+pub type Setting<'a> = (&'static str, &'a mut u64, u64, u64);
+
+/// The line `with http`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HttpPlan {
+    /// Each has an identity of its own.
+    pub clients: u64,
+    /// The most requests that the producer has open at the brokers.
+    pub connections: u64,
+    /// The time after which a request's remaining records fail.
+    pub timeout_ms: u64,
+    /// The mean time between restarts of the producer; 0 for none.
+    pub restart_ms: u64,
+}
+
+impl HttpPlan {
+    pub const DEFAULT: HttpPlan = HttpPlan {
+        clients: 3,
+        connections: 8,
+        timeout_ms: 1_000,
+        restart_ms: 3_000,
+    };
+
+    pub fn settings(&mut self) -> [Setting<'_>; 4] {
+        [
+            ("clients", &mut self.clients, 1, 8),
+            ("connections", &mut self.connections, 1, 8),
+            ("timeout_ms", &mut self.timeout_ms, 400, 30_000),
+            ("restart_ms", &mut self.restart_ms, 0, 60_000),
+        ]
+    }
+}
+
+/// The line `with transactions`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionsPlan {
+    pub writers: u64,
+    /// Copiers in a group of the consumer protocol, and in one of the classic protocol.
+    pub copiers: u64,
+    pub classic_copiers: u64,
+    pub readers: u64,
+    /// The producer epoch that no client gets.
+    pub epoch_max: u64,
+    pub id_expiration_ms: u64,
+}
+
+impl TransactionsPlan {
+    pub const DEFAULT: TransactionsPlan = TransactionsPlan {
+        writers: 5,
+        copiers: 2,
+        classic_copiers: 0,
+        readers: 2,
+        epoch_max: i16::MAX as u64,
+        id_expiration_ms: 604_800_000,
+    };
+
+    /// The last two writers of each five share a transactional id.
+    pub fn writer_id(nth: u64) -> String {
+        format!("writer-{}", nth - u64::from(nth % 5 == 4))
+    }
+
+    pub fn copier_id(nth: u64) -> String {
+        format!("copier-{nth}")
+    }
+
+    pub fn settings(&mut self) -> [Setting<'_>; 6] {
+        let most = TransactionsPlan::DEFAULT;
+        [
+            ("writers", &mut self.writers, 1, 10),
+            ("copiers", &mut self.copiers, 0, 4),
+            ("classic_copiers", &mut self.classic_copiers, 0, 4),
+            ("readers", &mut self.readers, 1, 4),
+            ("epoch_max", &mut self.epoch_max, 2, most.epoch_max),
+            (
+                "id_expiration_ms",
+                &mut self.id_expiration_ms,
+                1_000,
+                most.id_expiration_ms,
+            ),
+        ]
+    }
+}
+
+/// A topic that a scenario declares.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicPlan {
+    pub name: String,
+    pub partitions: u32,
+    pub replicas: u16,
+    pub configs: Vec<(String, String)>,
+}
+
+impl TopicPlan {
+    pub fn new(name: &str, partitions: u32, replicas: u64, configs: &[(&str, &str)]) -> TopicPlan {
+        let configs = configs
+            .iter()
+            .map(|&(key, value)| (key.into(), value.into()))
+            .collect();
+        TopicPlan {
+            name: name.into(),
+            partitions,
+            replicas: replicas as u16,
+            configs,
+        }
+    }
+
+    /// The value of a numeric config, if the scenario sets it.
+    pub fn number(&self, config: &str) -> Option<u64> {
+        let found = self.configs.iter().find(|it| it.0 == config)?;
+        found.1.parse().ok()
+    }
+
+    pub fn has_retention(&self) -> bool {
+        self.number(RETENTION_MS)
+            .or(self.number(RETENTION_BYTES))
+            .is_some()
+    }
+}
+
+/// A consumer group that a scenario declares.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupPlan {
+    pub name: String,
+    pub topic: String,
+    pub members: usize,
+    /// When its members first join.
+    pub start_ms: u64,
+}
+
+/// What FindCoordinator looks up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CoordinatorKey {
+    Group(String),
+    TransactionalId(String),
+}
+
+impl CoordinatorKey {
+    pub fn name(&self) -> &str {
+        let (CoordinatorKey::Group(name) | CoordinatorKey::TransactionalId(name)) = self;
+        name
+    }
+}
+
+/// What clients do in a run. Without declared topics they use the standard ones, and create and delete others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Workload {
+    pub topics: Vec<TopicPlan>,
+    /// Idempotent producers.
+    pub producers: u64,
+    /// Consumers outside any group.
+    pub consumers: u64,
+    pub groups: Vec<GroupPlan>,
+    pub transactions: Option<TransactionsPlan>,
+    pub http: Option<HttpPlan>,
+}
+
+impl Default for Workload {
+    fn default() -> Workload {
+        Workload {
+            topics: Vec::new(),
+            producers: 2,
+            consumers: 2,
+            groups: Vec::new(),
+            transactions: None,
+            http: None,
+        }
+    }
+}
+
+impl Workload {
+    pub fn is_standard(&self) -> bool {
+        self.topics.is_empty()
+    }
+
+    /// The topics that last through the whole run.
+    pub fn topic_names(&self) -> Vec<&str> {
+        match self.is_standard() {
+            true => vec![PLAIN, TRIMMED, KEYED],
+            false => self.topics.iter().map(|it| &it.name[..]).collect(),
+        }
+    }
+
+    /// The groups and transactional ids that a fault can name.
+    pub fn coordinator_keys(&self) -> Vec<CoordinatorKey> {
+        let group = |name: &str| CoordinatorKey::Group(name.into());
+        let mut keys = Vec::from_iter(self.groups.iter().map(|it| group(&it.name)));
+        if self.is_standard() {
+            keys.extend(COMMITTER_GROUPS.map(group));
+        }
+        if let Some(it) = self.transactions {
+            let groups =
+                TRANSACTION_GROUPS
+                    .into_iter()
+                    .zip([it.writers, it.copiers, it.classic_copiers]);
+            keys.extend(
+                groups
+                    .filter(|(_, members)| *members > 0)
+                    .map(|(name, _)| group(name)),
+            );
+            let writers = (0..it.writers).map(TransactionsPlan::writer_id);
+            let copiers = (0..it.copiers + it.classic_copiers).map(TransactionsPlan::copier_id);
+            keys.extend(writers.chain(copiers).map(CoordinatorKey::TransactionalId));
+        }
+        keys.dedup();
+        keys
+    }
+
+    /// The topic that is meant where a fault names none.
+    pub fn first_topic(&self) -> &str {
+        self.topics.first().map_or(PLAIN, |it| &it.name)
+    }
+
+    /// Its log start moves, by DeleteRecords or by retention.
+    pub fn is_trimmed(&self, topic: &str) -> bool {
+        let mut declared = self.topics.iter();
+        (self.is_standard() && [TRIMMED, EXPIRING].contains(&topic))
+            || declared.any(|it| it.name == topic && it.has_retention())
+    }
+
+    pub fn is_compacted(&self, topic: &str) -> bool {
+        let declared = self.topics.iter().filter(|it| it.name == topic);
+        let mut configs = declared.flat_map(|it| &it.configs);
+        (self.is_standard() && topic == KEYED)
+            || configs.any(|(key, value)| key == "cleanup.policy" && value == "compact")
+    }
+}

@@ -1,0 +1,288 @@
+//! Rules that no planted bug reaches first, each seen rejecting a doctored world.
+
+use seedlog_core::api::{ConsumerGroupHeartbeatResponse, Response};
+use seedlog_core::contract::{CloseReason, Input};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::ConnId;
+use seedlog_core::metadata::OFFSETS_TOPIC;
+
+use crate::cluster::history::Phase;
+use crate::cluster::scenario::plan::Plan;
+use crate::cluster::scenario::workload::PLAIN;
+use crate::cluster::world::{Event, Options, World};
+use crate::kernel::Host;
+
+/// The rule that a run without faults breaks if this is done to it before each step of that phase.
+fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
+    let pace = if header.contains("pace_ms") {
+        ""
+    } else {
+        "pace_ms 50"
+    };
+    let plan: Plan = format!("chaos_ms 1500\n{pace}\n{header}")
+        .parse()
+        .expect("it is a plan");
+    let mut world = World::new(&plan, Options::default());
+    while !world.is_over() {
+        if world.history.phase == phase {
+            doctor(&mut world);
+        }
+        if let Err((rule, _)) = world.step() {
+            return rule;
+        }
+    }
+    "none"
+}
+
+/// The same, where this is done to an answer that is due next.
+fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -> &'static str {
+    rule(header, phase, |world| {
+        if let Some(Event::Answer(_, Some((_, response)))) = world.queue.first_mut() {
+            doctor(response);
+        }
+    })
+}
+
+/// Most rules need no peers, and one broker is cheap.
+const ONE: &str = "brokers 1";
+
+#[test]
+fn wrong_answers_about_logs_are_rejected() {
+    assert_eq!(rule_of_answers(ONE, Phase::Chaos, |_| {}), "none");
+    // Only the answer to a lookup by time has a timestamp.
+    let tells = |by_time: bool, offset: i64| {
+        move |it: &mut Response| {
+            if let Response::ListOffsets(it) = it {
+                let (is_plain, row) = (
+                    it.topics[0].topic.name == PLAIN,
+                    &mut it.topics[0].partitions[0],
+                );
+                if is_plain && (row.timestamp >= 0) == by_time {
+                    row.offset = offset;
+                }
+            }
+        }
+    };
+    let (goes_back, finds_nothing) = (tells(false, 0), tells(true, -1));
+    assert_eq!(
+        rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, finds_nothing),
+        "wrong-time"
+    );
+    assert_eq!(
+        rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, goes_back),
+        "end-back"
+    );
+    let flips = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            let pieces = &mut it.topics[0].partitions[0].records;
+            let mut bytes = pieces.concat();
+            bytes.last_mut().into_iter().for_each(|it| *it ^= 1);
+            *pieces = vec![bytes.into()];
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, flips), "garbled");
+    let refuses = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::NotLeaderOrFollower;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "implausible");
+    let withholds = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            it.topics[0].partitions[0].records.clear();
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, withholds), "no-reads");
+}
+
+#[test]
+fn wrong_answers_about_groups_and_voters_are_rejected() {
+    let loads = |it: &mut Response| {
+        if let Response::OffsetFetch(it) = it {
+            it.groups[0].error = ErrorCode::CoordinatorLoadInProgress;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "implausible");
+    let forgets = |it: &mut Response| {
+        if let Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse { error, .. }) = it {
+            *error = ErrorCode::UnknownMemberId;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\nmembers 2", Phase::Reading, forgets),
+        "evicted"
+    );
+    let pretends = |it: &mut Response| {
+        if let Response::RemoveRaftVoter(it) = it {
+            it.error = ErrorCode::None;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\noperator 1", Phase::Chaos, pretends),
+        "change-lost"
+    );
+}
+
+#[test]
+fn a_cluster_that_does_not_rest_is_rejected() {
+    let at_rest = |doctor: &dyn Fn(&mut World)| rule(ONE, Phase::Resting, doctor);
+    assert_eq!(at_rest(&|it| it.monitor.changed_us = it.now_us), "no-rest");
+    assert_eq!(at_rest(&|it| it.datagrams += 10), "chatter");
+    assert_eq!(
+        at_rest(&|it| it.nodes[0].disk.put("topics/left/0.log", "x".into())),
+        "leak"
+    );
+    let connects = |it: &mut World| {
+        if it.now_us == it.history.phase_since_us {
+            let conn = ConnId(it.events << 32);
+            it.host(0).deliver(0, Input::Connect { conn });
+        }
+    };
+    assert_eq!(at_rest(&connects), "leak");
+    let renames = |it: &mut World| {
+        it.monitor
+            .commits
+            .values_mut()
+            .flat_map(|it| it.batches.values_mut())
+            .for_each(|it| it.0.producer_id = 999)
+    };
+    assert_eq!(at_rest(&renames), "producers");
+}
+
+#[test]
+fn what_no_shard_may_send_is_rejected() {
+    let cuts_short = |world: &mut World| {
+        if let Some(Event::Datagram(bytes)) = world.queue.first_mut() {
+            bytes.truncate(5);
+        }
+    };
+    assert_eq!(rule("", Phase::Chaos, cuts_short), "datagram");
+    let closes = |world: &mut World| {
+        let Some(conn) = world.connection(1, 0) else {
+            return;
+        };
+        world.host(0).closed(0, conn, CloseReason::Idle);
+    };
+    assert_eq!(rule(ONE, Phase::Writing, closes), "closed");
+}
+
+#[test]
+fn a_call_without_a_response_is_rejected_unless_a_fault_explains_it() {
+    let swallows = |world: &mut World| {
+        if let Some(Event::Answer(conn, Some(_))) = world.queue.first_mut() {
+            *conn = ConnId(0);
+        }
+    };
+    assert_eq!(rule(ONE, Phase::Reading, swallows), "hung-call");
+    let is_troubled = |world: &mut World| {
+        swallows(world);
+        world.disturb(world.now_us);
+    };
+    assert_eq!(rule(ONE, Phase::Reading, is_troubled), "no-reads");
+}
+
+#[test]
+fn only_a_power_cut_shows_what_was_never_synced() {
+    let rule = |faults: &str| {
+        let plan = format!("chaos_ms 2000\n{faults}")
+            .parse()
+            .expect("it is a plan");
+        // The local store is not synced.
+        crate::cluster::run(
+            &plan,
+            Options {
+                bug: 411,
+                ..Options::default()
+            },
+        )
+        .rule()
+    };
+    assert_eq!(rule(""), None);
+    assert_ne!(
+        rule(
+            "at 1000 power-cut-oracle n0 for 0 value 1\nat 1500 power-cut-oracle n0 for 0 value 2"
+        ),
+        None
+    );
+}
+
+#[test]
+fn what_was_acknowledged_and_is_not_there_is_rejected() {
+    let forgets = |it: &mut Response| {
+        if let Response::OffsetFetch(it) = it {
+            it.groups[0]
+                .topics
+                .iter_mut()
+                .for_each(|it| it.partitions[0].offset = -1);
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, forgets), "commit-lost");
+    let invents = |it: &mut Response| {
+        if let Response::CreateTopics(it) = it {
+            it.topics[0].id.0[0] ^= 1;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Chaos, invents), "topic-change");
+    let errs = |it: &mut Response| {
+        if let Response::Produce(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::CorruptMessage;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Writing, errs), "implausible");
+}
+
+#[test]
+fn a_coordinator_that_differs_from_its_committed_log_is_rejected() {
+    let hide_records = |world: &mut World| {
+        let offsets = world.monitor.newest().names()[OFFSETS_TOPIC];
+        for (_, commits) in world
+            .monitor
+            .commits
+            .iter_mut()
+            .filter(|it| it.0.topic == offsets)
+        {
+            commits.batches.clear();
+        }
+    };
+    let hide_all = |world: &mut World| {
+        world.groups = Default::default();
+        hide_records(world);
+    };
+    assert_eq!(rule(ONE, Phase::Reading, hide_all), "uncommitted-state");
+    // The members expire while the cluster comes to rest.
+    assert_eq!(
+        rule("brokers 1\nmembers 3", Phase::Resting, hide_records),
+        "ghost-member"
+    );
+}
+
+#[test]
+fn a_cluster_that_gives_in_to_load_or_to_bad_input_is_rejected() {
+    let fails = |it: &mut World| {
+        it.history
+            .goodput
+            .iter_mut()
+            .step_by(5)
+            .for_each(|it| *it = false)
+    };
+    assert_eq!(rule("brokers 1\nsustained 1", Phase::Chaos, |_| {}), "none");
+    assert_eq!(
+        rule("brokers 1\nsustained 1", Phase::Chaos, fails),
+        "no-goodput"
+    );
+    let loses_one = |it: &mut World| {
+        if it.steady_epoch.is_some() && it.nodes[1].is_up() {
+            it.kill(1, u64::MAX);
+        }
+    };
+    assert_eq!(rule("", Phase::Chaos, loses_one), "unseated");
+    let grants = |it: &mut Response| {
+        if let Response::AlterPartitionReassignments(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::None;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\nabuser 1\npace_ms 10", Phase::Chaos, grants),
+        "abuse-taken"
+    );
+}

@@ -1,0 +1,63 @@
+//! Stories of leaders that reach the controller, and too few of their replicas.
+
+use super::{plan_of, without_clients};
+use crate::cluster::scenario::plan::Kind;
+use crate::cluster::world::links::Trouble;
+
+#[test]
+fn two_replicas_that_reach_only_each_other_resign_for_the_other_three() {
+    let plan = plan_of("brokers 5");
+    let takes_writes = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(&["wait", "create n0 n1 n2 n3 n4", "need-three n0"], 1_000);
+        world.disturb(1 << 50);
+        world.links.troubles.push(Trouble {
+            kind: Kind::CutBulk,
+            near: 0b11,
+            far: 0b11100,
+            percent: 100,
+            until_us: u64::MAX,
+        });
+        let answers = world.verb("produce n0", 40_000);
+        assert!(!answers.concat().contains("BROKEN"), "{answers:?}");
+        let (_, state) = world.monitor.partitions().next().expect("it was made");
+        let answers = world.verb(&format!("produce n{}", state.leader.0), 500);
+        answers.concat().contains("acknowledged")
+    };
+    assert_eq!([0, 752].map(takes_writes), [true, false]);
+}
+
+#[test]
+fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps() {
+    let plan = plan_of("brokers 5");
+    let outcome = |bug| {
+        let mut world = without_clients(&plan, bug);
+        for line in ["wait", "create n1 n0 n2 n3", "need-three n0", "produce n1"] {
+            world.verb(line, 1_000);
+        }
+        world.disturb(1 << 50);
+        world.links.troubles.push(Trouble {
+            kind: Kind::CutBulk,
+            near: 0b10,
+            far: 0b1100,
+            percent: 100,
+            until_us: u64::MAX,
+        });
+        let answers = world.verb("produce n1", 13_000);
+        assert!(
+            bug != 0 || !answers.concat().contains("BROKEN"),
+            "{answers:?}"
+        );
+        let changes = world
+            .monitor
+            .partitions()
+            .map(|it| it.1.partition_epoch)
+            .sum::<i32>();
+        (
+            changes <= 6,
+            world.verb("produce n0", 500) == ["acknowledged at 2"],
+        )
+    };
+    assert_eq!(outcome(0), (true, true));
+    assert!(!outcome(730).0 && !outcome(731).1);
+}

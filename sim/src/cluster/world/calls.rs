@@ -1,0 +1,170 @@
+//! Clients take their steps. A client has one call open at a time: a request, and those that it pipelines behind it.
+//!
+//! A broker that is cut off from its peers still hears clients.
+
+use seedlog_core::api::{Request, Response};
+use seedlog_core::ids::{CallId, ConnId};
+
+use super::connections::client_of;
+use super::{Event, World};
+use crate::cluster::clients::{Client, Scene};
+use crate::cluster::report::findings::{require, Verdict};
+use crate::kernel::trace::words;
+
+/// A client gives up a held request so soon.
+const HELD_TIMEOUT_US: u64 = 30_000;
+
+impl World {
+    fn scene(&mut self, index: usize) -> (&mut Client, Scene<'_>) {
+        let client = &mut self.clients[index];
+        let scene = Scene {
+            plan: &self.plan,
+            draw: self.draws.of("client", index as u64),
+            history: &mut self.history,
+            findings: &mut self.findings,
+            call: client.call,
+            api: client.awaited_api(),
+        };
+        (client, scene)
+    }
+
+    pub fn act(&mut self, index: usize) -> Verdict {
+        // Fewer founders would make topics of fewer replicas than the plan counts on.
+        if self.plan.brokers - self.plan.observers < 3
+            && !self.history.is_recovered
+            && self.clients[index].call.number == 0
+            && !self.nodes.iter().all(|it| it.has_served)
+        {
+            self.after(50_000, Event::Act(index));
+            return Ok(());
+        }
+        let (client, mut scene) = self.scene(index);
+        client.check(&mut scene)?;
+        let Some(first) = client.ask(&mut scene) else {
+            let pause_us = client.idle_us(&scene);
+            self.after(pause_us, Event::Act(index));
+            return self.judge_step();
+        };
+        let (node, now_us) = (first.0, self.now_us);
+        if self.clients[index].takes_new_connection() {
+            self.hang_up(index);
+        }
+        let known = self.connection(index, node.0 as usize);
+        let conn = known.or_else(|| self.connect(index, node.0 as usize));
+        self.clients[index].call.begin(node, conn, now_us);
+        self.release_due(index);
+        let is_held = conn.is_some_and(|it| self.holds(index, it, &first.1));
+        let (client, mut scene) = self.scene(index);
+        let (requests, mut timeout_us) = client.requests(first.1, &mut scene);
+        if is_held {
+            (client.call.is_held, client.call.is_patient) = (true, false);
+            timeout_us = HELD_TIMEOUT_US;
+        }
+        let (number, expects_response) = (client.call.number, client.expects_response());
+        let mut delay_us = 0;
+        for (after_us, request, version) in requests {
+            delay_us += after_us;
+            let event = conn.map(|conn| Event::Send(conn, Box::new(request), version));
+            event.into_iter().for_each(|it| self.after(delay_us, it));
+        }
+        // A refused connection ends a call at once, and so does a Produce with acks=0.
+        let waits = conn.is_some() && expects_response;
+        let timeout_us = if waits { timeout_us } else { 100 };
+        self.after(delay_us + timeout_us, Event::Timeout(index, number));
+        self.judge_step()
+    }
+
+    pub fn send_call(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
+        if let Some(it) = self.connections.get(&conn).filter(|_| self.options.trace) {
+            let (client, asked) = (client_of(conn), words::asked(request));
+            let text = format_args!("c{client}>n{} {asked}", it.node);
+            self.findings.tell("client", text);
+        }
+        self.send_request(conn, request, version);
+    }
+
+    /// A client gives up this call, if that is still open.
+    pub fn time_out(&mut self, index: usize, number: u64) -> Verdict {
+        let client = &self.clients[index];
+        let call = client.call;
+        if call.number != number || !call.is_open {
+            return Ok(());
+        }
+        let Some(conn) = call.conn.filter(|_| client.expects_response()) else {
+            return self.end_call(index, None);
+        };
+        // Beside a broken minority, a request may wait for a partition that cannot commit.
+        let is_due = self.history.is_sound_since(call.sent_us)
+            && !self.is_frozen(call.node)
+            && (self.history.frozen == 0 || self.availability.all_have_served(call.sent_us));
+        require!(
+            !(call.is_patient && is_due),
+            "hung-call",
+            "{} has had no response from n{} since {} us",
+            client.name,
+            call.node.0,
+            call.sent_us
+        );
+        self.findings.count("timed-out");
+        self.answer(conn, None)
+    }
+
+    /// A response reaches a client, or its connection is gone.
+    pub fn answer(&mut self, conn: ConnId, answer: Option<(CallId, Response)>) -> Verdict {
+        if answer.is_none() {
+            self.close(conn);
+        }
+        let index = client_of(conn);
+        let call = self.clients[index].call;
+        if call.conn != Some(conn) || !call.is_open {
+            return Ok(());
+        }
+        if self.options.trace {
+            let told = answer.as_ref().map(|it| words::told(&it.1));
+            let told = told.unwrap_or("no answer".into());
+            self.findings
+                .tell("client", format_args!("c{index}< {told}"));
+        }
+        self.observe_response(index, conn, answer.as_ref());
+        self.end_call(index, answer.map(|it| it.1))
+    }
+
+    /// Gives a client the next response of its call, or tells it that no more will come.
+    fn end_call(&mut self, index: usize, response: Option<Response>) -> Verdict {
+        let (client, mut scene) = self.scene(index);
+        if let Some(pause_us) = client.take(response, &mut scene)? {
+            client.call.is_open = false;
+            self.after(pause_us, Event::Act(index));
+        }
+        self.judge_step()
+    }
+
+    /// Judges what a client has just added to the history.
+    fn judge_step(&mut self) -> Verdict {
+        if self.plan.workload.http.is_some() {
+            self.history.poll_proxy(&mut self.findings)?;
+        }
+        for promise in std::mem::take(&mut self.history.promises) {
+            let verdict = self
+                .promises
+                .check(promise, &mut self.monitor, &mut self.transactions);
+            self.inside(verdict)?;
+        }
+        if let Some((group, kind)) = self.history.drills.take_blow() {
+            self.strike_coordinator((self.history.metadata.home_of(group), kind));
+        }
+        Ok(())
+    }
+
+    /// A client's process ends, and its connections with it.
+    pub fn hang_up(&mut self, index: usize) {
+        for node in 0..self.nodes.len() {
+            self.connection(index, node)
+                .into_iter()
+                .for_each(|it| self.close(it));
+        }
+        if std::mem::take(&mut self.clients[index].call.is_open) {
+            self.after(0, Event::Act(index));
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! What the kernel needs from a cluster.
+
+use seedlog_core::contract::peer::Datagram;
+use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
+use seedlog_core::disk::{DiskRequest, DiskResult};
+use seedlog_core::ids::{ConnId, PartitionId};
+use seedlog_core::time::Now;
+
+use super::node::Place;
+use super::{Event, World};
+use crate::choices::Choices;
+use crate::cluster::check::commits::Marks;
+use crate::cluster::report::findings::Verdict;
+use crate::kernel::{self, Host, Machine, Parts};
+
+/// A cluster as one of its nodes sees it.
+pub struct NodeHost<'a> {
+    world: &'a mut World,
+    node: usize,
+}
+
+impl World {
+    pub fn host(&mut self, node: usize) -> NodeHost<'_> {
+        NodeHost { world: self, node }
+    }
+}
+
+impl NodeHost<'_> {
+    /// Runs a check of this shard. The step ends with the first rule that is broken.
+    fn judge(&mut self, shard: usize, check: impl FnOnce(&mut World, Place) -> Verdict) {
+        if self.world.broken.is_none() {
+            let place = self.world.nodes[self.node].place(shard);
+            let verdict = check(self.world, place);
+            self.world.broken = self.world.broken.take().or(verdict.err());
+        }
+    }
+}
+
+impl Host for NodeHost<'_> {
+    fn machine(&self) -> &Machine {
+        &self.world.nodes[self.node]
+    }
+
+    fn parts(&mut self) -> Parts<'_> {
+        let World {
+            nodes,
+            draws,
+            trace,
+            ..
+        } = self.world;
+        Parts {
+            machine: &mut nodes[self.node],
+            draws,
+            trace,
+        }
+    }
+
+    fn now_us(&self) -> u64 {
+        self.world.now_us
+    }
+
+    fn now(&self) -> Now {
+        self.world.nodes[self.node].now(self.world.now_us)
+    }
+
+    fn schedule(&mut self, at_us: u64, event: kernel::Event) {
+        self.world
+            .queue
+            .push(at_us, Event::Kernel(self.node, event));
+    }
+
+    fn events(&self) -> impl Iterator<Item = &kernel::Event> {
+        self.world.queue.iter().filter_map(|event| match event {
+            Event::Kernel(node, event) if *node == self.node => Some(event),
+            _ => None,
+        })
+    }
+
+    fn count(&mut self, name: &'static str) {
+        let name = match name {
+            // A fault has that name.
+            "split" => "bytes-split",
+            "ring-stalled" => "ring-full",
+            name => name,
+        };
+        self.world.findings.count(name);
+    }
+
+    fn violate(&mut self, rule: &'static str, text: String) {
+        self.judge(0, |_, place| {
+            Err((rule, format!("n{}: {text}", place.node)))
+        });
+    }
+
+    fn looks_inside(&self) -> bool {
+        !self.world.options.clients_only
+    }
+
+    fn readable_us(
+        &self,
+        isolation: i8,
+        (id, offset): (PartitionId, i64),
+        from_us: u64,
+    ) -> Option<u64> {
+        let monitor = &self.world.monitor;
+        let marks = monitor
+            .commits
+            .get(&id)
+            .filter(|_| !monitor.forfeited.contains(&id))?
+            .marks
+            .get(&self.node)?;
+        let is_readable = |it: &Marks| {
+            offset
+                < if isolation == 0 {
+                    it.watermark
+                } else {
+                    it.stable
+                }
+        };
+        if marks.before(from_us).is_some_and(is_readable) {
+            return Some(from_us);
+        }
+        marks
+            .since(from_us)
+            .iter()
+            .find(|(_, it)| is_readable(it))
+            .map(|(at_us, _)| *at_us)
+    }
+
+    fn removed_us(&self, topic: &str, _: i32) -> Option<u64> {
+        self.world
+            .monitor
+            .deleted_us
+            .get(&(self.node, topic.into()))
+            .copied()
+    }
+
+    fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)> {
+        let monitor = &self.world.monitor;
+        let is_whole = monitor
+            .topics
+            .get(&id.topic)
+            .is_some_and(|it| !it.effective().compacts);
+        let commits = monitor.commits.get(&id).filter(|_| is_whole).into_iter();
+        commits
+            .flat_map(move |it| it.batches.range(from..))
+            .map(|(base, (head, _))| (*base, head.size as u64))
+    }
+
+    fn long_job_us(&mut self, draw: &mut Choices) -> Option<u64> {
+        let left_us = self.world.nodes[self.node]
+            .slow_jobs_until
+            .saturating_sub(self.world.now_us);
+        (left_us > 0 && draw.chance(1, 2)).then(|| draw.between(1, left_us.min(1_500_000)))
+    }
+
+    fn overtaken_until(&mut self, request: &DiskRequest) -> Option<u64> {
+        if self.world.now_us >= self.world.nodes[self.node].slow_jobs_until
+            || !matches!(request, DiskRequest::Read { file, .. } if file.starts_with("topics/"))
+        {
+            return None;
+        }
+        let mut draw = self.world.draws.of("late-read", self.node as u64);
+        let took_us = self.long_job_us(&mut draw).filter(|_| draw.chance(1, 4))?;
+        Some(self.world.now_us + took_us)
+    }
+
+    fn handling(&mut self, shard: usize, input: &Input) {
+        self.judge(shard, |world, place| world.look_at_input(place, input));
+    }
+
+    fn stood_still_us(&self, since_us: u64) -> Option<u64> {
+        let is_well =
+            self.world.history.is_sound_since(since_us) && !self.world.is_frozen(self.machine().id);
+        (is_well && self.looks_inside()).then_some(0)
+    }
+
+    fn run_disk(&mut self, shard: usize, request: &DiskRequest) -> DiskResult {
+        let place = self.world.nodes[self.node].place(shard);
+        self.world.disk_op(place, request)
+    }
+
+    fn settled(&mut self, shard: usize, out: &Effects) {
+        self.judge(shard, |world, place| world.look_at_turn(place, out));
+    }
+
+    fn turned(&mut self, _: usize) {
+        self.world.spring_faults(self.node);
+    }
+
+    fn send_to_peer(&mut self, datagram: &Datagram) {
+        self.judge(0, |world, _| world.send(datagram));
+    }
+
+    fn noted(&mut self, shard: usize, note: &Note) {
+        self.judge(shard, |world, place| world.note(place, note));
+    }
+
+    fn closed(&mut self, shard: usize, conn: ConnId, why: CloseReason) {
+        self.judge(shard, |world, place| {
+            world.closed_by_broker(place, conn, why)
+        });
+    }
+
+    fn rejected(&mut self, conn: ConnId, reason: String) {
+        self.judge(0, |world, place| world.rejected(place.node, conn, reason));
+    }
+
+    fn halted(&mut self, shard: usize, halt: Halt) {
+        self.judge(shard, |world, place| world.halted(place, &halt));
+    }
+
+    fn reached_client(&mut self, conn: ConnId) {
+        self.judge(0, |world, place| world.read_responses(place.node, conn));
+    }
+}

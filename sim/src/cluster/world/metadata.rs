@@ -1,0 +1,50 @@
+//! Tells the black box what has changed in the committed metadata.
+
+use seedlog_core::ids::NodeId;
+
+use super::World;
+use crate::cluster::history::metadata::Partition;
+
+impl World {
+    pub fn note_metadata(&mut self) {
+        let (image, now_us) = (self.monitor.newest(), self.now_us);
+        let metadata = &mut self.history.metadata;
+        metadata.topics = image
+            .names()
+            .iter()
+            .map(|(name, id)| (name.clone(), *id))
+            .collect();
+        for (id, _) in self.monitor.partitions() {
+            metadata.partitions.entry(id).or_insert_with(|| Partition {
+                leader: NodeId(-1),
+                ..Default::default()
+            });
+        }
+        for (id, known) in &mut metadata.partitions {
+            let state = image.partition(*id);
+            let leader = state.map_or((NodeId(-1), -1), |it| (it.leader, it.leader_epoch));
+            let replicas = state.iter().flat_map(|it| &it.replicas);
+            let replicas = replicas.fold(0, |all, it| all | 1 << it.0);
+            if (known.leader, known.leader_epoch) != leader {
+                known
+                    .replaced_us
+                    .extend((known.leader.0 >= 0).then_some((known.leader, now_us)));
+                known.elected_us = now_us;
+                self.history.outcomes.note_load(*id);
+            }
+            known.former_replicas |= if state.is_some_and(|it| it.loss.is_some()) {
+                u8::MAX
+            } else {
+                known.replicas & !replicas
+            };
+            known.elr_until_us = if state.is_some_and(|it| !it.elr.is_empty()) {
+                u64::MAX
+            } else {
+                known.elr_until_us.min(now_us)
+            };
+            (known.leader, known.leader_epoch) = leader;
+            known.replicas = replicas;
+            known.lost_at = state.and_then(|it| it.loss).map(|it| it.offset);
+        }
+    }
+}

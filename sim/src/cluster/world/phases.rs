@@ -1,0 +1,526 @@
+//! Liveness: what each phase of a run waits for, and for how long.
+
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::image::TRANSACTIONS_TOPIC;
+use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
+use seedlog_core::partition::Replica;
+
+use super::{Event, World};
+use crate::cluster::check::balance;
+use crate::cluster::check::monitor::min_isr;
+use crate::cluster::history::Phase;
+use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::workload::BROKER_SESSION_MS;
+
+const LOOK_EVERY_US: u64 = 50_000;
+/// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
+const CONTROLLER_WITHIN_US: u64 = 5_000_000;
+/// A stall is noticed after so long, or after a longer broker session.
+const STALL_MS: u64 = 5_000;
+/// A minority that is not dead has so long to unseat it.
+const FROZEN_FOR_US: u64 = 8_000_000;
+/// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
+const WRITES_WITHIN_US: u64 = 5_000_000;
+/// Goodput is that of the last so many writes.
+const GOODPUT_OF: usize = 10;
+/// Datagrams a second from one shard to another at rest: heartbeats are 15 at most.
+const CHATTER_MAX: u64 = 25;
+const PHASE_WITHIN_US: u64 = 30_000_000;
+/// Groups are drilled and the compacted topic is cleaned while clients read. Those clients have bounds of their own.
+const READING_WITHIN_US: u64 = 60_000_000;
+/// A cluster that is to be idle for longer is without power meanwhile.
+const POWERED_FOR_S: u64 = 3_600;
+const STOP_WITHIN_US: u64 = 10_000_000;
+/// More events between two looks are a storm of messages that feed each other.
+const EVENTS_MAX: u64 = 100_000;
+/// For so long a cluster at rest must stay so, with the same metadata: longer than any timeout of the quorum.
+const CALM_US: u64 = 2_000_000;
+/// A controller that plans nothing for so long is done: it waits up to 3 s for a broker whose disk was full.
+const BALANCED_US: u64 = 4_000_000;
+
+impl World {
+    pub fn is_over(&self) -> bool {
+        self.history.phase == Phase::Over
+    }
+
+    pub fn count_event(&mut self) -> Verdict {
+        self.events += 1;
+        require!(
+            self.events < EVENTS_MAX,
+            "busy-loop",
+            "{EVENTS_MAX} events in {LOOK_EVERY_US} us"
+        );
+        Ok(())
+    }
+
+    pub fn look(&mut self) -> Verdict {
+        self.events = 0;
+        self.after(LOOK_EVERY_US, Event::Look);
+        self.look_at_availability();
+        self.stops_end()?;
+        if self.is_besieged()? {
+            return Ok(());
+        }
+        if self.history.phase == Phase::Minority && !self.is_minority_frozen() {
+            return self.begin(Phase::Healed);
+        }
+        if self.history.phase == Phase::Idle {
+            return self.stay_idle();
+        }
+        let (phase, spent_us) = (
+            self.history.phase,
+            self.now_us - self.history.phase_since_us,
+        );
+        let known_us = spent_us.saturating_sub(if self.is_minority_stalled() {
+            self.stall_noticed_us()
+        } else {
+            0
+        });
+        let since_blow_us = self.now_us.saturating_sub(self.blow_until_us);
+        self.is_controlled(spent_us.min(since_blow_us), known_us.min(since_blow_us))?;
+        if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
+            self.takes_writes()?;
+        }
+        if phase == Phase::Chaos {
+            return self.look_at_chaos();
+        }
+        let (reached, next) = match phase {
+            Phase::Minority if self.plan.frozen > 0 && known_us < FROZEN_FOR_US => return Ok(()),
+            Phase::Minority
+                if self.availability.settled_us.is_some() && self.history.sound_us.is_none() =>
+            {
+                return Ok(())
+            }
+            Phase::Minority => (self.takes_writes(), Phase::Healed),
+            Phase::Healed if self.plan.idle_s > 0 && self.history.idle_until_us == 0 => {
+                (self.has_converged(), Phase::Idle)
+            }
+            Phase::Chaos | Phase::Healed | Phase::Idle => (self.has_converged(), Phase::Writing),
+            Phase::Writing => (
+                self.takes_writes()
+                    .and(self.inside(self.transactions.all_have_ended(&self.monitor)))
+                    .and(self.clients_are_done()),
+                Phase::Reading,
+            ),
+            Phase::Reading => (
+                self.all_is_read().and(self.clients_are_done()),
+                Phase::Resting,
+            ),
+            Phase::Resting if self.plan.expiry_days > 0 => (self.is_at_rest(), Phase::Expiring),
+            Phase::Resting => (self.is_at_rest(), Phase::Over),
+            Phase::Expiring | Phase::Over => (
+                self.has_converged()
+                    .and_then(|()| self.inside(self.old_state_has_expired())),
+                Phase::Over,
+            ),
+        };
+        self.proceed(reached, next)
+    }
+
+    fn look_at_chaos(&mut self) -> Verdict {
+        if self.now_us < self.plan.chaos_ms * 1_000 {
+            self.roll();
+            return self.stays_steady();
+        }
+        if self.history.is_recovered {
+            return self.proceed(self.clients_are_done(), Phase::Healed);
+        }
+        if self.plan.sustained > 0 && self.awaits_goodput()? {
+            return Ok(());
+        }
+        // A broker that has not been admitted on its directory has no vote: it is one of the dead already.
+        let can_freeze = self.plan.dead > 0
+            && self.is_whole().is_ok()
+            && self.nodes.iter().all(|it| it.has_served);
+        self.begin(if can_freeze {
+            Phase::Minority
+        } else {
+            Phase::Healed
+        })
+    }
+
+    fn is_at_rest(&mut self) -> Verdict {
+        self.is_calm()?;
+        self.has_converged()?;
+        if self.options.clients_only {
+            return Ok(());
+        }
+        if self.plan.has_members() {
+            self.groups.check_empty()?;
+        }
+        if !self.history.is_fork {
+            self.old_records_are_deleted()?;
+            self.table_is_compacted()?;
+        }
+        self.leaks_nothing()
+    }
+
+    /// A controller that stands still may resign up to so late (L3). Its successor has the same five timeouts.
+    fn stall_noticed_us(&self) -> u64 {
+        let shards = self.nodes.iter().flat_map(|it| &it.shards);
+        let configs = shards
+            .filter_map(|it| it.image())
+            .flat_map(|it| it.cluster_configs());
+        let sessions = configs
+            .filter(|it| it.key == BROKER_SESSION_MS)
+            .filter_map(|it| it.value.parse().ok());
+        sessions.fold(STALL_MS, u64::max) * 1_000 + 2_000_000
+    }
+
+    /// Begins the next phase if the present one has `reached` its aim. Fails if that is overdue.
+    fn proceed(&mut self, reached: Verdict, next: Phase) -> Verdict {
+        let phase = self.history.phase;
+        let within_us = match phase {
+            Phase::Reading => READING_WITHIN_US,
+            _ => PHASE_WITHIN_US,
+        };
+        match reached {
+            Ok(()) => self.begin(next),
+            Err((rule, text)) if self.now_us > self.history.phase_since_us + within_us => {
+                Err((rule, format!("{phase:?}: {text}")))
+            }
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// A cluster without clients and faults keeps its controller and its leaders, however long that lasts.
+    fn stay_idle(&mut self) -> Verdict {
+        if self.now_us >= self.history.idle_until_us {
+            self.controlled_us = self.now_us;
+            return self.begin(Phase::Healed);
+        }
+        let since_us = self.history.phase_since_us + CALM_US;
+        for (id, partition) in &self.history.metadata.partitions {
+            require!(
+                partition.elected_us <= since_us,
+                "unseated",
+                "{id:?} has an election in an idle cluster"
+            );
+        }
+        Ok(())
+    }
+
+    /// L1, so long into a phase, and so long after the cluster could know who is broken in it.
+    fn is_controlled(&mut self, spent_us: u64, known_us: u64) -> Verdict {
+        let phase = self.history.phase;
+        if phase == Phase::Chaos || self.has_controller() {
+            self.controlled_us = self.now_us;
+            return Ok(());
+        }
+        let without_us = spent_us.min(self.now_us - self.controlled_us);
+        // A decommissioning goes on after the faults, and a controller resigns once it has removed itself from the voters.
+        let last = self.monitor.last_leader(METADATA);
+        let has_left = last.is_some_and(|it| self.monitor.voters.newest() & 1 << it == 0);
+        let waited_us = if has_left {
+            without_us
+        } else {
+            known_us.max(without_us)
+        };
+        require!(
+            waited_us <= CONTROLLER_WITHIN_US,
+            "no-controller",
+            "{spent_us} us into {phase:?}"
+        );
+        Ok(())
+    }
+
+    /// L4: work that piles up behind slow disks unseats nobody, which would make more work.
+    fn stays_steady(&mut self) -> Verdict {
+        if !self.plan.is_mild() {
+            return Ok(());
+        }
+        let image = self.monitor.newest();
+        let is_whole = self.has_controller()
+            && self
+                .nodes
+                .iter()
+                .all(|it| it.serves() && image.unfenced(it.id).is_some());
+        let epoch = image.controller().map(|it| it.epoch).filter(|_| is_whole);
+        if let Some(before) = std::mem::replace(&mut self.steady_epoch, epoch) {
+            self.findings.count("steady-look");
+            require!(
+                epoch == Some(before),
+                "unseated",
+                "a broker or the controller of epoch {before} is gone"
+            );
+        }
+        Ok(())
+    }
+
+    /// L4: the faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
+    fn awaits_goodput(&mut self) -> Result<bool, Violation> {
+        self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        let plain = self
+            .monitor
+            .newest()
+            .named(self.plan.workload.first_topic());
+        let is_in_sync = plain
+            .is_some_and(|(_, it)| it.states().all(|(_, it)| it.isr.len() == it.replicas.len()));
+        let last = self.history.goodput.iter().rev().take(GOODPUT_OF);
+        let good = last.filter(|it| **it).count();
+        if is_in_sync && good * 10 >= GOODPUT_OF * 9 {
+            self.findings.count("goodput-back");
+            return Ok(false);
+        }
+        require!(
+            self.now_us < self.damage.relieved_us.max(self.plan.chaos_ms * 1_000) + PHASE_WITHIN_US,
+            "no-goodput",
+            "{good} of {GOODPUT_OF} writes succeed, or a replica is out of sync"
+        );
+        Ok(true)
+    }
+
+    fn begin(&mut self, phase: Phase) -> Verdict {
+        if self.history.phase == Phase::Resting {
+            self.check_at_rest()?;
+        }
+        self.findings.tell("phase", format_args!("{phase:?}"));
+        self.observe_phase(phase);
+        self.datagrams = 0;
+        self.history.begin(phase, self.now_us);
+        self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        self.release_all();
+        // The network has recovered, and TCP ends the connections that it had given up.
+        self.break_connections(|it| it.is_cut || phase == Phase::Resting);
+        match phase {
+            Phase::Minority | Phase::Healed => {
+                if phase == Phase::Minority {
+                    self.freeze()
+                } else {
+                    self.thaw()
+                }
+                self.availability.faults_until_us = 0;
+                self.disturb(self.now_us);
+            }
+            Phase::Idle => {
+                self.findings.count("idle");
+                self.history.idle_until_us = self.now_us + self.plan.idle_s * 1_000_000;
+                if self.plan.idle_s > POWERED_FOR_S {
+                    self.power_down(self.history.idle_until_us);
+                }
+            }
+            Phase::Expiring => {
+                self.findings.count("days-passed");
+                let until_us = self.now_us + self.plan.expiry_days * 86_400_000_000;
+                self.history.idle_until_us = until_us;
+                self.history.phase_since_us = until_us;
+                self.power_down(until_us);
+                self.note_journal_starts();
+            }
+            Phase::Chaos | Phase::Writing | Phase::Reading | Phase::Resting | Phase::Over => {}
+        }
+        Ok(())
+    }
+
+    fn check_at_rest(&mut self) -> Verdict {
+        let spent_us = self.now_us - self.history.phase_since_us;
+        let shards: u64 = self
+            .nodes
+            .iter()
+            .map(|it| u64::from(it.wanted_shards))
+            .sum();
+        let most = (shards.pow(2) + self.plan.brokers.pow(2)) * CHATTER_MAX * spent_us / 1_000_000;
+        require!(
+            self.datagrams <= most,
+            "chatter",
+            "{} datagrams in {spent_us} us of rest",
+            self.datagrams
+        );
+        if self.history.is_recovered {
+            return Ok(());
+        }
+        self.history.keeps_last_values()?;
+        self.history.has_unacknowledged()?;
+        self.history.is_copied_once(&self.plan.workload)?;
+        self.inside(self.audit())?;
+        self.inside(self.security.check_denials_held(&self.monitor))?;
+        self.check_only_copy()
+    }
+
+    /// A clean stop needs its own disk and threads, and no peer.
+    fn stops_end(&self) -> Verdict {
+        for node in &self.nodes {
+            let Some(asked_us) = node.stopping_since else {
+                continue;
+            };
+            let pauses = node.threads.iter().map(|it| it.paused_until);
+            let troubles = pauses.chain([
+                node.slow.0,
+                node.stalled_until,
+                node.full_until,
+                node.blocked_us,
+            ]);
+            let due_us = troubles.fold(asked_us, u64::max) + STOP_WITHIN_US;
+            require!(
+                self.now_us < due_us,
+                "clean-stop",
+                "{:?} was asked at {asked_us}",
+                node.id
+            );
+        }
+        Ok(())
+    }
+
+    pub fn replica(&self, node: NodeId, id: PartitionId) -> Option<&Replica> {
+        self.nodes[node.0 as usize]
+            .replicas()
+            .find(|it| it.log().id() == id)
+    }
+
+    pub fn has_controller(&self) -> bool {
+        let last = self.monitor.last_leader(METADATA);
+        let replica = last.and_then(|node| self.replica(self.nodes[node].id, METADATA));
+        replica.is_some_and(|it| it.leader_epoch() >= 0)
+    }
+
+    fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+        let image = self.monitor.newest();
+        let is_shared = move |name: &str| {
+            ![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
+                && !self.plan.is_private(name)
+                && !self.plan.is_of_tenants(name)
+        };
+        let all = self.monitor.partitions();
+        all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))
+    }
+
+    /// Every partition has acknowledged a write of this phase, unless it needs one of the dead for that.
+    fn takes_writes(&self) -> Verdict {
+        let lives = |node: &&NodeId| self.history.frozen & 1 << node.0 == 0;
+        for (id, state) in self.of_clients() {
+            let has_copies =
+                state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);
+            // Min ISR replicas stay eligible whatever happens, unless their folders are lost (KIP-966).
+            let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
+            let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
+                || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
+            let is_due = has_copies && can_lead;
+            require!(
+                !is_due || self.history.done.contains(&id),
+                "no-writes",
+                "{id:?} has {}",
+                state.words()
+            );
+        }
+        Ok(())
+    }
+
+    fn all_is_read(&self) -> Verdict {
+        for (id, state) in self.of_clients() {
+            require!(
+                self.history.done.contains(&id),
+                "no-reads",
+                "{id:?} has {}",
+                state.words()
+            );
+        }
+        Ok(())
+    }
+
+    fn clients_are_done(&self) -> Verdict {
+        let busy = self
+            .clients
+            .iter()
+            .find(|it| !it.is_done(self.history.phase));
+        let busy = busy.map(|it| &it.name);
+        require!(busy.is_none(), "not-served", "{} is not done", busy.words());
+        Ok(())
+    }
+
+    fn is_calm(&self) -> Verdict {
+        let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
+        require!(
+            self.now_us >= since_us + CALM_US,
+            "no-rest",
+            "the metadata keeps changing"
+        );
+        Ok(())
+    }
+
+    fn has_converged(&self) -> Verdict {
+        require!(self.has_controller(), "no-controller", "there is none");
+        for node in &self.nodes {
+            require!(node.serves(), "not-ready", "{:?}", node.id);
+        }
+        self.is_whole()?;
+        self.is_balanced()?;
+        let sets = &self.monitor.voters;
+        require!(
+            sets.all(|it| it == sets.newest()),
+            "not-level",
+            "the nodes disagree about the voters"
+        );
+        let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
+        self.are_level(METADATA, &voters)?;
+        for (id, state) in self.monitor.partitions() {
+            let is_full = state.isr.len() == state.replicas.len()
+                && state.leader.0 >= 0
+                && state.target.is_empty();
+            require!(is_full, "isr-not-full", "{id:?} has {}", state.words());
+            self.are_level(id, &state.replicas)?;
+        }
+        let newest = self.monitor.newest();
+        for shard in self.nodes.iter().flat_map(|it| &it.shards) {
+            let node = shard.config().node;
+            let offset = shard.image().map(|it| it.offset());
+            require!(
+                offset == Some(newest.offset()),
+                "not-level",
+                "{node:?} has the metadata up to offset {}",
+                offset.words()
+            );
+            for id in shard.replicas().map(|it| it.log().id()) {
+                let belongs = newest
+                    .partition(id)
+                    .is_some_and(|it| it.replicas.contains(&node));
+                require!(belongs, "no-rest", "{node:?} keeps {id:?}");
+            }
+            require!(
+                shard.unrest().is_none(),
+                "no-rest",
+                "{node:?}: {}",
+                shard.unrest().words()
+            );
+        }
+        require!(
+            self.history.sound_us.is_some(),
+            "no-rest",
+            "the cluster does not stay settled"
+        );
+        Ok(())
+    }
+
+    /// The controller has nothing left to move.
+    fn is_balanced(&self) -> Verdict {
+        let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
+        require!(
+            self.plan.balancer == 0 || self.now_us >= since_us + BALANCED_US,
+            "no-rest",
+            "the metadata keeps changing"
+        );
+        balance::is_reached(self.monitor.newest())
+    }
+
+    /// These replicas hold all that is committed, know so, and hold no more.
+    fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
+        let end = match self.monitor.forfeited.contains(&id) {
+            true => self
+                .replica(nodes[0], id)
+                .map_or(0, Replica::high_watermark),
+            false => self.monitor.commits.get(&id).map_or(0, |it| it.end),
+        };
+        for node in nodes {
+            let ends = self
+                .replica(*node, id)
+                .map(|it| [it.high_watermark(), it.log().durable_end(), it.log().end()]);
+            require!(
+                ends == Some([end; 3]),
+                "not-level",
+                "{id:?} ends at {end}, and {node:?} has committed, synced and appended up to {}",
+                ends.map(Vec::from).words()
+            );
+        }
+        Ok(())
+    }
+}

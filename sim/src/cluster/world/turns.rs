@@ -1,0 +1,405 @@
+//! What the judge makes of a shard's turn, its disk operations, its messages to peers and its reports.
+
+use bytes::Bytes;
+use seedlog_core::codec::{Form, Reader, Writer};
+use seedlog_core::contract::peer::{Datagram, PeerMessage};
+use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note, TransactionEvent};
+use seedlog_core::disk::{DiskError, DiskRequest, DiskResult};
+use seedlog_core::metadata::{Image, METADATA, OFFSETS_TOPIC};
+use seedlog_core::partition::Replica;
+use seedlog_core::time::Instant;
+
+use super::node::{Place, LEASE_MS, METADATA_JOURNAL};
+use super::{Event, World};
+use crate::cluster::check::commits::Marks;
+use crate::cluster::check::decisions::{check_eligible, check_levels, check_undisturbed};
+use crate::cluster::check::{balance, transactions};
+use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::workload::UNCLEAN;
+use crate::disk::path_of;
+use crate::kernel::paths::dir_of;
+use crate::kernel::trace::words;
+use crate::kernel::{self, Host};
+
+/// A shard is in a busy loop if it carries so many tails forward in a second: twenty times all that it has.
+const CARRIES_MAX: u32 = 400;
+
+impl World {
+    pub fn look_at_input(&mut self, place: Place, input: &Input) -> Verdict {
+        match input {
+            Input::Client {
+                conn,
+                call,
+                request,
+                held,
+            } => self.note_request(place, (*conn, *call), request, *held),
+            // This metadata may remove a replica that has committed earlier in the same turn.
+            Input::Neighbour {
+                message: NeighbourMessage::Published { .. },
+                ..
+            } => {
+                let has_moved = |it: &Replica| {
+                    self.monitor
+                        .commits
+                        .get(&it.log().id())
+                        .and_then(|it| it.held.get(&place.node))
+                        .is_some_and(|held| held.marks != Marks::of(it, place.life))
+                };
+                if self.nodes[place.node].shards[place.shard]
+                    .replicas()
+                    .any(has_moved)
+                {
+                    let verdict = self.look_at_logs(place);
+                    return self.inside(verdict);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub fn look_at_turn(&mut self, place: Place, out: &Effects) -> Verdict {
+        if self.nodes[place.node].is_lost {
+            require!(
+                !self.nodes[place.node].is_ready(),
+                "recovery",
+                "n{} serves from a directory that was given up",
+                place.node
+            );
+            return Ok(());
+        }
+        let mut verdict = self.look_at_logs(place);
+        if !self.options.clients_only {
+            let shard = &self.nodes[place.node].shards[place.shard];
+            let found = verdict.and_then(|()| {
+                self.transactions
+                    .look((place, shard), &self.monitor, &mut self.findings)
+            });
+            verdict = self
+                .transactions
+                .tell_fates(&mut self.history.outcomes, &mut self.findings)
+                .and(found);
+        }
+        self.monitor.changed.clear();
+        self.observe_turn(place);
+        let verdict = verdict
+            .and(self.leases_are_earned(place, out))
+            .and(self.check_flushes(place))
+            .and(self.show_turn(place, out));
+        self.inside(verdict)?;
+        self.check_responses(place, out)
+    }
+
+    /// Learns what a shard has committed, and folds that.
+    fn look_at_logs(&mut self, place: Place) -> Verdict {
+        let shard = &self.nodes[place.node].shards[place.shard];
+        let (newest, replaced) = (self.monitor.newest().offset(), self.monitor.unadmitted);
+        let mut verdict = self.monitor.look(place, shard, &mut self.findings);
+        if self.monitor.newest().offset() > newest {
+            verdict = verdict.and(self.check_decisions(newest, replaced));
+            self.note_metadata();
+        }
+        for nth in 0..self.monitor.changed.len() {
+            let id = self.monitor.changed[nth];
+            verdict = verdict
+                .and(self.transactions.catch_up(id, &mut self.monitor))
+                .and(self.check_log_start(place.node, id));
+            if self.monitor.name_of(id) == OFFSETS_TOPIC {
+                verdict = verdict.and(self.groups.catch_up(id, &self.monitor, &mut self.findings));
+            }
+        }
+        verdict
+    }
+
+    /// Judges the controller's decisions since this offset. `replaced` has a bit for each node that had lost its directory.
+    fn check_decisions(&mut self, from: i64, replaced: u8) -> Verdict {
+        let (Some(old), new) = (self.monitor.images.get(&from), self.monitor.newest()) else {
+            return Ok(());
+        };
+        self.availability.note_changes(old, new);
+        if self.history.sound_us.is_some() {
+            check_undisturbed(old, new, self.history.frozen)?;
+        }
+        let log = &self.monitor.commits[&METADATA];
+        if self.plan.upgrader > 0 {
+            check_levels(log, old, new)?;
+        }
+        let judge = |old: &Image, new: &Image| check_eligible(old, new, replaced);
+        // Min ISR may have been lower between the two images.
+        judge(old, new).or_else(|_| log.judge_each_decision(old, new, judge).map(drop))?;
+        balance::check(old, new, self.plan.balancer > 0 && self.plan.mover == 0)
+    }
+
+    fn leases_are_earned(&mut self, place: Place, out: &Effects) -> Verdict {
+        let node = &mut self.nodes[place.node];
+        if node.shards[place.shard]
+            .metadata_replica()
+            .is_some_and(|it| it.leader_epoch() >= 0)
+        {
+            node.answered_at = node.clock.mono(self.now_us);
+        }
+        let most = node.answered_at.plus_millis(LEASE_MS);
+        let is_longer =
+            |it: &(_, _)| matches!(it.1, NeighbourMessage::Lease(until) if until > most);
+        require!(
+            !out.neighbours.iter().any(is_longer),
+            "long-lease",
+            "{} grants a lease that is too long",
+            place.words()
+        );
+        Ok(())
+    }
+
+    pub fn disk_op(&mut self, place: Place, request: &DiskRequest) -> DiskResult {
+        let node = &mut self.nodes[place.node];
+        if node.full_until <= self.now_us {
+            node.disk.room = None;
+        }
+        if let DiskRequest::Rename { from, to } = request {
+            self.note_rename(place.node, from, to);
+        }
+        let result = match self.besiege(place.node, request) {
+            true => Err(DiskError::Io),
+            false => self.nodes[place.node].disk.run(request),
+        };
+        let node = &mut self.nodes[place.node];
+        let (path, error) = (path_of(request), result.as_ref().err());
+        self.findings
+            .tell("disk", format_args!("n{} {path} {error:?}", place.node));
+        if !node.disk.fired.is_empty() {
+            self.damage.strike_file(place, path);
+        }
+        if error.is_some_and(|it| *it != DiskError::NotFound) {
+            node.threads[place.shard].failed.push(request.clone());
+        }
+        self.plan_restart(place.node, request);
+        kernel::count_fired(&mut self.host(place.node));
+        result
+    }
+
+    pub fn send(&mut self, datagram: &Datagram) -> Verdict {
+        let Datagram { to, message, .. } = datagram;
+        let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
+        require!(is_voter, "datagram", "{} does not exist", to.node.words());
+        self.datagrams += 1;
+        if let PeerMessage::Pulled(pulled) = message {
+            for it in pulled.continuations.iter().filter(|it| it.restart_at >= 0) {
+                let log = self.history.log(it.position.id);
+                log.restarted_at = log.restarted_at.max(it.restart_at);
+            }
+        }
+        let verdict = self.monitor.overhear(datagram, &mut self.findings);
+        let times =
+            self.links
+                .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
+
+        self.transmit(datagram, &times);
+        if let Some((earlier, at_us)) = self.links.echo(datagram, self.now_us, &mut self.draws) {
+            self.transmit(&earlier, &[at_us]);
+        }
+        self.inside(verdict)
+    }
+
+    /// A copy of this datagram arrives at each of these times.
+    fn transmit(&mut self, datagram: &Datagram, times: &[u64]) {
+        let Datagram { from, to, message } = datagram;
+        self.observe_datagram(datagram, times);
+        let kind = match message {
+            PeerMessage::Status(_) => "status",
+            _ if datagram.is_bulk() => "bulk",
+            _ => "control",
+        };
+        let (near, far) = (from.shard as i16, to.shard as i16);
+        let (from, to) = (from.node, to.node);
+        self.findings.tell(
+            kind,
+            format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}"),
+        );
+        let mut writer = Writer::new(0, Form::Flexible);
+        datagram.write(&mut writer);
+        let bytes = writer.into_bytes();
+        for at_us in times {
+            self.queue.push(*at_us, Event::Datagram(bytes.clone()));
+        }
+    }
+
+    pub fn receive(&mut self, bytes: Bytes) -> Verdict {
+        let datagram = Datagram::read(&mut Reader::new(bytes, 0, Form::Flexible));
+        let datagram = datagram.map_err(|bad| ("datagram", bad.0.to_string()))?;
+        let node = &mut self.nodes[datagram.to.node.0 as usize];
+        if let PeerMessage::Status(status) = &datagram.message {
+            node.answered_at = node.answered_at.max(Instant(status.answers));
+        }
+        let node = &self.nodes[datagram.to.node.0 as usize];
+        // A restored folder that hears only nodes which lag cannot tell what it is: that is beyond the contract.
+        // A removed one has no registration that could tell it, and no vote to misuse.
+        let is_removed = self.monitor.newest().is_removed(node.id, node.directory());
+        if let (true, Some((_, starts)), PeerMessage::Status(status)) = (
+            node.is_restored && !is_removed,
+            &node.backup,
+            &datagram.message,
+        ) {
+            if status.receiver.starts <= *starts && status.receiver.directory == node.directory()
+                || status.receiver.incarnation == 0
+            {
+                return Ok(());
+            }
+        }
+        let quorum = node.shards.first().map(|it| it.config().quorum());
+        if let Some(shard) = quorum.and_then(|it| datagram.receiver(it)) {
+            let stale = self.monitor.is_past(datagram.to) || self.monitor.is_past(datagram.from);
+            self.findings
+                .count(if stale { "stale-datagram" } else { "datagram" });
+            let mut host = self.host(datagram.to.node.0 as usize);
+            host.deliver(shard.0.into(), Input::Peer(Box::new(datagram)));
+        }
+        Ok(())
+    }
+
+    pub fn note(&mut self, place: Place, note: &Note) -> Verdict {
+        self.findings.tell(
+            "note",
+            format_args!("n{}.{} {note:?}", place.node, place.shard),
+        );
+        self.observe_note(place, note);
+        if self.note_damage(place, note)? {
+            return Ok(());
+        }
+        let node = &mut self.nodes[place.node];
+        let failed = &node.machine.threads[place.shard].failed;
+        let has_failed = |dir: &str| failed.iter().any(|it| touches(it, dir));
+        match note {
+            Note::Ready if node.serves() => {
+                if node.first_journal.is_none() {
+                    node.first_journal = node.disk.bytes(METADATA_JOURNAL);
+                }
+                (node.has_served, node.is_restored, node.damaged_journal) = (true, false, None)
+            }
+            Note::Restored if node.is_restored => self.findings.count("restored"),
+            Note::Stalled(Some(_)) => self.findings.count("stalled"),
+            Note::LossyRestart if self.plan.flush_messages > 0 => {}
+            Note::Rebalance { group, epoch, .. } => {
+                self.groups.rebalances.insert(group.clone(), *epoch);
+            }
+            Note::HandedOver => self.shut_down(place.node),
+            Note::Transaction(event) => return self.note_transaction(place, event),
+            Note::Compacted => self.findings.count("compacted"),
+            Note::Carried => {
+                self.findings.count("carried");
+                let (carries, second) = (
+                    node.carries.entry(place.shard).or_default(),
+                    self.now_us / 1_000_000,
+                );
+                *carries = (
+                    second,
+                    if carries.0 == second {
+                        carries.1 + 1
+                    } else {
+                        1
+                    },
+                );
+                require!(
+                    carries.1 < CARRIES_MAX,
+                    "busy-loop",
+                    "{} writes its tails again and again",
+                    place.words()
+                );
+            }
+            Note::WrittenThrough { .. } => self.findings.count("written-through"),
+            Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
+            Note::TornTail { .. } => self.findings.count("torn-tail"),
+            Note::CannotWrite { dir } | Note::CannotCompact { dir, .. } if has_failed(dir) => {}
+            // Nothing has damaged what is stored there, or taken it back.
+            Note::CannotWrite { .. }
+            | Note::CannotCompact { .. }
+            | Note::CannotLoad { .. }
+            | Note::CannotReplicate { .. }
+            | Note::FaultyRange { .. }
+            | Note::Repaired { .. }
+            | Note::CannotRepair { .. }
+            | Note::LossyRestart
+            | Note::Restored
+            | Note::Recovery { .. }
+            | Note::Foreign(_)
+            | Note::Quarantined { .. } => {
+                return self.inside(Err((
+                    "alarm",
+                    format!("{}: {}", place.words(), words::noted(note)),
+                )))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A transaction began after the last record of its id that is not Ongoing, and must get its whole timeout.
+    fn check_timeout(&self, place: Place, id: &str) -> Verdict {
+        let home = self.history.metadata.coordinator_of(id);
+        let Some((commits, versions)) = self
+            .monitor
+            .commits
+            .get(&home)
+            .zip(self.transactions.ledgers.versions.get(id))
+        else {
+            return Ok(());
+        };
+        let known = commits
+            .held
+            .get(&place.node)
+            .map_or(0, |it| it.marks.watermark);
+        let mut values = versions
+            .since(0)
+            .iter()
+            .filter_map(|(offset, it)| Some((*offset, it.as_ref()?)));
+        let before =
+            values.rfind(|(offset, it)| *offset < known && !transactions::is_unfinished(it));
+        // The fastest clock gains 2 %.
+        let due_us = before.map_or(0, |(offset, it)| {
+            commits.appended_us(offset) + it.timeout_ms as u64 * 970
+        });
+        require!(
+            self.now_us >= due_us,
+            "early-timeout",
+            "n{} aborts the transaction of {id} before its timeout",
+            place.node
+        );
+        Ok(())
+    }
+
+    fn note_transaction(&mut self, place: Place, event: &TransactionEvent) -> Verdict {
+        if let TransactionEvent::TimedOut { id } = event {
+            self.history.outcomes.timed_out.insert(id.clone());
+            self.inside(self.check_timeout(place, id))?;
+        }
+        self.findings.count(match event {
+            TransactionEvent::Committed => "transaction-committed",
+            TransactionEvent::Aborted => "transaction-aborted",
+            TransactionEvent::TimedOut { .. } => "transaction-timed-out",
+            TransactionEvent::Fenced { .. } => "transaction-fenced",
+            TransactionEvent::NewProducerId => "new-producer-id",
+            TransactionEvent::LateEndTxn { .. } => "late-end-refused",
+            TransactionEvent::LateMarker => "late-marker",
+            TransactionEvent::VoidGrant => "void-grant",
+            TransactionEvent::HangingAborted { dir, .. } if dir.contains(UNCLEAN) => {
+                "hanging-aborted"
+            }
+            _ => {
+                return self.inside(Err((
+                    "alarm",
+                    format!("{} aborts a hanging transaction", place.words()),
+                )))
+            }
+        });
+        Ok(())
+    }
+}
+
+/// The operation is on this directory, or on a file in it.
+fn touches(request: &DiskRequest, dir: &str) -> bool {
+    let is_in = |path: &str| path == dir || dir_of(path) == dir;
+    match request {
+        DiskRequest::SyncMany { files, dirs } => files.iter().chain(dirs).any(|it| is_in(it)),
+        _ => is_in(path_of(request)),
+    }
+}
