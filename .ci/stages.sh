@@ -1,7 +1,7 @@
 # The stages of `run`, in the order in which they start. Each counts what it checked, and fails if the count is too low.
 
 every_commit=(formatting python tests campaign clippy clients power-short cluster-short transactions-short security-short)
-computing=(clippy bulk seeds fresh bugs clusters)
+computing=(clippy bulk fresh bugs)
 
 # The files that decide a stage's result, as git's pathspecs.
 everything=(.)
@@ -43,13 +43,12 @@ tests() {
 }
 
 # The seeds are fixed, because about one fresh seed in a thousand fails on a correct broker.
-stage campaign libraries "fixed seeds in each simulated world" campaign
+stage campaign libraries "fixed seeds of the simulator" campaign
 campaign() {
   test_build
-  cd "$scratch"
-  timeout 900 "$SEEDLOG_SIM" run --seeds 1000..1040 --hashes single.hashes
-  timeout 900 "$SEEDLOG_SIM" cluster --seeds 1000..1040 -j 2 --hashes cluster.hashes
-  counted 80 "$(cat single.hashes cluster.hashes | grep -c "^[0-9]")" seeds
+  cd target/ci
+  timeout 900 "$SEEDLOG_SIM" cluster --seeds 1000..1040 -j 2 --hashes "$scratch/hashes"
+  counted 40 "$(grep -c ' holds$' "$scratch/hashes")" seeds
 }
 
 stage planted all_but_pages "bugs of the node's disk path" 'test_build; lines "\| found$" 16 bugs 600 .ci/planted/run'
@@ -81,15 +80,13 @@ bulk() {
   FULL_SEARCH=1 matching ::exploration::
   SEEDS=200 matching seeds::seeds_hold replicas::tests:: --skip storage::
   SEEDS=48 matching cluster::tests::seeds_ determinism::a_plan_has_one_hash
-  counted 17 "$(grep -cE '^test .* ok$' "$scratch/bulk")" tests
+  counted 16 "$(grep -cE '^test .* ok$' "$scratch/bulk")" tests
 }
 
 # simulator STEPS runs the stage's part of .ci/simulator, which bounds its own CPU time.
 simulator() { test_build; release_simulator; lines '^== ' "$1" steps 0 .ci/simulator "$name"; }
-stage seeds libraries "fixed seeds of a single broker, and that their hashes repeat" 'simulator 3'
-stage fresh libraries "fresh seeds of a single broker" 'simulator 1'
-stage bugs libraries "planted bugs of a single broker" 'simulator 1'
-stage clusters libraries "fresh seeds and planted bugs of clusters" 'simulator 3'
+stage fresh libraries "fresh seeds, and that their hashes repeat" 'simulator 2'
+stage bugs libraries "planted bugs" 'simulator 1'
 
 stage clients all_but_pages "real clients" \
   'broker; lines "^ +(confluent|kafka-python|aiokafka|kcat|rskafka|kafka-go|sarama): [0-9]+ records acknowledged$" 7 clients 900 .ci/clients/run'

@@ -11,6 +11,7 @@ pub mod disk;
 pub mod draws;
 mod kernel;
 mod legacy;
+pub mod replicas;
 pub mod scenario;
 #[cfg(test)]
 #[path = "../tests/seed_count.rs"]
@@ -18,6 +19,4 @@ mod seed_count;
 mod wire;
 
 #[doc(hidden)]
-pub use legacy::{
-    campaign, check, load, plan, planted, replicas, report, run, shrink, tasks, trace, world,
-};
+pub use legacy::{campaign, check, load, plan, planted, report, run, shrink, tasks, trace, world};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use seedlog_sim::scenario;
 
 use super::cluster::{one, replay_seeds};
+use super::legacy::{mutate, replay as alone};
 use super::say::say;
 use super::which::Which;
-use super::{mutate, replay as alone};
 
 fn needs_cluster(flags: &str) -> Result<ExitCode, String> {
     Err(format!(

@@ -5,22 +5,19 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
 use seedlog_sim::scenario;
 
-mod any_world;
-mod bench;
-mod bugs;
-mod campaign;
-mod cluster;
-mod mutate;
-mod record;
-mod replay;
-mod say;
-mod which;
-
+use clap::{Parser, Subcommand};
+use legacy::{bench, campaign, mutate};
 use say::say;
 use which::{Shape, Which};
+
+mod any_world;
+mod bugs;
+mod cluster;
+mod legacy;
+mod say;
+mod which;
 
 /// Deterministic simulation of Seedlog under seeded faults.
 ///

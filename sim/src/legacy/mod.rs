@@ -7,7 +7,6 @@ pub mod check;
 pub mod load;
 pub mod plan;
 pub mod planted;
-pub mod replicas;
 pub mod report;
 pub mod run;
 pub mod shrink;

@@ -7,12 +7,14 @@ use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records;
 use seedlog_net::records::Record;
 
+use super::monitor::setting;
 use super::transactions::Fold;
 use crate::cluster::faults::wounds::log_of;
 use crate::cluster::history::{batches_of, is_commit_marker, records_in, records_of};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::workload::{RETENTION_BYTES, RETENTION_MS};
 use crate::cluster::world::World;
 use crate::disk::{is_compacted, SimDisk};
 use crate::kernel;
@@ -29,6 +31,7 @@ impl World {
                     self.audit_forfeited(log, &node.disk).map_err(named)?;
                     continue;
                 }
+                self.audit_config(log).map_err(named)?;
                 self.audit_fates(log, &node.disk).map_err(named)?;
                 self.audit_log(log, &node.disk).map_err(named)?;
                 self.audit_producers(log, &node.disk).map_err(named)?;
@@ -164,6 +167,29 @@ impl World {
             }
         }
         lasts.into_iter().map(|(id, it)| (id, it.0)).collect()
+    }
+
+    /// A log goes by the configs that its topic has now.
+    fn audit_config(&self, log: &Log) -> Verdict {
+        let config = log.config();
+        for (name, value) in [
+            (RETENTION_MS, config.retention_ms),
+            (RETENTION_BYTES, config.retention_bytes),
+            ("segment.ms", config.segment_ms),
+        ] {
+            let set = self
+                .monitor
+                .newest()
+                .topic_of(log.id())
+                .and_then(|it| setting(it, name));
+            require!(
+                set.is_none_or(|it| it as i64 == value),
+                "topic-change",
+                "it goes by {name}={value}, and not by {}",
+                set.words()
+            );
+        }
+        Ok(())
     }
 
     /// After an unclean election, all replicas end up with the same batches.

@@ -19,7 +19,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("change-lost", "An acknowledged change of the voters stays in effect."),
     ("changed", "An offset that was acknowledged or read always holds the same record."),
     ("chatter", "An idle cluster sends little more than heartbeats."),
-    ("clean-stop", "A broker with a working disk stops within 10 s of being asked."),
+    ("clean-stop", "A broker with a working disk answers its open requests and stops within 10 s."),
     ("closed", "A broker does not close the connection of a well-behaved client."),
     ("commit-lost", "A group's committed offset is the last one acknowledged, or a later one that was sent."),
     ("compacted-early", "Compaction keeps a record for min.compaction.lag.ms."),
@@ -114,7 +114,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("session", "A fetch session's response has every partition that has changed, in a fair order."),
     ("silent-damage", "A broker reports damage that it cannot repair."),
     ("stable-offset", "The last stable offset is where the first open transaction begins, and never goes back."),
-    ("storage-error", "Damage to an only copy fails the reads of exactly the damaged offsets."),
+    ("storage-error", "Damage fails only the reads of its offsets, and an unwritable partition only its own writes."),
     ("tombstone-early", "Compaction keeps a tombstone for delete.retention.ms."),
     ("too-few-copies", "A record is committed only once enough replicas have synced it."),
     ("too-few-votes", "A controller is elected by a majority of the voters."),
@@ -210,10 +210,9 @@ mod tests {
 
     #[test]
     fn nothing_imports_the_legacy_world() {
-        let all = sources_of(&["cluster", "disk", "kernel", "wire"]);
+        let all = sources_of(&["cluster", "disk", "kernel", "replicas", "wire"]);
         for module in
-            "legacy campaign check load plan planted replicas report run shrink tasks trace world"
-                .split(' ')
+            "legacy campaign check load plan planted report run shrink tasks trace world".split(' ')
         {
             assert!(!all.contains(&format!("crate::{module}")), "{module}");
         }

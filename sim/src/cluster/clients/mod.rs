@@ -39,9 +39,9 @@ use super::history::Phase;
 use super::report::findings::{require, Verdict, Violation};
 use super::scenario::plan::Plan;
 use super::scenario::workload::COMMITTER_GROUPS;
-use scene::{Call, LastCall, Route, Routes, Script};
+use scene::{Call, LastCall, Routes, Script};
 
-pub use scene::Scene;
+pub use scene::{Route, Scene};
 
 /// A client that waits so long has waited for longer than a healthy broker takes.
 pub const PATIENT_US: u64 = 1_500_000;
@@ -242,6 +242,7 @@ impl Client {
                 // The fastest clients ignore the pace.
                 (plan.pace_ms * self.slowness).max(plan.pace_ms.min(20))
             }
+            Phase::Writing if self.script.is_done(Phase::Writing) && plan.has_mixed_load() => 20,
             _ if self.trusts_routes => 2,
             _ => 50,
         };

@@ -94,7 +94,7 @@ impl Script for Rescuer {
             .any_of(self.partitions.iter().filter(is_due))
             .filter(|_| is_chaos || scene.history.phase == Phase::Reading)?
             .clone();
-        if is_chaos && (self.route.leader.0 < 0 || scene.draw.chance(3, 4)) {
+        if is_chaos && (self.route.leader.0 < 0 || scene.draw.chance(1, 2)) {
             return Some((scene.any_node(), Rescuer::elect(&self.route)));
         }
         let topics = vec![TopicIndexes {

@@ -290,6 +290,10 @@ impl Scene<'_> {
         (self.any_node(), Request::InitProducerId(Default::default()))
     }
 
+    pub fn has_mixed_load(&self) -> bool {
+        self.history.has_mixed_load(self.findings.now_us)
+    }
+
     /// The time by the clients' clocks.
     pub fn wall_ms(&self) -> i64 {
         Clock::default().wall_ms(self.findings.now_us)

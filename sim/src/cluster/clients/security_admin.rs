@@ -128,6 +128,7 @@ fn draw_acl(draw: &mut Choices) -> AclBinding {
         Group,
         Group,
         AclResourceType::TransactionalId,
+        AclResourceType::TransactionalId,
         Cluster,
     ]);
     let name = match (resource, draw.below(8)) {

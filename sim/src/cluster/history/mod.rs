@@ -35,6 +35,8 @@ use crate::cluster::report::words::InWords;
 /// The two keys of [`History::record`] whose bytes are those of an abort marker's and a commit marker's key.
 pub const MARKER_KEYS: [u8; 2] = [254, 255];
 
+const SOUND_LOAD_US: u64 = 2_000_000;
+
 /// The phases of a run, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
@@ -190,7 +192,7 @@ pub struct History {
     pub is_fork: bool,
     /// It is the copy in which the quorum was recovered.
     pub is_recovered: bool,
-    /// Records that were sent with acks=0 in a run without faults.
+    /// Records that were sent with acks=0 to a sound cluster.
     pub unacknowledged: Vec<Record>,
     /// The producer ids and epochs whose transactions an operator has tried to abort by hand.
     pub aborted_by_hand: BTreeSet<(i64, i16)>,
@@ -267,6 +269,14 @@ impl History {
             // The brokers were at rest, so none still has a request that a client has given up.
             self.outcomes.inits.values_mut().for_each(|it| it.open = 0);
         }
+    }
+
+    /// The mixed clients work while faults strike, and for a while in the sound cluster.
+    pub fn has_mixed_load(&self, now_us: u64) -> bool {
+        self.phase == Phase::Chaos
+            || (self.phase == Phase::Writing
+                && !self.is_fork
+                && now_us < self.phase_since_us + SOUND_LOAD_US)
     }
 
     pub fn is_sound_since(&self, since_us: u64) -> bool {

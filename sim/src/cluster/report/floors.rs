@@ -6,22 +6,27 @@ use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
 
 use crate::cluster::check::security::COUNTERS;
-use crate::cluster::scenario::plan::{Cue, Kind};
+use crate::cluster::scenario::plan::{Cue, Kind, FEATURE_COUNTERS};
 
 /// What forty seeds must come to at least: a third of what they do, or less.
 const FLOORS: &[(&str, u64)] = &[
     ("abuse-refused", 50),
     ("acknowledged", 6_000),
+    ("acknowledged-unsynced", 50),
     ("acks-0", 100),
     ("bad-batch", 25),
     ("below-log-start", 20),
     ("bytes-split", 10_000),
+    ("checkpoint-rot-refused", 2),
     ("closed-unanswered", 30),
     ("cold-read", 9_000),
     ("compacted", 1_000),
     ("compacted-read", 1_000),
     ("controller-elected", 60),
+    ("cooperative-kept", 20),
     ("coordinator-away", 150),
+    ("coordinator-judged", 6_000),
+    ("derived-state-compared", 6_000),
     ("drill", 5),
     ("duplicate-sequence", 250),
     ("elected-from-elr", 60),
@@ -29,6 +34,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("goodput-back", 1),
     ("halted", 3),
     ("isr-grown", 500),
+    ("level-changed", 20),
     ("librdkafka-acknowledged", 500),
     ("looked-up", 200),
     ("member-died", 40),
@@ -40,7 +46,11 @@ const FLOORS: &[(&str, u64)] = &[
     ("nap", 50),
     ("not-enough-replicas", 300),
     ("offset-deleted", 200),
+    ("offset-expired", 10),
     ("offset-fetched", 500),
+    ("old-metadata-served", 2),
+    ("only-copy-damaged", 3),
+    ("only-journal-damaged", 2),
     ("paused-by-appetite", 100),
     ("pipelined", 800),
     ("preferred-elected", 10),
@@ -53,6 +63,8 @@ const FLOORS: &[(&str, u64)] = &[
     ("repaired-metadata", 1),
     ("repaired-offsets", 2),
     ("replica-removed", 40),
+    ("response-when-sound", 8_000),
+    ("retained", 10),
     ("ring-full", 20),
     ("sent-to-follower", 80),
     ("session-incremental", 100),
@@ -71,7 +83,18 @@ const FLOORS: &[(&str, u64)] = &[
     ("written-through", 1_000),
 ];
 
-/// The same for 280 seeds, of which forty have `security`.
+/// What few seeds have. Each must happen once in 200 seeds, and so must each feature and each pair of features.
+const RARE: [&str; 5] = [
+    "aborted-by-hand",
+    "days-passed",
+    "elected-uncleanly",
+    "quorum-recovered",
+    "sound-majority",
+];
+/// While faults strike, at most one response in so many may have a retriable error.
+const RETRIABLE_ONE_IN: u64 = 5;
+
+/// The floors of forty seeds with `security`.
 const SECURITY_FLOORS: &[(&str, u64)] = &[
     ("assigned-by-regex", 150),
     ("closed-before-login", 15),
@@ -147,21 +170,34 @@ fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
 
 /// What so many seeds have counted less often than they must.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
+    let count = |name| counters.get(name).copied().unwrap_or(0);
+    let rare = RARE
+        .into_iter()
+        .chain(FEATURE_COUNTERS)
+        .map(|name| (name, seeds / 200));
     let names = Kind::GENERAL
         .iter()
         .map(|it| it.name())
         .chain(Cue::GENERAL.iter().map(|it| it.name()));
     let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
     let floors = floors.map(|(name, floor)| (name, floor * seeds / 40));
-    let of_security = security_floors().map(|(name, floor)| (name, floor * (seeds / 280)));
-    let mut short = short_of(floors.chain(of_security), counters);
+    let of_security =
+        security_floors().map(|(name, floor)| (name, floor * (count("with-security") / 40)));
+    let mut short = short_of(floors.chain(of_security).chain(rare), counters);
     short.extend(too_few_transactions(counters));
     short.extend(too_few_http(counters));
+    let (retriable, responses) = (count("retriable-error"), count("response-under-faults"));
+    if retriable * RETRIABLE_ONE_IN > responses {
+        short.push(format!(
+            "responses without a retriable error: {} of {responses}",
+            responses - retriable
+        ));
+    }
     short
 }
 
 /// What the seeds with transactions among them have counted less often than they must.
-pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-transactions").copied().unwrap_or(0);
     let floors = TRANSACTION_FLOORS.iter();
     let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 40)));
@@ -170,7 +206,7 @@ pub fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
 }
 
 /// The same for the seeds with the HTTP API's producer.
-pub fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-http").copied().unwrap_or(0);
     let floors = HTTP_FLOORS.iter();
     short_of(

@@ -435,6 +435,10 @@ impl Plan {
             .filter(|it| it.split('-').skip(1).all(|it| self.has_feature(it)))
     }
 
+    pub(crate) fn has_mixed_load(&self) -> bool {
+        self.mixed_clients + self.flush_messages + self.tombstones > 0
+    }
+
     pub(crate) fn has_members(&self) -> bool {
         self.members + self.classic_members > 0
     }

@@ -273,6 +273,14 @@ fn all_hold(seeds: impl Iterator<Item = u64>) -> BTreeMap<&'static str, u64> {
 #[test]
 fn seeds_hold_and_are_not_vacuous() {
     assert!(!too_few(&BTreeMap::new(), 40).is_empty());
+    let with_errors = |count| {
+        too_few(
+            &[("retriable-error", count), ("response-under-faults", 10)].into(),
+            0,
+        )
+        .len()
+    };
+    assert_eq!([2, 3].map(with_errors), [0, 1]);
     let counters = all_hold(0..seed_count());
     // Fewer seeds miss some kinds of faults by chance.
     if seed_count() >= 48 {

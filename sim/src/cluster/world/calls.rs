@@ -91,6 +91,13 @@ impl World {
             return Ok(());
         }
         let Some(conn) = call.conn.filter(|_| client.expects_response()) else {
+            // A producer with acks=0 ends right behind its last request. An unread response would reset the connection.
+            if let Some(conn) = call
+                .conn
+                .filter(|it| self.connections.get(it).is_some_and(|it| it.has_response))
+            {
+                self.close(conn);
+            }
             return self.end_call(index, None);
         };
         // Beside a broken minority, a request may wait for a partition that cannot commit.

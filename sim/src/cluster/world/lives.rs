@@ -121,7 +121,9 @@ impl World {
     fn has_failed_on(&self, place: Place, reason: &str) -> bool {
         let file = reason.split(": ").next().unwrap_or_default();
         let failed = &self.nodes[place.node].threads[place.shard].failed;
-        failed.iter().any(|it| concerns(it, file))
+        // A broker can go on without any topic's file.
+        let is_needed = !file.starts_with("topics");
+        is_needed && failed.iter().any(|it| concerns(it, file))
     }
 
     pub fn halted(&mut self, place: Place, halt: &Halt) -> Verdict {
@@ -129,6 +131,9 @@ impl World {
             "life",
             format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
         );
+        if *halt == Halt::Clean {
+            self.check_all_answered(place)?;
+        }
         let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);

@@ -10,7 +10,7 @@ mod metadata;
 pub mod node;
 mod phases;
 mod secured;
-mod turns;
+pub mod turns;
 
 use std::collections::BTreeMap;
 use std::panic::{catch_unwind, AssertUnwindSafe};

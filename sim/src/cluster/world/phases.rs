@@ -31,6 +31,8 @@ const PHASE_WITHIN_US: u64 = 30_000_000;
 const READING_WITHIN_US: u64 = 60_000_000;
 /// A cluster that is to be idle for longer is without power meanwhile.
 const POWERED_FOR_S: u64 = 3_600;
+/// A short retention time, and two of the checks that come every 5 s.
+const DELETED_WITHIN_US: u64 = 15_000_000;
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// More events between two looks are a storm of messages that feed each other.
 const EVENTS_MAX: u64 = 100_000;
@@ -82,6 +84,9 @@ impl World {
         if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
             self.takes_writes()?;
         }
+        if phase == Phase::Resting && spent_us > DELETED_WITHIN_US && !self.history.is_fork {
+            self.inside(self.old_records_are_deleted())?;
+        }
         if phase == Phase::Chaos {
             return self.look_at_chaos();
         }
@@ -97,6 +102,15 @@ impl World {
                 (self.has_converged(), Phase::Idle)
             }
             Phase::Chaos | Phase::Healed | Phase::Idle => (self.has_converged(), Phase::Writing),
+            // The last writes with acks=0 must be committed before everything is read.
+            Phase::Writing
+                if self.plan.has_mixed_load()
+                    && self
+                        .history
+                        .has_mixed_load(self.now_us.saturating_sub(300_000)) =>
+            {
+                return Ok(())
+            }
             Phase::Writing => (
                 self.takes_writes()
                     .and(self.inside(self.transactions.all_have_ended(&self.monitor)))

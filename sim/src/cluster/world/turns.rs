@@ -24,6 +24,7 @@ use crate::kernel::{self, Host};
 
 /// A shard is in a busy loop if it carries so many tails forward in a second: twenty times all that it has.
 const CARRIES_MAX: u32 = 400;
+const NAME_MAX: usize = 255;
 
 impl World {
     pub fn look_at_input(&mut self, place: Place, input: &Input) -> Verdict {
@@ -105,6 +106,9 @@ impl World {
             verdict = verdict
                 .and(self.transactions.catch_up(id, &mut self.monitor))
                 .and(self.check_log_start(place.node, id));
+            if id == METADATA {
+                verdict = verdict.and(self.monitor.check_snapshot(place.node));
+            }
             if self.monitor.name_of(id) == OFFSETS_TOPIC {
                 verdict = verdict.and(self.groups.catch_up(id, &self.monitor, &mut self.findings));
             }
@@ -158,6 +162,12 @@ impl World {
         }
         if let DiskRequest::Rename { from, to } = request {
             self.note_rename(place.node, from, to);
+        }
+        if path_of(request).split('/').any(|it| it.len() > NAME_MAX) {
+            self.broken = Some((
+                "alarm",
+                format!("no file system takes the name {}", path_of(request)),
+            ));
         }
         let result = match self.besiege(place.node, request) {
             true => Err(DiskError::Io),
@@ -396,7 +406,7 @@ impl World {
 }
 
 /// The operation is on this directory, or on a file in it.
-fn touches(request: &DiskRequest, dir: &str) -> bool {
+pub fn touches(request: &DiskRequest, dir: &str) -> bool {
     let is_in = |path: &str| path == dir || dir_of(path) == dir;
     match request {
         DiskRequest::SyncMany { files, dirs } => files.iter().chain(dirs).any(|it| is_in(it)),

@@ -154,6 +154,7 @@ pub fn numbers(seen: &[Seen]) -> Vec<(i64, u64)> {
 mod tests {
     use super::*;
     use seedlog_core::batch::complete;
+    use seedlog_net::records::Record;
 
     #[test]
     fn what_is_changed_in_a_record_is_seen() {

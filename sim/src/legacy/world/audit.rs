@@ -15,7 +15,7 @@ use crate::legacy::load::client::Client;
 use crate::legacy::load::ops::Op;
 use crate::legacy::load::records::read_batches;
 use crate::legacy::load::Role;
-use crate::legacy::replicas;
+use crate::replicas;
 
 impl View<'_> {
     /// Once every client is done, faults end and client 0 reads everything.

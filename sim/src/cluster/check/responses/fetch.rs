@@ -142,6 +142,16 @@ impl World {
                 "{id:?}: offset {offset} is out of range"
             );
         }
+        let newest = self
+            .monitor
+            .newest()
+            .partition(id)
+            .map_or(i32::MAX, |it| it.leader_epoch);
+        require!(
+            told.leader.as_ref().is_none_or(|it| it.epoch <= newest),
+            "leader-epoch",
+            "{id:?} is said to have an epoch that has not begun"
+        );
         if told.error != ErrorCode::None {
             return Ok(());
         }

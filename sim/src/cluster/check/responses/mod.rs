@@ -177,6 +177,32 @@ impl World {
         Ok(())
     }
 
+    /// A shard that stops cleanly has answered the requests that it had, unless their clients do not read.
+    pub fn check_all_answered(&self, place: Place) -> Verdict {
+        let node = &self.nodes[place.node];
+        let asked_us = node.stopping_since.unwrap_or(0);
+        for ((conn, _), it) in self
+            .responses
+            .open
+            .iter()
+            .filter(|(_, it)| it.place == place && it.since_us < asked_us)
+        {
+            let reads = self.connections.get(conn).is_some_and(|it| !it.is_cut)
+                && node
+                    .links
+                    .get(conn)
+                    .is_some_and(|it| !it.is_full() && !it.reads_nothing(asked_us));
+            require!(
+                !reads,
+                "clean-stop",
+                "n{} stops without a response to {}",
+                place.node,
+                it.request.api().name
+            );
+        }
+        Ok(())
+    }
+
     fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
         match (&arrival.request, response) {
             (Request::Fetch(asked), Response::Fetch(told)) => {

@@ -1,18 +1,22 @@
 //! Judges the offsets that Produce, ListOffsets, OffsetForLeaderEpoch and DeleteRecords return.
 
-use crate::cluster::scenario::workload::{EARLIEST, EARLIEST_LOCAL};
 use std::ops::Range;
 
 use seedlog_core::api::*;
 use seedlog_core::batch::{parse_header, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
+use seedlog_core::log::Log;
 
 use super::{Arrival, Served};
 use crate::cluster::check::monitor::has_setting;
+use crate::cluster::faults::wounds::log_of;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::scenario::workload::{LATEST, MAX_TIMESTAMP, TIMESTAMP_TYPE};
+use crate::cluster::scenario::workload::{
+    EARLIEST, EARLIEST_LOCAL, LATEST, MAX_TIMESTAMP, TIMESTAMP_TYPE,
+};
+use crate::cluster::world::turns::touches;
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
 
@@ -55,6 +59,26 @@ impl World {
         asked: &PartitionProduce,
         told: &PartitionProduced,
     ) -> Verdict {
+        if told
+            .error_message
+            .as_ref()
+            .is_some_and(|it| it.contains("files cannot be written"))
+        {
+            let node = &self.nodes[arrival.place.node];
+            let has_failed = |log: &Log| {
+                node.threads
+                    .iter()
+                    .flat_map(|it| &it.failed)
+                    .any(|it| touches(it, log.dir()))
+                    || self.damage.explains(arrival.place, log.dir())
+            };
+            require!(
+                log_of(node, served.id).is_none_or(has_failed),
+                "storage-error",
+                "{:?} is said to be unwritable, and no write to it has failed",
+                served.id
+            );
+        }
         let sent = asked.records.as_ref().and_then(|it| parse_header(it).ok());
         let Some(sent) = sent.filter(|_| told.error == ErrorCode::None) else {
             return Ok(());

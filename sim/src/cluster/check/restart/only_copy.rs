@@ -3,6 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
+use seedlog_core::log::journal::PAGE;
 use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::{Shard, LOCAL_STORE};
@@ -12,32 +13,35 @@ use super::copy::CONN;
 use super::Restarted;
 use crate::choices::Choices;
 use crate::cluster::check::contents::Source;
-use crate::cluster::clients::probes;
+use crate::cluster::clients::Route;
 use crate::cluster::faults::wounds::{Harm, Wound};
 use crate::cluster::history::records_of;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
 use crate::cluster::world::node::{replicas_of, METADATA_JOURNAL};
 use crate::cluster::world::World;
-use crate::disk::faults::Ending;
+use crate::disk::faults::{Ending, FaultKind};
 use crate::disk::SimDisk;
-use seedlog_core::log::journal::PAGE;
 
 impl World {
     pub fn check_only_copy(&mut self) -> Verdict {
-        if self.options.clients_only {
+        if self.options.clients_only || self.history.is_fork {
             return Ok(());
         }
         let mut draw = self.draws.of("only-copy", 0);
         let node = draw.below(self.plan.holders()) as usize;
         self.check_restart(node)?;
-        let verdict = match draw.below(4) {
-            0 => self.check_damaged_journal(node, &mut draw),
-            1 => self
-                .check_start_files(node, &mut draw)
-                .and_then(|()| self.check_old_metadata(node)),
-            _ => self.check_damaged_range(node, &mut draw),
-        };
+        let checks = [
+            World::check_damaged_journal,
+            World::check_unreadable_journal,
+            World::check_start_files,
+            World::check_damaged_range,
+            World::check_damaged_range,
+        ];
+        let verdict = checks
+            .iter()
+            .try_for_each(|check| check(self, node, &mut draw))
+            .and_then(|()| self.check_old_metadata(node));
         verdict.map_err(|(rule, text)| (rule, format!("on a copy of n{node}: {text}")))
     }
 
@@ -73,6 +77,15 @@ impl World {
             "a second start accepts {file}"
         );
         Ok(())
+    }
+
+    /// A start whose read fails refuses or goes on, and the next one finds everything.
+    fn check_unreadable_journal(&mut self, node: usize, draw: &mut Choices) -> Verdict {
+        let mut disk = self.nodes[node].disk.clone();
+        disk.arm(FaultKind::BootReadError, draw.below(100));
+        let mut disk = self.restart_on(node, disk).disk;
+        disk.heal();
+        self.compare(node, &self.restart_on(node, disk))
     }
 
     /// Either copy of the local store is enough to start on, and no checkpoint log is trusted with a wrong bit.
@@ -194,15 +207,11 @@ impl World {
         let near =
             self.monitor.commits[&id].overlapping(wound.reach.start - 4..wound.reach.end + 4);
         for offset in Vec::from_iter(near.map(|(head, _)| head.base_offset)) {
-            let mut request = probes::fetch(
-                TopicRef {
-                    id: id.topic,
-                    ..TopicRef::default()
-                },
-                offset,
-                0,
-            );
-            request.topics[0].partitions[0].index = id.index as i32;
+            let request = Route {
+                id,
+                ..Route::default()
+            }
+            .fetch(offset, 8_000);
             let Some(Response::Fetch(told)) = restarted.ask(Request::Fetch(request)) else {
                 return Err(("hung-call", format!("a fetch of {id:?} gets no response")));
             };

@@ -227,6 +227,7 @@ impl GroupMember {
                 if matches!(member.state, MemberState::Syncing(_)) {
                     member.state = MemberState::Stable;
                     member.owned.clear();
+                    process.stored_epoch = None;
                 }
                 false
             }

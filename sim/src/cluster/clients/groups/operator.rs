@@ -115,14 +115,14 @@ impl GroupOperator {
                     groups,
                     ..Default::default()
                 }),
-                6..=8 => Request::OffsetDelete(OffsetDeleteRequest {
+                6..=10 => Request::OffsetDelete(OffsetDeleteRequest {
                     group_id: group.into(),
                     topics: vec![TopicOffsetDelete {
                         name: topic.into(),
                         partitions: vec![PartitionIndex { index }],
                     }],
                 }),
-                9..=16 => Request::OffsetCommit(commit(
+                11..=18 => Request::OffsetCommit(commit(
                     group,
                     &[(topic, index), (OWN_TOPIC, index)],
                     scene,

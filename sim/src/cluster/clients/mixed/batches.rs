@@ -97,6 +97,8 @@ impl MixedBatch {
         let (now_ms, is_limited) = (scene.wall_ms(), route.name == STAMPED);
         let (size, time, error) = match scene.draw.below(4) {
             0 | 1 if is_limited => (BATCH_MAX, now_ms, ErrorCode::MessageTooLarge),
+            // A batch may take an eighth of a journal.
+            0 if scene.plan.journal_kib == 256 => (40_000, now_ms, ErrorCode::MessageTooLarge),
             2 if !(is_limited && is_stamped(scene.plan)) => {
                 (20, now_ms + 10 * DAY_MS, ErrorCode::InvalidTimestamp)
             }

@@ -32,7 +32,6 @@ pub struct MixedProducer {
     /// Its last call has acks=0, and with this an invalid batch.
     is_silent: bool,
     must_be_closed: bool,
-    reconnects: bool,
 }
 
 fn request(batches: &[MixedBatch], acks: i16, by_id: bool) -> Request {
@@ -166,7 +165,7 @@ impl MixedProducer {
 
 impl Script for MixedProducer {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        self.reconnects = std::mem::take(&mut self.is_silent);
+        self.is_silent = false;
         let leader = match self.again.first().map(|it| it.route.id) {
             Some(id) => {
                 let Some(route) = routes.get(&id) else {
@@ -179,7 +178,7 @@ impl Script for MixedProducer {
                     .collect();
                 route.leader
             }
-            None if scene.history.phase != Phase::Chaos => return None,
+            None if !scene.has_mixed_load() => return None,
             None if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 40)) => {
                 return Some(scene.ask_for_producer_id())
             }
@@ -225,7 +224,7 @@ impl Script for MixedProducer {
                     && scene.has_led(it.route.id)
             };
             if !self.must_be_closed
-                && scene.plan.dead == 0
+                && (scene.plan.dead == 0 || scene.history.phase == Phase::Writing)
                 && scene.history.sound_us.is_some()
                 && batches.iter().all(is_safe)
             {
@@ -276,10 +275,6 @@ impl Script for MixedProducer {
 
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
         scene.draw.pick(&[400_000, 2_000_000, 2_000_000, 7_000_000])
-    }
-
-    fn takes_new_connection(&mut self) -> bool {
-        std::mem::take(&mut self.reconnects)
     }
 
     fn is_done(&self, phase: Phase) -> bool {

@@ -10,7 +10,7 @@ use super::{by_topic, is_lasting, some_led_by};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::clients::{probes, PATIENT_US};
-use crate::cluster::history::{batches_of, Phase};
+use crate::cluster::history::batches_of;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{
     EARLIEST, EARLIEST_LOCAL, FAR_OFFSET, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
@@ -140,7 +140,7 @@ impl Script for MixedReader {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let leader = scene
             .any_of(routes.values())
-            .filter(|_| scene.history.phase == Phase::Chaos)?
+            .filter(|_| scene.has_mixed_load())?
             .leader;
         self.open.clear();
         for _ in 0..scene.draw.pick(&[1, 1, 2, 4]) {

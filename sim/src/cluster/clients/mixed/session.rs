@@ -8,7 +8,6 @@ use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use super::{by_topic, is_lasting};
 use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
-use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
@@ -27,7 +26,7 @@ impl Script for SessionReader {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let toggled = scene
             .any_of(routes.values().filter(|it| is_lasting(it)))
-            .filter(|_| scene.history.phase == Phase::Chaos)?;
+            .filter(|_| scene.has_mixed_load())?;
         if self.id == 0 {
             *self = SessionReader {
                 node: toggled.leader,

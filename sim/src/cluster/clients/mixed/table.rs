@@ -9,7 +9,7 @@ use seedlog_net::records::Record;
 use crate::choices::Choices;
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
-use crate::cluster::history::{records_of, Phase};
+use crate::cluster::history::records_of;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::TABLE;
@@ -66,7 +66,7 @@ impl Script for TableClient {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let route = routes
             .values()
-            .find(|it| it.name == self.topic && scene.history.phase == Phase::Chaos)?;
+            .find(|it| it.name == self.topic && scene.has_mixed_load())?;
         let compacts = self.topic == TABLE;
         self.is_keyless = compacts && scene.draw.chance(1, 40);
         if self.is_keyless {

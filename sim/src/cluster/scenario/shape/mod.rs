@@ -55,7 +55,7 @@ impl Plan {
             latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),
             pace_ms: draw.pick(&[40, 100, 200, 400]),
             ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),
-            chaos_ms: draw.between(6, 24) * 1_000,
+            chaos_ms: draw.between(6, if brokers == 1 { 14 } else { 24 }) * 1_000,
             dead: draw.pick(&[0, 0, brokers / 2]),
             frozen: draw.below(8),
             observers: draw.pick(&[0, 0, 1]) * draw.below(brokers),
@@ -167,6 +167,9 @@ impl Plan {
             at_ms += draw.between(200, 4_000);
         }
         plan.add_kind_in_turn(&mut draw);
+        if brokers == 1 && draw.chance(2, 3) {
+            plan.add_local_faults(&mut draw);
+        }
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
@@ -181,6 +184,41 @@ impl Plan {
             plan.remove_faults();
         }
         plan
+    }
+
+    /// Each of the local faults strikes once, and errors of the disk more often. A power cut interrupts some starts.
+    fn add_local_faults(&mut self, draw: &mut Choices) {
+        for kind in [
+            LOCAL,
+            &[Kind::Reshard, Kind::Stop, Kind::JournalError],
+            &[Kind::FolderError; 6],
+            &[Kind::FileError; 4],
+        ]
+        .concat()
+        {
+            let at_ms = draw.between(500, self.chaos_ms);
+            let for_ms = match kind {
+                Kind::StuckFolder | Kind::ClockJump => continue,
+                Kind::FullDisk | Kind::SlowJobs => 3_000,
+                _ => 300,
+            };
+            self.insert(Fault::new(
+                at_ms,
+                kind,
+                Target::Node(0),
+                draw.below(for_ms),
+                draw.below(10_000),
+            ));
+            if kind == Kind::Reshard && draw.chance(1, 2) {
+                self.insert(Fault::new(
+                    at_ms,
+                    Kind::PowerLoss,
+                    Target::Next(Cue::Starts),
+                    0,
+                    4 * draw.below(2_500) + 3,
+                ));
+            }
+        }
     }
 
     /// Half of the seeds strike a copy of the world once.
@@ -281,13 +319,18 @@ impl Plan {
         self.faults = steps.into_iter().map(fault).collect();
     }
 
-    /// n0 leaves every ISR, and is back just after n1 has gone. Only an unclean election can then make it lead.
+    /// n0 leaves every ISR, and n1 goes before n0 has caught up. Only an unclean election can then make n0 lead.
     fn strand_first_replica(&mut self, draw: &mut Choices) {
-        let at_ms = draw.between(1_000, self.chaos_ms.min(transactions::CHAOS_MAX_MS) - 4_000);
-        for (after_ms, node, for_ms) in [(0, 0, 1_900), (1_800, 1, 2_500)] {
+        let at_ms = draw.between(1_500, self.chaos_ms.min(transactions::CHAOS_MAX_MS) - 3_000);
+        self.faults.retain(|it| it.at_ms > at_ms + 2_000);
+        for (after_ms, kind, node, for_ms) in [
+            (0, Kind::CutBulk, 0, 2_000),
+            (0, Kind::HandOver, 0, 400),
+            (1_200, Kind::HandOver, 1, 2_000),
+        ] {
             self.insert(Fault::new(
                 at_ms + after_ms,
-                Kind::Crash,
+                kind,
                 Target::Node(node),
                 for_ms,
                 0,
@@ -301,7 +344,7 @@ impl Plan {
         self.unclean &=
             u64::from(!self.loses_folders() && self.holders() > 1 && self.balancer == 0);
         self.flush_messages *= u64::from(!self.loses_folders() && self.balancer == 0);
-        if self.unclean > 0 && self.faults.len() > 4 {
+        if self.unclean > 0 && self.faults.len() > 4 && draw.chance(2, 3) {
             self.strand_first_replica(draw);
         }
         // Those move leaders all the time, and writes fail for that.

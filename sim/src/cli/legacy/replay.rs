@@ -9,8 +9,8 @@ use seedlog_sim::trace::file::{self, Recorded};
 use seedlog_sim::trace::{diff as difference, show as timeline};
 
 use super::campaign::card;
-use super::say::{code_of, say};
-use super::which::Which;
+use crate::cli::say::{code_of, say};
+use crate::cli::which::Which;
 
 pub fn replay(which: &Which) -> Result<ExitCode, String> {
     let run = which.run()?;

@@ -1,9 +1,10 @@
 //! The white box: it looks into a shard after each of its turns, and overhears every datagram.
 
+mod datagrams;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog_core::api::{table::ApiRequest, DescribeQuorumRequest};
-use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Pulled, Status};
+use seedlog_core::contract::peer::{Address, IsrChange};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
@@ -19,10 +20,6 @@ use crate::cluster::scenario::workload::{UNCLEAN, UNSYNCED};
 use crate::cluster::world::node::{replicas_of, Place};
 
 static NO_IMAGE: Image = Image::NONE;
-/// A follower is answered with nothing so often in a second at most, where its pause allows for four.
-const VAIN_MAX: u32 = 20;
-/// Its answer names the epoch that it is of.
-const DESCRIBE_QUORUM: i16 = DescribeQuorumRequest::API.key;
 
 /// What all brokers together have shown so far.
 #[derive(Clone, Debug, Default)]
@@ -186,77 +183,6 @@ impl Monitor {
         verdict
     }
 
-    pub fn overhear(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
-        self.incarnations
-            .insert(datagram.from.node, datagram.from.incarnation);
-        match &datagram.message {
-            PeerMessage::Status(status) => return self.hear_vote(datagram.from.node, status),
-            PeerMessage::AlterIsr(proposal) => {
-                self.cues.push(Cue::AltersIsr);
-                for change in &proposal.changes {
-                    if self.may_be_granted(change) {
-                        self.joining.insert(change.id, *change);
-                        self.check_complete(change.id)?;
-                    }
-                }
-            }
-            PeerMessage::Request(it) => {
-                self.cues.push(Cue::Forwards);
-                if self.commits[&METADATA].last_epoch > Some(it.epoch) && it.key != DESCRIBE_QUORUM
-                {
-                    self.too_late.insert((datagram.from, it.token));
-                }
-            }
-            PeerMessage::Response(it) => {
-                require!(
-                    it.key < 0 || !self.too_late.contains(&(datagram.to, it.token)),
-                    "deposed-answers",
-                    "{} answers {}",
-                    datagram.from.node.words(),
-                    datagram.to.node.words()
-                );
-            }
-            PeerMessage::Pulled(pulled) => return self.hear_answers(datagram, pulled, findings),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn hear_answers(
-        &mut self,
-        datagram: &Datagram,
-        pulled: &Pulled,
-        findings: &mut Findings,
-    ) -> Verdict {
-        for it in &pulled.continuations {
-            if it.restart_at >= 0 {
-                findings.count(if datagram.is_bulk() {
-                    "below-log-start"
-                } else {
-                    "snapshot-sent"
-                });
-            } else if it.batches.is_empty() && it.diverging_end < 0 {
-                let key = (
-                    findings.now_us / 1_000_000,
-                    datagram.to,
-                    pulled.session,
-                    it.position.id,
-                    it.position.leader_epoch,
-                );
-                let count = self.vain.entry(key).or_default();
-                *count += 1;
-                require!(
-                    *count <= VAIN_MAX,
-                    "busy-loop",
-                    "{} keeps fetching {} in vain",
-                    datagram.to.node.words(),
-                    it.position.id.words()
-                );
-            }
-        }
-        Ok(())
-    }
-
     /// The controller may put this replica into the ISR at any moment.
     fn may_be_granted(&self, change: &IsrChange) -> bool {
         let (state, member) = (
@@ -265,36 +191,6 @@ impl Monitor {
         );
         state.is_some_and(|it| it.partition_epoch == change.partition_epoch)
             && member.is_some_and(|it| it.incarnation == change.incarnation)
-    }
-
-    fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
-        let now = (status.epoch, status.voted_for);
-        self.voters.ballots.insert((now.0, now.1 .0, node.0));
-        let before = self
-            .votes
-            .insert(self.directories[node.0 as usize], now)
-            .unwrap_or(now);
-        let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1 .0 < 0);
-        require!(
-            self.contradicted
-                .unless(holds, || Fact::Vote(node.0 as usize)),
-            "vote-changed",
-            "{node:?} voted for {} in epoch {}, and now for {} in epoch {}",
-            before.1.words(),
-            before.0,
-            now.1.words(),
-            now.0
-        );
-        if now != before && status.voted_for.0 >= 0 {
-            self.cues.push(Cue::Votes);
-            require!(
-                self.unadmitted & 1 << node.0 == 0,
-                "wiped-votes",
-                "{node:?} cannot know how it has voted in epoch {}",
-                now.0
-            );
-        }
-        Ok(())
     }
 
     pub fn look(&mut self, place: Place, shard: &Shard, findings: &mut Findings) -> Verdict {
@@ -332,7 +228,15 @@ impl Monitor {
             // A shard that has ended does not count as recovered, and its last turn may have committed.
             let is_whole =
                 shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
-            if !is_whole || self.forfeited.contains(&id) || held.is_some_and(|it| it.marks == marks)
+            // While a partition moves to another shard, that shard has a second copy which is not whole yet.
+            let is_moving = shard.image().is_none()
+                && held.is_some_and(|it| {
+                    it.marks.life == place.life && marks.watermark < it.marks.watermark
+                });
+            if !is_whole
+                || is_moving
+                || self.forfeited.contains(&id)
+                || held.is_some_and(|it| it.marks == marks)
             {
                 continue;
             }
@@ -424,6 +328,25 @@ impl Monitor {
             "the topics at offset {} differ from their records",
             new.offset()
         );
+        Ok(())
+    }
+
+    /// Once the start of the metadata log has moved, the records from there on must give the whole image.
+    pub fn check_snapshot(&mut self, node: usize) -> Verdict {
+        let (log, newest) = (&self.commits[&METADATA], self.newest());
+        let start = log.held.get(&node).map_or(0, |it| it.marks.start);
+        if start <= log.start || newest.offset() < log.end {
+            return Ok(());
+        }
+        let mut empty = Image::default();
+        empty.apply(&[], start);
+        let replayed = log.judge_each_decision(&empty, newest, |_, _| Ok(()))?;
+        require!(
+            replayed == *newest,
+            "image",
+            "the snapshot at offset {start} differs from the metadata before it"
+        );
+        self.commits.entry(METADATA).or_default().start = start;
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 use seedlog_sim::campaign::{median, run_all};
 use seedlog_sim::run::Mode;
 
-use super::say::say;
+use crate::cli::say::say;
 
 /// Both builds take turns this often.
 const ROUNDS: usize = 3;

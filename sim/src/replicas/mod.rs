@@ -288,6 +288,27 @@ mod tests {
     }
 
     #[test]
+    fn the_model_of_a_replica_finds_its_planted_bugs() {
+        use seedlog_core::planted::{Bug, Finder};
+        let finder = Finder::Test("the_model_of_a_replica_finds_its_planted_bugs");
+        let bugs = Vec::from_iter(Bug::ALL.iter().filter(|it| it.finders().contains(&finder)));
+        assert!(!bugs.is_empty());
+        for bug in bugs {
+            let fails = |seed: u64, knobs| {
+                !matches!(
+                    std::panic::catch_unwind(|| run(seed, knobs, seed % 2)),
+                    Ok(Ok(_))
+                )
+            };
+            let seed = (0..2_000).find(|it| fails(*it, Knobs::with(*bug)));
+            assert!(
+                seed.is_some_and(|it| !fails(it, Knobs::default())),
+                "{bug:?}"
+            );
+        }
+    }
+
+    #[test]
     fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
         // A truncation and a carry once waited for room in the ring, and kept the block that would have made it. With
         // the last seed a block that one start had cut off as torn was whole at the next.

@@ -10,8 +10,8 @@ use seedlog_sim::planted::{self, search, Finding, Planted};
 use seedlog_sim::run::{Mode, Run, Watch};
 use seedlog_sim::shrink::{shrink as make_small, Shrunk, FAULTS_MAX};
 
-use super::say::say;
-use super::which::{mode, Which};
+use crate::cli::say::say;
+use crate::cli::which::{mode, Which};
 
 /// Time to shrink one planted bug's seed in `mutate --shrink`.
 const SHRINK_WITHIN: Duration = Duration::from_secs(300);
@@ -76,7 +76,7 @@ pub fn mutate(
     first: u64,
     shrinks: bool,
 ) -> Result<ExitCode, String> {
-    let named = |name| super::bugs::find(name).map(Planted::from);
+    let named = |name| crate::cli::bugs::find(name).map(Planted::from);
     let bugs = match only {
         Some(only) => only.split(',').map(named).collect::<Result<_, _>>()?,
         None => planted::all(),

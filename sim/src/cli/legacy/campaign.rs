@@ -13,10 +13,10 @@ use seedlog_sim::report::Report;
 use seedlog_sim::run::Mode;
 use seedlog_sim::trace::CHECKPOINT_EVERY;
 
-use super::cluster::{Campaign, Flags};
 use super::record;
-use super::say::say;
-use super::which::{mode, Shape};
+use crate::cli::cluster::{Campaign, Flags};
+use crate::cli::say::say;
+use crate::cli::which::{mode, Shape};
 
 /// What `run` is asked.
 #[derive(Debug, Args)]
