@@ -11,7 +11,7 @@
 //! 2. List the row under `core`. The compiler then asks for its rule in `access/`, and names the matches that must
 //!    route it and size its response.
 //! 3. Add it by hand to `net/tests/memory/shapes.rs`, `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the
-//!    simulator (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
+//!    simulator (`sim/src/cluster/clients`, and its errors in `errors.rs` there).
 //! 4. If the metadata image can answer it, write a method of `Cluster` in `gateway/handlers/`, and test it in
 //!    `net/tests/field`. A response that names a broker also needs an arm in `gateway/handlers/listeners.rs` and in
 //!    `net/src/compat.rs`, which fill in its address.

@@ -4,9 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finder {
-    /// A seed of a single broker: `seedlog-sim mutate`.
+    /// A seed of the frozen world of one broker: `seedlog-sim mutate`.
     Seeds,
-    /// A seed of a single broker, judged by its clients' histories alone.
+    /// A seed of the frozen world of one broker, judged by its clients' histories alone.
     SeedClients,
     /// A seed of a cluster: `seedlog-sim cluster --planted`.
     ClusterSeeds,

@@ -157,11 +157,11 @@ bugs! {
     // Truncation, manifests, the local store and ledgers.
     ReplaySkipsTruncation = 400, [ClusterSeeds, Seeds], "A start does not replay a truncation.";
     TruncationKeepsProducers = 401, [ClusterSeeds, Seeds], "A truncation leaves the producer table unchanged.";
-    StaleBlockCoversNewBatches = 402, [ClusterSeeds, Seeds], "A block staged before a truncation marks the batches after it as durable.";
+    StaleBlockCoversNewBatches = 402, [Test("the_model_of_a_replica_finds_its_planted_bugs"), Seeds], "A block staged before a truncation marks the batches after it as durable.";
     ManifestWrongGeneration = 403, [ClusterSeeds, Seeds], "A manifest stores the log's generation, not that of its last batch.";
     TruncationKeepsEpochs = 404, [Seeds, ClusterSeeds], "A truncation leaves the leader epochs unchanged.";
-    ManifestOmitsEpochAtEnd = 405, [ClusterSeeds, Seeds], "A manifest omits an epoch that starts at its end.";
-    ReplaySkipsEpochStart = 406, [ClusterSeeds, Seeds], "A start does not replay the start of an epoch.";
+    ManifestOmitsEpochAtEnd = 405, [Test("the_model_of_a_replica_finds_its_planted_bugs"), Seeds], "A manifest omits an epoch that starts at its end.";
+    ReplaySkipsEpochStart = 406, [Test("the_model_of_a_replica_finds_its_planted_bugs"), Seeds], "A start does not replay the start of an epoch.";
     ManifestOmitsSegmentGrowth = 407, [ClusterSeeds, Seeds], "A manifest omits that the last segment has grown.";
     CheckpointCompactionDropsProducers = 408, [ClusterSeeds, Seeds], "Compaction of the checkpoint log copies only the producers that have changed.";
     RelyOnUnsyncedWriteBehind = 409, [ClusterSeeds, Seeds], "Manifests and reads rely on data that a write-behind has not synced.";
@@ -173,7 +173,7 @@ bugs! {
     LedgerOutlivesEpoch = 415, [Seeds, ClusterSeeds], "A ledger stays loaded after its leader epoch ends.";
     LedgerLoadsToHighWatermark = 416, [Seeds, ClusterSeeds], "A new leader loads its ledger only up to the high watermark.";
     LedgerReadSkipsUncommittedKey = 417, [ClusterSeeds, Seeds], "A ledger read does not wait for an uncommitted write to its key.";
-    CountProgressOfOldEpoch = 418, [ClusterSeeds, Seeds], "A leader counts follower progress from an older epoch.";
+    CountProgressOfOldEpoch = 418, [Test("the_model_of_a_replica_finds_its_planted_bugs"), Seeds], "A leader counts follower progress from an older epoch.";
     CommitOldEpochByMajority = 419, [Seeds, ClusterSeeds], "The quorum commits records of an older epoch by counting replicas.";
     RecoveredTailIsCommitted = 420, [ClusterSeeds, Seeds], "A start treats everything that it recovers as committed.";
     OffsetGapIsLoss = 421, [ClusterSeeds, Seeds], "A start treats a gap between offsets as lost data.";
@@ -246,7 +246,7 @@ bugs! {
     RetentionDeletesPinnedSegment = 563, [ClusterSeeds, Seeds], "Retention deletes a segment whose file holds batches of the tail.";
     WriteThroughToUnlistedSegment = 564, [ClusterSeeds, Seeds], "Batches are written through to a segment that no start would find.";
     ExtentHeaderTakenForBatch = 565, [ClusterSeeds, Seeds], "A start takes the batch header in an extent for the whole batch.";
-    TruncatedDuringWriteThrough = 566, [ClusterSeeds, Seeds], "Batches that are truncated during their write-through count as written.";
+    TruncatedDuringWriteThrough = 566, [Test("the_model_of_a_replica_finds_its_planted_bugs"), Seeds], "Batches that are truncated during their write-through count as written.";
     TruncatedAfterWriteThrough = 567, [ClusterSeeds, Seeds], "Batches that were written through still count as such after a truncation.";
 
     // Clusters.
@@ -397,7 +397,7 @@ bugs! {
     MarkerGoesBeforeAllCleaned = 933, [TransactionSeeds, Test("a_marker_stays_until_all_replicas_have_compacted_past_it")], "Compaction removes a marker that another replica still needs.";
     PendingOffsetWinsByMarker = 934, [TransactionSeeds, Test("a_later_plain_commit_beats_a_pending_offset")], "A pending offset replaces one that was committed after it and before its marker.";
     AbortsOfDataBatchesOnly = 935, [TransactionSeeds, Test("a_fetch_lists_every_aborted_transaction_that_overlaps_it")], "A fetch lists only the aborted transactions that have a data batch in its response.";
-    FormerCoordinatorServesStableOffsets = 936, [TransactionSeeds], "A former coordinator answers an OffsetFetch that requires stable offsets.";
+    FormerCoordinatorServesStableOffsets = 936, [Test("a_former_coordinator_serves_no_stable_offset")], "A former coordinator answers an OffsetFetch that requires stable offsets.";
 
     // The producer of the HTTP API.
     ProxyResendsWithNewSequence = 950, [Scenario("scenarios/cluster/http-producer.sim"), Test("a_resent_batch_is_written_once")], "The HTTP API gives a resent batch a new sequence.";

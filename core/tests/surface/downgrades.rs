@@ -75,3 +75,23 @@ fn what_a_member_has_not_given_up_is_its_own_through_a_downgrade_and_an_upgrade(
     assert_eq!(old.join(&mut broker).len(), 2);
     assert_eq!(second.settle(&mut broker).len(), 2);
 }
+
+#[test]
+fn an_upgrade_waits_for_a_cooperative_member_to_revoke() {
+    let mut broker = coordinator(&[]);
+    let mut old = Classic::default();
+    let all = old.join(&mut broker);
+    let joined = ask!(broker, JoinGroup, join_owning(&old.id, &all));
+    // This generation assigns it nothing.
+    let sync = SyncGroupRequest {
+        group_id: "g".into(),
+        member_id: old.id.clone(),
+        generation_id: joined.generation_id,
+        ..Default::default()
+    };
+    assert_eq!(ask!(broker, SyncGroup, sync).error, ErrorCode::None);
+    let mut new = Consumer::new("new", None);
+    assert_eq!(new.settle(&mut broker), []);
+    assert_eq!(old.join(&mut broker).len(), 2);
+    assert_eq!(new.settle(&mut broker).len(), 2);
+}

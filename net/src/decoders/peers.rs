@@ -1,4 +1,4 @@
-//! The fuzz target for frames between brokers. `sim/src/cluster/hostile.rs` tests how a shard handles their values.
+//! The fuzz target for frames between brokers. `sim/src/cluster/tests/hostile.rs` tests how a shard handles their values.
 
 use bytes::Bytes;
 use seedlog_core::codec::Wire;

@@ -14,6 +14,23 @@ use super::trace::{short, words, Actor, Kind};
 use crate::disk::path_of;
 use crate::draws::number_of;
 
+fn link_between(from: ShardId, to: ShardId) -> ConnId {
+    ConnId(u64::MAX - u64::from(from.0) * 64 - u64::from(to.0))
+}
+
+impl super::Machine {
+    /// The first shard hears nothing from the metadata shard before then.
+    pub fn hold_metadata(&mut self, until_us: u64) {
+        if let Some(shard) = self.shards.first() {
+            let free_us = self
+                .link_free
+                .entry((link_between(shard.config().quorum(), ShardId(0)), true))
+                .or_default();
+            *free_us = until_us.max(*free_us);
+        }
+    }
+}
+
 pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     let machine = host.machine();
     let (life, key, actor) = (machine.life, machine.key(shard), machine.actor(shard));
@@ -44,7 +61,7 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     }
     for (to, message) in out.neighbours {
         let (from, shard) = (ShardId(shard as u16), usize::from(to.0));
-        let link = ConnId(u64::MAX - u64::from(from.0) * 64 - u64::from(to.0));
+        let link = link_between(from, to);
         let at_us = host.in_order("neighbour", (link, true), (1, 60));
         let input = Input::Neighbour { from, message };
         host.schedule(at_us, Event::Input { life, shard, input });

@@ -17,6 +17,7 @@ use crate::group::deadlines::Due;
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
 use crate::group::step::{millis, Step};
+use crate::image::Image;
 
 /// A classic member that offers these protocols, and what it says that it has.
 fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue, Subscription)> {
@@ -51,6 +52,17 @@ fn offers(member: &MemberValue, protocol: &str) -> Option<bytes::Bytes> {
     offered.map(|it| it.metadata.clone())
 }
 
+/// The partitions that the last generation has assigned to any member.
+fn assigned_in(classic: &ClassicGroup, image: &Image) -> Partitions {
+    let assignments = classic
+        .members
+        .values()
+        .filter_map(|it| embedded::read::<Assignment>(&it.saved.assignment));
+    assignments
+        .flat_map(|it| by_id(image, &it.topics))
+        .collect()
+}
+
 impl Draft<'_> {
     /// Write what makes this classic group a consumer group. Its timers are the caller's.
     pub fn upgrade(&mut self, step: &mut Step, classic: &ClassicGroup) -> Result<(), Refusal> {
@@ -66,6 +78,7 @@ impl Draft<'_> {
             ));
         }
         let (epoch, mut changes) = (classic.generation, vec![Change::Classic(None)]);
+        let mut taken = assigned_in(classic, step.image());
         for (id, member) in &classic.members {
             let assignment = match member.saved.assignment.is_empty() {
                 true => Some(Assignment::default()),
@@ -75,14 +88,21 @@ impl Draft<'_> {
             let assignment = assignment
                 .filter(|it: &Assignment| it.user_data.as_ref().is_none_or(|it| it.is_empty()));
             let both = stated(&member.saved, &member.protocols).zip(assignment);
-            let ((member, _), assignment) = both
+            let ((member, subscription), assignment) = both
                 .filter(|_| classic.protocol_type == CONSUMER)
                 .ok_or(unfit)?;
             let partitions = by_id(
                 step.image(),
                 planted!(step, MigrationForgetsAssignment => &[], else &assignment.topics),
             );
-            let assigned = partitions.iter().map(|it| (*it, epoch)).collect();
+            // A cooperative member owns what it is no longer assigned until it joins again.
+            let revoking = by_id(step.image(), &subscription.owned)
+                .into_iter()
+                .filter(|it| taken.insert(*it));
+            let assigned = revoking
+                .chain(partitions.iter().copied())
+                .map(|it| (it, epoch))
+                .collect();
             let current = Current {
                 epoch,
                 previous_epoch: epoch,

@@ -274,6 +274,9 @@ impl World {
             | Kind::StuckFolder
             | Kind::StuckFull
             | Kind::Ruin => self.damage_disk(kind, index, draw),
+            Kind::HoldMetadata if self.plan.brokers == 1 => {
+                node.hold_metadata(until_us.min(self.now_us + 1_000_000))
+            }
             Kind::FalseHint => self.hint(index, 80),
             Kind::Disconnect | Kind::CutClients | Kind::SlowClients | Kind::HoldRequest => {
                 self.trouble_clients(kind, index, until_us, draw)

@@ -24,7 +24,7 @@ macro_rules! excuses {
 }
 
 excuses! {
-    FormerLeader = "stale-refusal", FormerCoordinatorServesStableOffsets,
+    FormerLeader = "stale-refusal", NoReadLease,
         "A former leader or coordinator answers by its own log until its lease ends.";
     BeganAnew = "began-anew", StartForgetsProducers,
         "A replica that began at its leader's log start cannot recognise the retry of a batch below it.";

@@ -10,6 +10,7 @@ use seedlog_net::records::Record;
 
 use super::timeline::calls;
 use crate::cluster::faults::wounds::Wound;
+use crate::cluster::history::Phase;
 use crate::cluster::world::node::Place;
 
 pub trait InWords {
@@ -66,6 +67,22 @@ in_words! {
         "leader {}; replicas {}; ISR {}; ELR {}",
         it.leader.words(), it.replicas.words(), it.isr.words(), it.elr.words()
     );
+}
+
+impl InWords for Phase {
+    fn words(&self) -> String {
+        match self {
+            Phase::Chaos => "during the faults",
+            Phase::Minority => "beside a broken minority",
+            Phase::Healed => "after healing",
+            Phase::Idle => "while the cluster is idle",
+            Phase::Writing => "during the last writes",
+            Phase::Reading => "during the last reads",
+            Phase::Expiring => "days later",
+            Phase::Resting | Phase::Over => "at the end",
+        }
+        .into()
+    }
 }
 
 /// A request and its response, as a timeline shows them.

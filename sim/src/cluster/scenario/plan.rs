@@ -436,7 +436,7 @@ impl Plan {
     }
 
     pub(crate) fn has_mixed_load(&self) -> bool {
-        self.mixed_clients + self.flush_messages + self.tombstones > 0
+        self.mixed_clients + self.flush_messages > 0
     }
 
     pub(crate) fn has_members(&self) -> bool {

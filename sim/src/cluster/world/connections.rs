@@ -206,9 +206,9 @@ impl World {
             CloseReason::SessionExpired => (is_of_login, "closed-session-expired"),
             CloseReason::UserDeleted => (is_of_login, "closed-user-deleted"),
             // No client sends a request in the middle of a login, and no address has a quota.
-            CloseReason::NotLoggedIn | CloseReason::LoginsBusy | CloseReason::ConnectionRate => {
-                (false, "")
-            }
+            CloseReason::NotLoggedIn => (false, "not-logged-in"),
+            CloseReason::LoginsBusy => (false, "logins-busy"),
+            CloseReason::ConnectionRate => (false, "connection-rate"),
             // A shard that stands still accepts a connection late, so that it seems newer than the client's next.
             CloseReason::LateEndTxn => (had_faults(connection.opened_us), "closed-late-end"),
             CloseReason::StalledReader => (had_faults(connection.used_us), "closed-slow-reader"),
@@ -225,8 +225,9 @@ impl World {
         require!(
             is_explained,
             "closed",
-            "n{} closes the connection of {name}: {why:?}",
-            place.node
+            "n{} closes the connection of {name} without a cause: {}",
+            place.node,
+            counter.trim_start_matches("closed-").replace('-', " ")
         );
         self.findings.count(counter);
         self.host(place.node).drop_link(conn);

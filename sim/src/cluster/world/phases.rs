@@ -192,7 +192,7 @@ impl World {
         match reached {
             Ok(()) => self.begin(next),
             Err((rule, text)) if self.now_us > self.history.phase_since_us + within_us => {
-                Err((rule, format!("{phase:?}: {text}")))
+                Err((rule, format!("{}: {text}", phase.words())))
             }
             Err(_) => Ok(()),
         }
@@ -234,7 +234,9 @@ impl World {
         require!(
             waited_us <= CONTROLLER_WITHIN_US,
             "no-controller",
-            "{spent_us} us into {phase:?}"
+            "for {} ms {}",
+            spent_us / 1_000,
+            phase.words()
         );
         Ok(())
     }
@@ -369,8 +371,9 @@ impl World {
             require!(
                 self.now_us < due_us,
                 "clean-stop",
-                "{:?} was asked at {asked_us}",
-                node.id
+                "{:?} was asked to stop at {} ms",
+                node.id,
+                asked_us / 1_000
             );
         }
         Ok(())
@@ -455,7 +458,7 @@ impl World {
     fn has_converged(&self) -> Verdict {
         require!(self.has_controller(), "no-controller", "there is none");
         for node in &self.nodes {
-            require!(node.serves(), "not-ready", "{:?}", node.id);
+            require!(node.serves(), "not-ready", "{:?} does not serve", node.id);
         }
         self.is_whole()?;
         self.is_balanced()?;

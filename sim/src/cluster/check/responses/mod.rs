@@ -17,7 +17,8 @@ use std::ops::RangeInclusive;
 
 use seedlog_core::api::*;
 use seedlog_core::contract::Effects;
-use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
 use super::commits::Marks;
@@ -32,8 +33,9 @@ pub struct Arrival {
     request: Request,
     place: Place,
     since_us: u64,
-    /// The metadata offset of the broker's slowest shard at that time.
+    /// The metadata offset of the broker's slowest shard at that time, and of the connection's shard.
     offset: i64,
+    own_offset: i64,
     /// The bytes of a memory pool that it holds.
     held: u64,
 }
@@ -124,6 +126,9 @@ impl World {
                 place,
                 since_us: self.now_us,
                 offset,
+                own_offset: self.nodes[place.node].shards[place.shard]
+                    .image()
+                    .map_or(-1, Image::offset),
                 held,
             },
         );
@@ -204,6 +209,7 @@ impl World {
     }
 
     fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
+        self.check_known(arrival, response)?;
         match (&arrival.request, response) {
             (Request::Fetch(asked), Response::Fetch(told)) => {
                 self.check_fetch(arrival, asked, told)
@@ -239,8 +245,55 @@ impl World {
                 |it| it.index,
                 offsets::check_deleted,
             ),
+            (Request::CreateTopics(asked), Response::CreateTopics(told)) => {
+                self.check_created(&asked.topics[0], told.topics[0].id)
+            }
             _ => self.check_coordinator(arrival, response),
         }
+    }
+
+    fn check_created(&self, asked: &NewTopic, id: Uuid) -> Verdict {
+        let Some(topic) = self.monitor.topics.get(&id) else {
+            return Ok(());
+        };
+        for NewConfig { name, .. } in &asked.configs {
+            require!(
+                topic.configs().iter().any(|it| it.key == *name),
+                "topic-change",
+                "{} is created without {name}",
+                asked.name
+            );
+        }
+        Ok(())
+    }
+
+    /// Every shard of a broker knows a partition once the shard of the connection has routed a request to it.
+    fn check_known(&self, arrival: &Arrival, response: &Response) -> Verdict {
+        let (Response::Produce(told), Some(then)) =
+            (response, self.monitor.images.get(&arrival.own_offset))
+        else {
+            return Ok(());
+        };
+        let is_sole_leader = self.plan.brokers == 1 && self.nodes[0].serves();
+        for (topic, row) in rows(&told.topics) {
+            let is_unknown = matches!(
+                row.error,
+                ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
+            ) || (is_sole_leader && row.error == ErrorCode::NotLeaderOrFollower);
+            let exists = |id: &PartitionId| {
+                [then, self.monitor.newest()]
+                    .iter()
+                    .all(|it| it.partition(*id).is_some())
+            };
+            if let Some(id) = resolve(then, topic, row.index).filter(|it| is_unknown && exists(it))
+            {
+                return Err((
+                    "implausible",
+                    format!("{id:?} is known, and gets {}", row.error.name()),
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn check_rows<A: PerTopic, T: PerTopic>(

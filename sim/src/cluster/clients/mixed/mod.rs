@@ -32,7 +32,7 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
     );
     if plan.mixed_clients > 0 {
         let retention = draw.pick(&[
-            &[(RETENTION_MS, "3000"), ("segment.ms", "1000")][..],
+            &[(RETENTION_MS, "4000"), ("segment.ms", "1000")][..],
             &[
                 (RETENTION_BYTES, "20000"),
                 ("internal.segment.bytes", "14000"),

@@ -219,7 +219,7 @@ impl Script for MixedProducer {
             scene.findings.count("acks-0");
             let batches = Vec::from_iter(self.open.drain(..).flatten());
             let is_safe = |it: &MixedBatch| {
-                [PLAIN, STAMPED].contains(&&it.route.name[..])
+                is_lasting(&it.route)
                     && scene.history.logs[&it.route.id].end() > 0
                     && scene.has_led(it.route.id)
             };
@@ -228,10 +228,12 @@ impl Script for MixedProducer {
                 && scene.history.sound_us.is_some()
                 && batches.iter().all(is_safe)
             {
-                scene
-                    .history
-                    .unacknowledged
-                    .extend(batches.into_iter().flat_map(|it| it.records));
+                scene.history.unacknowledged.extend(
+                    batches
+                        .into_iter()
+                        .filter(|it| [PLAIN, STAMPED].contains(&&it.route.name[..]))
+                        .flat_map(|it| it.records),
+                );
             }
         }
         self.unsent.drain(..).map(|it| (0, it)).collect()

@@ -10,7 +10,7 @@ use super::{by_topic, is_lasting, some_led_by};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::clients::{probes, PATIENT_US};
-use crate::cluster::history::batches_of;
+use crate::cluster::history::{batches_of, Phase};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{
     EARLIEST, EARLIEST_LOCAL, FAR_OFFSET, KEYED, LATEST, MAX_TIMESTAMP, TRIMMED,
@@ -122,10 +122,6 @@ impl MixedReader {
         match scene.draw.below(20) {
             0..=6 => list_offsets(routes, scene),
             7 | 8 => epoch_end(routes[0], scene),
-            9 if routes[0].name == TRIMMED && !scene.plan.has_transactions() => {
-                scene.history.log(routes[0].id).start_asked = FAR_OFFSET;
-                routes[0].delete_before(LATEST)
-            }
             10 => Request::Metadata(MetadataRequest {
                 topics: Some(vec![probes::named("absent").into()]),
                 allow_auto_topic_creation: false,
@@ -143,6 +139,29 @@ impl Script for MixedReader {
             .filter(|_| scene.has_mixed_load())?
             .leader;
         self.open.clear();
+        let trimmed = routes
+            .values()
+            .find(|it| it.name == TRIMMED && it.leader == leader);
+        // With transactions, a deletion may wait for longer than this client does.
+        if let Some(route) = trimmed.filter(|_| {
+            !scene.plan.has_transactions()
+                && scene.history.phase == Phase::Chaos
+                && scene.draw.chance(1, 20)
+        }) {
+            let known = scene.history.log(route.id);
+            let offset =
+                scene
+                    .draw
+                    .pick(&[LATEST, (known.end() - 3).max(0), (known.end() - 9).max(0)]);
+            known.start_asked = if offset == LATEST {
+                FAR_OFFSET
+            } else {
+                offset.max(known.start_asked)
+            };
+            // What is left may be on its way from memory into a segment.
+            self.unsent = vec![list_offsets(&[route], scene)];
+            return Some((leader, route.delete_before(offset)));
+        }
         for _ in 0..scene.draw.pick(&[1, 1, 2, 4]) {
             let chosen = some_led_by(leader, scene.draw.pick(&[1, 1, 3]), routes.values(), scene);
             let request = self.request(&chosen, scene);
@@ -187,6 +206,7 @@ impl Script for MixedReader {
                     }
                 }
             }
+            Response::DeleteRecords(_) => scene.allows(error, &[ErrorCode::OffsetOutOfRange])?,
             _ => scene.allows(error, &[])?,
         }
         Ok(!scene.may_retry(error))

@@ -9,7 +9,7 @@ use seedlog_net::records::Record;
 use crate::choices::Choices;
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
-use crate::cluster::history::records_of;
+use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::TABLE;
@@ -64,9 +64,10 @@ impl TableClient {
 
 impl Script for TableClient {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let route = routes
-            .values()
-            .find(|it| it.name == self.topic && scene.has_mixed_load())?;
+        // The compacted topic stays idle after the faults, so that no write helps its replicas to drop tombstones.
+        let is_due =
+            scene.history.phase == Phase::Chaos || (self.topic != TABLE && scene.has_mixed_load());
+        let route = routes.values().find(|it| it.name == self.topic && is_due)?;
         let compacts = self.topic == TABLE;
         self.is_keyless = compacts && scene.draw.chance(1, 40);
         if self.is_keyless {

@@ -31,6 +31,7 @@ const LOCAL: &[Kind] = {
         FolderError,
         StuckFolder,
         SlowJobs,
+        HoldMetadata,
         SlowClients,
     ]
 };
@@ -186,7 +187,7 @@ impl Plan {
         plan
     }
 
-    /// Each of the local faults strikes once, and errors of the disk more often. A power cut interrupts some starts.
+    /// Each of the local faults strikes once, and errors of the disk more often. Some changes of the shards are interrupted.
     fn add_local_faults(&mut self, draw: &mut Choices) {
         for kind in [
             LOCAL,
@@ -199,7 +200,7 @@ impl Plan {
             let at_ms = draw.between(500, self.chaos_ms);
             let for_ms = match kind {
                 Kind::StuckFolder | Kind::ClockJump => continue,
-                Kind::FullDisk | Kind::SlowJobs => 3_000,
+                Kind::FullDisk | Kind::SlowJobs | Kind::HoldMetadata => 3_000,
                 _ => 300,
             };
             self.insert(Fault::new(
@@ -209,10 +210,10 @@ impl Plan {
                 draw.below(for_ms),
                 draw.below(10_000),
             ));
-            if kind == Kind::Reshard && draw.chance(1, 2) {
+            if kind == Kind::Reshard && draw.chance(2, 3) {
                 self.insert(Fault::new(
                     at_ms,
-                    Kind::PowerLoss,
+                    draw.pick(&[Kind::PowerLoss, Kind::Reshard]),
                     Target::Next(Cue::Starts),
                     0,
                     4 * draw.below(2_500) + 3,

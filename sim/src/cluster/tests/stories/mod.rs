@@ -6,6 +6,7 @@
 
 mod blocked_leaders;
 mod commit_cost;
+mod former_coordinator;
 mod forwarding;
 mod full_disks;
 mod leaving;
@@ -91,23 +92,25 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
     }
 }
 
+fn reassignment(topic: &str, index: i32, replicas: &[NodeId]) -> Request {
+    let partitions = vec![PartitionTarget {
+        index,
+        replicas: Some(replicas.to_vec()),
+    }];
+    let topics = vec![TopicTargets {
+        name: topic.into(),
+        partitions,
+    }];
+    Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics,
+        ..Default::default()
+    })
+}
+
 fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
     match verb {
-        "reassign" => {
-            let partitions = vec![PartitionTarget {
-                index: 0,
-                replicas: Some(nodes.to_vec()),
-            }];
-            let topics = vec![TopicTargets {
-                name: TOPIC.into(),
-                partitions,
-            }];
-            Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
-                timeout_ms: TIMEOUT_MS,
-                topics,
-                ..Default::default()
-            })
-        }
+        "reassign" => reassignment(TOPIC, 0, nodes),
         "delete" => Request::DeleteTopics(DeleteTopicsRequest {
             topics: vec![TopicToDelete {
                 name: Some(TOPIC.into()),
@@ -209,6 +212,11 @@ fn answer(response: &Response) -> String {
         Response::IncrementalAlterConfigs(it) => it.results[0].error,
         Response::FindCoordinator(it) => it.coordinators[0].error,
         Response::ConsumerGroupHeartbeat(it) => it.error,
+        Response::OffsetCommit(it) => it.topics[0].partitions[0].error,
+        Response::OffsetFetch(it) => match it.groups[0].topics.first() {
+            Some(told) => return format!("offset {}", told.partitions[0].offset),
+            None => it.groups[0].error,
+        },
         Response::ListGroups(it) if it.groups.is_empty() => it.error,
         Response::ListGroups(it) => return format!("the group is {}", it.groups[0].state),
         Response::AddRaftVoter(it) => it.error,

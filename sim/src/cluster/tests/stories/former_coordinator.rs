@@ -1,0 +1,87 @@
+//! A coordinator that does not know of its successor yet.
+
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_core::planted::Bug;
+
+use super::{plan_of, reassignment, without_clients, TOPIC};
+use crate::cluster::clients::probes;
+use crate::cluster::world::World;
+
+fn ask(world: &mut World, node: usize, request: &Request) -> String {
+    let conn = world.connect(0, node).expect("the node is up");
+    world.send_request(conn, request, None);
+    world.verb("wait", 200).concat()
+}
+
+fn move_group(world: &mut World, replicas: &[NodeId]) {
+    let index = world.history.metadata.home_of("g").index as i32;
+    assert_eq!(
+        ask(world, 2, &reassignment(OFFSETS_TOPIC, index, replicas)),
+        "answered NONE"
+    );
+}
+
+fn commit(offset: i64) -> Request {
+    let partitions = vec![PartitionCommit {
+        offset,
+        ..Default::default()
+    }];
+    let topics = vec![TopicCommit {
+        topic: probes::named(TOPIC),
+        partitions,
+    }];
+    Request::OffsetCommit(OffsetCommitRequest {
+        group_id: "g".into(),
+        topics,
+        ..Default::default()
+    })
+}
+
+fn fetch(require_stable: bool) -> Request {
+    let groups = vec![GroupOffsetQuery {
+        group_id: "g".into(),
+        topics: None,
+        ..Default::default()
+    }];
+    Request::OffsetFetch(OffsetFetchRequest {
+        groups,
+        require_stable,
+        ..Default::default()
+    })
+}
+
+#[test]
+fn a_former_coordinator_serves_no_stable_offset() {
+    // n0 is no voter, so it is never the controller.
+    let plan = plan_of("brokers 5\nobservers 2");
+    let stable_offset = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(&["wait", "create n0 n1", "find-coordinator n0"], 2_000);
+        let of_transactions = FindCoordinatorRequest {
+            key_type: 1,
+            keys: vec!["id".into()],
+            ..Default::default()
+        };
+        ask(&mut world, 0, &Request::FindCoordinator(of_transactions));
+        for replicas in [&[NodeId(0)][..], &[NodeId(0), NodeId(1)]] {
+            move_group(&mut world, replicas);
+            world.verbs(&["wait"], 2_000);
+        }
+        assert_eq!(ask(&mut world, 0, &commit(1)), "answered NONE");
+        assert_eq!(ask(&mut world, 0, &fetch(true)), "offset 1");
+
+        world.verbs(&["hold-metadata n0"], 0);
+        move_group(&mut world, &[NodeId(1)]);
+        assert_eq!(ask(&mut world, 1, &commit(2)), "answered NONE");
+        assert_eq!(ask(&mut world, 0, &fetch(false)), "offset 1");
+        ask(&mut world, 0, &fetch(true)) + &world.verb("heal", 2_000).concat()
+    };
+    assert_eq!(stable_offset(0), "answered NOT_COORDINATOR");
+    let with_bug = stable_offset(Bug::FormerCoordinatorServesStableOffsets.number());
+    assert!(
+        with_bug.starts_with("BROKEN: uncommitted-state"),
+        "{with_bug}"
+    );
+}
