@@ -42,7 +42,7 @@ tests() {
   ended "$(grep -cE '^test .* ok$' "$scratch/tests") tests"
 }
 
-# The seeds are fixed, because about one fresh seed in a thousand fails on a correct broker.
+# The seeds are fixed, so that an old, rare bug fails no unrelated commit. The stage `fresh` looks for those.
 stage campaign libraries "fixed seeds of the simulator" campaign
 campaign() {
   test_build

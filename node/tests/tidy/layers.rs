@@ -44,7 +44,11 @@ fn circle(package: &str) -> Option<String> {
     let modules = files.map(|(path, text)| (imports::module_of(&path[prefix.len()..]), text));
     // The old names point everywhere, and are re-exported everywhere.
     let counts = |module: &[String]| !module.iter().any(|it| it == "tests" || it == "legacy");
-    let modules = BTreeMap::from_iter(modules.filter(|(it, _)| counts(it)));
+    let mut modules = BTreeMap::from_iter(modules);
+    // They stay in the map, or an import of one would count as an import of its parent.
+    for (_, text) in modules.iter_mut().filter(|(it, _)| !counts(it)) {
+        text.clear();
+    }
     let names = Vec::from_iter(imports::circle(&modules)?.iter().map(|it| it.join("::")));
     Some(format!(
         "{package}: a circle of imports: {}",

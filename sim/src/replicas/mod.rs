@@ -289,18 +289,21 @@ mod tests {
 
     #[test]
     fn the_model_of_a_replica_finds_its_planted_bugs() {
-        use seedlog_core::planted::{Bug, Finder};
-        let finder = Finder::Test("the_model_of_a_replica_finds_its_planted_bugs");
-        let bugs = Vec::from_iter(Bug::ALL.iter().filter(|it| it.finders().contains(&finder)));
-        assert!(!bugs.is_empty());
-        for bug in bugs {
+        use seedlog_core::planted::Bug;
+        for bug in [
+            Bug::StaleBlockCoversNewBatches,
+            Bug::ManifestOmitsEpochAtEnd,
+            Bug::ReplaySkipsEpochStart,
+            Bug::CountProgressOfOldEpoch,
+            Bug::TruncatedDuringWriteThrough,
+        ] {
             let fails = |seed: u64, knobs| {
                 !matches!(
                     std::panic::catch_unwind(|| run(seed, knobs, seed % 2)),
                     Ok(Ok(_))
                 )
             };
-            let seed = (0..2_000).find(|it| fails(*it, Knobs::with(*bug)));
+            let seed = (0..2_000).find(|it| fails(*it, Knobs::with(bug)));
             assert!(
                 seed.is_some_and(|it| !fails(it, Knobs::default())),
                 "{bug:?}"

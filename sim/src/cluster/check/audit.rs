@@ -288,6 +288,10 @@ impl World {
             "{} was not committed",
             stored.peek().words()
         );
+        self.audit_start(log)
+    }
+
+    fn audit_start(&self, log: &Log) -> Verdict {
         let deleted = self
             .history
             .logs

@@ -1,23 +1,11 @@
-//! Decides when availability is judged.
-//!
-//! The cluster is sound once no fault lasts and it has settled. Only the next fault ends that, so a broker cannot excuse
-//! itself. A minority that stays broken and is fenced does not count. In a sound cluster, a partition is available once
-//! every broker knows its last change and its leader has loaded it.
+//! Since when the cluster is settled, and each of its partitions is available. `soundness.rs` decides both.
 
 use std::collections::BTreeMap;
 
-use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::image::TRANSACTIONS_TOPIC;
-use seedlog_core::metadata::{Image, PartitionState, METADATA, OFFSETS_TOPIC};
-use seedlog_core::shard::Shard;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::metadata::Image;
 
 use super::monitor::{min_isr, partitions_of};
-use crate::cluster::history::Phase;
-use crate::cluster::world::node::Node;
-use crate::cluster::world::World;
-
-/// The cluster must stay settled for so long, so that what a fault has delayed can arrive.
-const SETTLED_FOR_US: u64 = 500_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Availability {
@@ -25,10 +13,10 @@ pub struct Availability {
     /// Every look since then has found the cluster settled.
     pub settled_us: Option<u64>,
     /// Since when each partition is available, and all of them are.
-    partitions: BTreeMap<PartitionId, u64>,
-    all_us: Option<u64>,
+    pub partitions: BTreeMap<PartitionId, u64>,
+    pub all_us: Option<u64>,
     /// The metadata offset after the last change of any partition.
-    changed_at: i64,
+    pub changed_at: i64,
 }
 
 impl Availability {
@@ -55,120 +43,8 @@ impl Availability {
     }
 }
 
-fn can_commit(image: &Image, id: PartitionId) -> bool {
+pub fn can_commit(image: &Image, id: PartitionId) -> bool {
     image.partition(id).is_some_and(|it| {
         it.leader.0 >= 0 && it.isr.len() >= min_isr(image, id) && it.elr.is_empty()
     })
-}
-
-impl World {
-    /// A fault lasts until then.
-    pub fn disturb(&mut self, until_us: u64) {
-        self.history.sound_us = None;
-        self.availability = Availability {
-            faults_until_us: until_us.max(self.availability.faults_until_us),
-            changed_at: self.availability.changed_at,
-            ..Availability::default()
-        };
-    }
-
-    pub fn look_at_availability(&mut self) {
-        if self.history.sound_us.is_some() {
-            return self.find_available_partitions();
-        }
-        let has_faults = self.now_us < self.availability.faults_until_us
-            || (self.history.phase == Phase::Chaos && !self.plan.is_without_faults());
-        if has_faults || !self.is_settled() {
-            self.availability.settled_us = None;
-            return;
-        }
-        if self.now_us >= *self.availability.settled_us.get_or_insert(self.now_us) + SETTLED_FOR_US
-        {
-            self.history.sound_us = Some(self.now_us);
-            self.findings
-                .tell("phase", format_args!("the cluster is sound"));
-            self.find_available_partitions();
-            if self.history.phase == Phase::Minority {
-                self.findings.count("sound-majority");
-                // Each partition takes another write, which is judged strictly.
-                self.history.done.clear();
-            }
-        }
-    }
-
-    pub fn is_frozen(&self, node: NodeId) -> bool {
-        self.history.frozen & 1 << node.0 != 0
-    }
-
-    fn is_settled(&self) -> bool {
-        let image = self.monitor.newest();
-        let is_in_sync = |it: &PartitionState| {
-            it.target.is_empty()
-                && (it.leader.0 < 0
-                    || it
-                        .replicas
-                        .iter()
-                        .all(|node| it.isr.contains(node) != self.is_frozen(*node)))
-        };
-        let is_well = |it: &Node| {
-            it.serves()
-                && image.unfenced(it.id).is_some()
-                && !it.shards.iter().any(Shard::is_out_of_space)
-        };
-        self.has_controller()
-            && image.controller().is_some_and(|it| {
-                !self.is_frozen(it.node)
-                    && Some(&it.epoch) == self.monitor.commits[&METADATA].leaders.keys().next_back()
-            })
-            && self.nodes.iter().all(|it| {
-                if self.is_frozen(it.id) {
-                    image.unfenced(it.id).is_none()
-                } else {
-                    is_well(it)
-                }
-            })
-            && image.decommissioning().next().is_none()
-            && partitions_of(image).all(|(_, it)| is_in_sync(it))
-            && self.is_whole().is_ok()
-    }
-
-    fn find_available_partitions(&mut self) {
-        let mut shards = self
-            .nodes
-            .iter()
-            .filter(|it| !self.is_frozen(it.id))
-            .flat_map(|it| &it.shards);
-        if self.availability.all_us.is_some()
-            || shards.any(|it| {
-                it.image()
-                    .is_none_or(|it| it.offset() < self.availability.changed_at)
-            })
-        {
-            return;
-        }
-        let mut are_all = true;
-        for (id, state) in self.monitor.partitions() {
-            if self.availability.partitions.contains_key(&id) {
-                continue;
-            }
-            if can_commit(self.monitor.newest(), id) && self.has_loaded(state.leader, id) {
-                self.availability.partitions.insert(id, self.now_us);
-            } else {
-                are_all = false;
-            }
-        }
-        self.availability.all_us = are_all.then_some(self.now_us);
-    }
-
-    fn has_loaded(&self, leader: NodeId, id: PartitionId) -> bool {
-        let is_coordinated =
-            |it: &Shard| it.durable_groups(id).is_some() || it.durable_transactions(id).is_some();
-        self.replica(leader, id)
-            .is_some_and(|it| it.leader_epoch() >= 0 && it.high_watermark() == it.log().end())
-            && (![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&self.monitor.name_of(id))
-                || self.nodes[leader.0 as usize]
-                    .shards
-                    .iter()
-                    .any(is_coordinated))
-    }
 }

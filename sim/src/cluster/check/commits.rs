@@ -230,9 +230,9 @@ impl Commits {
                 require!(
                     seen.is_some_and(|it| it.0 == head),
                     "diverged",
-                    "it has {}, and appended was {}",
+                    "it commits {}, and its leader has appended {}",
                     head.words(),
-                    seen.map(|it| it.0).words()
+                    if seen.is_some() { "another" } else { "none" }
                 );
                 self.batches
                     .extend(seen.map(|it| (head.base_offset, it.clone())));

@@ -1,15 +1,13 @@
 //! Holds the batches of a response or a file to the committed log. Only compaction may leave anything out.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
 use seedlog_core::batch::{BatchHeader, HEAD_LEN};
 use seedlog_core::ids::PartitionId;
-use seedlog_net::records::Record;
 
 use super::audit::stored_bytes;
-use super::commits::Commits;
 use super::monitor::setting;
 use crate::cluster::faults::wounds::log_of;
 use crate::cluster::history::{records_in, records_of};
@@ -19,40 +17,11 @@ use crate::cluster::scenario::workload::TABLE;
 use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
 
-/// The committed records of a compacted partition, without its markers.
-#[derive(Clone, Debug, Default)]
-pub struct Table {
-    end: i64,
-    records: BTreeMap<i64, Record>,
-    offsets_by_key: BTreeMap<Option<Bytes>, Vec<i64>>,
-    /// By node, life and offset: when the last fetch began that returned this record.
-    served_us: BTreeMap<(usize, u64, i64), u64>,
-}
-
 /// Who holds the batches.
 #[derive(Clone, Copy)]
 pub enum Source {
     File,
     Fetch { place: Place, since_us: u64 },
-}
-
-impl Table {
-    fn catch_up(&mut self, commits: &Commits) -> Verdict {
-        for (head, body) in commits
-            .overlapping(self.end..commits.end)
-            .filter(|(head, _)| !head.is_control())
-        {
-            for record in records_in(head, body)? {
-                self.offsets_by_key
-                    .entry(record.key.clone())
-                    .or_default()
-                    .push(record.offset);
-                self.records.insert(record.offset, record);
-            }
-        }
-        self.end = commits.end;
-        Ok(())
-    }
 }
 
 impl World {

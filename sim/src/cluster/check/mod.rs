@@ -1,9 +1,9 @@
 //! The white box. Its rules fall into three classes.
 //!
-//! 1. Safety is always judged, by the fold of the committed logs. `monitor.rs` and `commits.rs` learn those logs from the
+//! 1. Safety is always judged, by the fold of the committed logs. `monitor/` and `commits.rs` learn those logs from the
 //!    replicas. `responses/` holds each response to them, and `restart/` and `audit.rs` hold the files to them.
 //! 2. A retriable error or a timeout is lawful while faults strike. `clients/errors.rs` lists those errors.
-//! 3. Availability is judged only while the cluster is sound, as `availability.rs` defines that.
+//! 3. Availability is judged only while the cluster is sound, as `soundness.rs` defines that.
 //!
 //! `rules.rs` states every rule, and `report/excuses.rs` lists every exception.
 
@@ -22,6 +22,8 @@ pub mod restart;
 mod retention;
 pub mod rules;
 pub mod security;
+mod soundness;
+pub mod table;
 pub mod transactions;
 pub mod versions;
 pub mod voters;

@@ -254,14 +254,7 @@ impl World {
                 self.kill(index, until_us);
                 self.wipe(index);
             }
-            Kind::Pause | Kind::PauseShard => {
-                let one = draw.below(node.threads.len().max(1) as u64) as usize;
-                for (shard, thread) in node.threads.iter_mut().enumerate() {
-                    if kind == Kind::Pause || shard == one {
-                        thread.paused_until = thread.paused_until.max(until_us);
-                    }
-                }
-            }
+            Kind::Pause | Kind::PauseShard => pause(node, kind, until_us, draw),
             Kind::SlowJobs
             | Kind::SlowDisk
             | Kind::StalledDisk
@@ -398,5 +391,14 @@ impl World {
             percent,
             until_us,
         });
+    }
+}
+
+fn pause(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
+    let one = draw.below(node.threads.len().max(1) as u64) as usize;
+    for (shard, thread) in node.threads.iter_mut().enumerate() {
+        if kind == Kind::Pause || shard == one {
+            thread.paused_until = thread.paused_until.max(until_us);
+        }
     }
 }

@@ -22,7 +22,7 @@ impl History {
                 Action::Finish(ticket, outcomes) => {
                     let waiting = self.proxy.waiting.remove(ticket);
                     let (_, request) =
-                        waiting.ok_or(("unanswered", format!("a request is answered twice")))?;
+                        waiting.ok_or(("unanswered", "a request is answered twice".into()))?;
                     self.judge_answer(&request, outcomes, findings)?;
                     continue;
                 }

@@ -6,10 +6,13 @@ mod http;
 pub mod metadata;
 pub mod ndjson;
 pub mod outcomes;
+mod phase;
 pub mod proxy;
 pub mod tenancy;
 
 pub mod transactions;
+
+pub use phase::Phase;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -36,28 +39,6 @@ use crate::cluster::report::words::InWords;
 pub const MARKER_KEYS: [u8; 2] = [254, 255];
 
 const SOUND_LOAD_US: u64 = 2_000_000;
-
-/// The phases of a run, in their order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
-    /// Faults strike.
-    #[default]
-    Chaos,
-    /// All is mended, but some brokers stay broken.
-    Minority,
-    /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
-    Healed,
-    /// Nothing happens for the plan's `idle_s`. Another `Healed` follows.
-    Idle,
-    /// Every partition is written to.
-    Writing,
-    /// Everything is read from its start.
-    Reading,
-    Resting,
-    /// The plan's `expiry_days` pass without power, and then old state must expire.
-    Expiring,
-    Over,
-}
 
 /// What a response implies of the brokers' state. Only the white box can check it at once.
 #[derive(Clone, Debug)]

@@ -1,16 +1,12 @@
 //! Puts the core's values into words for a failure card.
 
-use std::collections::BTreeMap;
-
 use seedlog_core::api::*;
 use seedlog_core::batch::BatchHeader;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::PartitionState;
 use seedlog_net::records::Record;
 
-use super::timeline::calls;
 use crate::cluster::faults::wounds::Wound;
-use crate::cluster::history::Phase;
 use crate::cluster::world::node::Place;
 
 pub trait InWords {
@@ -67,30 +63,4 @@ in_words! {
         "leader {}; replicas {}; ISR {}; ELR {}",
         it.leader.words(), it.replicas.words(), it.isr.words(), it.elr.words()
     );
-}
-
-impl InWords for Phase {
-    fn words(&self) -> String {
-        match self {
-            Phase::Chaos => "during the faults",
-            Phase::Minority => "beside a broken minority",
-            Phase::Healed => "after healing",
-            Phase::Idle => "while the cluster is idle",
-            Phase::Writing => "during the last writes",
-            Phase::Reading => "during the last reads",
-            Phase::Expiring => "days later",
-            Phase::Resting | Phase::Over => "at the end",
-        }
-        .into()
-    }
-}
-
-/// A request and its response, as a timeline shows them.
-pub fn exchange(request: &Request, response: &Response) -> String {
-    let names = BTreeMap::new();
-    format!(
-        "\"{}\" gets \"{}\"",
-        calls::asked(request, &names).text,
-        calls::told(request, response, &names).text
-    )
 }

@@ -1,19 +1,21 @@
 //! Rules that no planted bug reaches first, each seen rejecting a doctored world.
 
-use seedlog_core::api::{ConsumerGroupHeartbeatResponse, Response};
-use seedlog_core::contract::{CloseReason, Input};
+use std::sync::Arc;
+
+use seedlog_core::api::*;
+use seedlog_core::contract::{CloseReason, Effects, Input};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::ConnId;
+use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::metadata::OFFSETS_TOPIC;
 
-use crate::cluster::history::Phase;
+use crate::cluster::clients::probes;
+use crate::cluster::history::{Phase, Promise};
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::PLAIN;
 use crate::cluster::world::{Event, Options, World};
 use crate::kernel::Host;
 
-/// The rule that a run without faults breaks if this is done to it before each step of that phase.
-fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
+fn new_world(header: &str) -> World {
     let pace = if header.contains("pace_ms") {
         ""
     } else {
@@ -22,7 +24,20 @@ fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str
     let plan: Plan = format!("chaos_ms 1500\n{pace}\n{header}")
         .parse()
         .expect("it is a plan");
-    let mut world = World::new(&plan, Options::default());
+    World::new(&plan, Options::default())
+}
+
+fn world_at(header: &str, phase: Phase) -> World {
+    let mut world = new_world(header);
+    while world.history.phase != phase {
+        assert_eq!(world.step(), Ok(()));
+    }
+    world
+}
+
+/// The rule that a run without faults breaks if this is done to it before each step of that phase.
+fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
+    let mut world = new_world(header);
     while !world.is_over() {
         if world.history.phase == phase {
             doctor(&mut world);
@@ -86,7 +101,7 @@ fn wrong_answers_about_logs_are_rejected() {
             it.topics[0].partitions[0].error = ErrorCode::NotLeaderOrFollower;
         }
     };
-    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "implausible");
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "no-reads");
     let withholds = |it: &mut Response| {
         if let Response::Fetch(it) = it {
             it.topics[0].partitions[0].records.clear();
@@ -102,7 +117,7 @@ fn wrong_answers_about_groups_and_voters_are_rejected() {
             it.groups[0].error = ErrorCode::CoordinatorLoadInProgress;
         }
     };
-    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "implausible");
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "not-served");
     let forgets = |it: &mut Response| {
         if let Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse { error, .. }) = it {
             *error = ErrorCode::UnknownMemberId;
@@ -249,11 +264,28 @@ fn a_coordinator_that_differs_from_its_committed_log_is_rejected() {
         hide_records(world);
     };
     assert_eq!(rule(ONE, Phase::Reading, hide_all), "uncommitted-state");
-    // The members expire while the cluster comes to rest.
-    assert_eq!(
-        rule("brokers 1\nmembers 3", Phase::Resting, hide_records),
-        "ghost-member"
-    );
+}
+
+#[test]
+fn a_log_that_keeps_a_silent_member_is_rejected() {
+    let mut world = new_world("brokers 1\nmembers 3");
+    while world.groups.check_empty().is_ok() {
+        assert_eq!(world.step(), Ok(()));
+    }
+    let mut earlier = world.groups.clone();
+    let mut verdict = Ok(());
+    while verdict.is_ok() && !world.is_over() {
+        if world.history.phase == Phase::Resting
+            && matches!(world.queue.first_mut(), Some(Event::Look))
+        {
+            std::mem::swap(&mut world.groups, &mut earlier);
+            verdict = world.step();
+            std::mem::swap(&mut world.groups, &mut earlier);
+        } else {
+            verdict = world.step();
+        }
+    }
+    assert_eq!(verdict.map_err(|it| it.0), Err("ghost-member"));
 }
 
 #[test]
@@ -285,4 +317,82 @@ fn a_cluster_that_gives_in_to_load_or_to_bad_input_is_rejected() {
         rule_of_answers("brokers 1\nabuser 1\npace_ms 10", Phase::Chaos, grants),
         "abuse-taken"
     );
+}
+
+#[test]
+fn a_sound_broker_that_does_not_serve_is_rejected() {
+    let mut world = world_at(ONE, Phase::Resting);
+    let mut rule = |request: &Request, response| {
+        let (place, conn, call) = (world.nodes[0].place(0), ConnId(0), CallId(0));
+        world.note_request(place, (conn, call), request, 0);
+        let mut out = Effects::default();
+        out.replies.push((conn, call, response));
+        world.check_responses(place, &out).err().map(|it| it.0)
+    };
+    let fetch = Request::Fetch(probes::fetch(probes::named(PLAIN), 0, 0));
+    let partitions = vec![PartitionFetched {
+        error: ErrorCode::NotLeaderOrFollower,
+        ..Default::default()
+    }];
+    let topics = vec![TopicFetched {
+        topic: probes::named(PLAIN),
+        partitions,
+    }];
+    assert_eq!(
+        rule(
+            &fetch,
+            Response::Fetch(FetchResponse {
+                topics,
+                ..Default::default()
+            })
+        ),
+        Some("unavailable")
+    );
+    let heartbeat = Request::Heartbeat(HeartbeatRequest {
+        group_id: "g".into(),
+        ..Default::default()
+    });
+    let loads = HeartbeatResponse {
+        error: ErrorCode::CoordinatorLoadInProgress,
+    };
+    assert_eq!(
+        rule(&heartbeat, Response::Heartbeat(loads)),
+        Some("unavailable")
+    );
+}
+
+#[test]
+fn a_broker_that_syncs_or_expires_too_late_is_rejected() {
+    let is_stricter = |it: &mut World| Arc::make_mut(&mut it.plan).flush_messages = 1;
+    assert_eq!(
+        rule("brokers 1\nflush_messages 8", Phase::Chaos, is_stricter),
+        "late-flush"
+    );
+    let is_later = |it: &mut World| Arc::make_mut(&mut it.plan).expiry_days = 8;
+    assert_eq!(
+        rule("brokers 1\nexpiry_days 2", Phase::Expiring, is_later),
+        "not-expired"
+    );
+}
+
+#[test]
+fn a_recovery_that_loses_what_a_survivor_had_committed_is_rejected() {
+    let mut world = world_at("", Phase::Reading);
+    assert_eq!(world.clone().lose_quorum(1), Ok(()));
+    for held in world
+        .monitor
+        .commits
+        .values_mut()
+        .flat_map(|it| it.held.values_mut())
+    {
+        held.marks.watermark += 1_000;
+        held.marks.durable += 1_000;
+    }
+    assert_eq!(world.lose_quorum(1).map_err(|it| it.0), Err("recovery"));
+}
+
+#[test]
+fn a_feature_level_that_is_acknowledged_in_vain_is_rejected() {
+    let pretends = |it: &mut World| it.history.promises.push(Promise::Level(1));
+    assert_eq!(rule(ONE, Phase::Writing, pretends), "feature-level");
 }

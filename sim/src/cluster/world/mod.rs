@@ -23,12 +23,12 @@ use seedlog_core::planted::Knobs;
 use seedlog_net::client;
 
 use super::check::availability::Availability;
-use super::check::contents::Table;
 use super::check::groups::StoredGroups;
 use super::check::monitor::Monitor;
 use super::check::promises::Promises;
-use super::check::responses::Responses;
+use super::check::responses::arrivals::Responses;
 use super::check::security::Judge;
+use super::check::table::Table;
 use super::check::transactions;
 use super::clients::Client;
 use super::faults::wounds::Damage;

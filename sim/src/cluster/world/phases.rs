@@ -90,6 +90,11 @@ impl World {
         if phase == Phase::Chaos {
             return self.look_at_chaos();
         }
+        self.look_at_progress(phase, known_us)
+    }
+
+    /// Ends a phase that has reached its aim. The cluster could know of its broken nodes for `known_us`.
+    fn look_at_progress(&mut self, phase: Phase, known_us: u64) -> Verdict {
         let (reached, next) = match phase {
             Phase::Minority if self.plan.frozen > 0 && known_us < FROZEN_FOR_US => return Ok(()),
             Phase::Minority

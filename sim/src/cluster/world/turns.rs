@@ -267,6 +267,26 @@ impl World {
         Ok(())
     }
 
+    fn note_carry(&mut self, place: Place) -> Verdict {
+        self.findings.count("carried");
+        let (second, count) = self.nodes[place.node]
+            .carries
+            .entry(place.shard)
+            .or_default();
+        if *second != self.now_us / 1_000_000 {
+            *second = self.now_us / 1_000_000;
+            *count = 0;
+        }
+        *count += 1;
+        require!(
+            *count < CARRIES_MAX,
+            "busy-loop",
+            "{} writes its tails again and again",
+            place.words()
+        );
+        Ok(())
+    }
+
     pub fn note(&mut self, place: Place, note: &Note) -> Verdict {
         self.findings.tell(
             "note",
@@ -295,27 +315,7 @@ impl World {
             Note::HandedOver => self.shut_down(place.node),
             Note::Transaction(event) => return self.note_transaction(place, event),
             Note::Compacted => self.findings.count("compacted"),
-            Note::Carried => {
-                self.findings.count("carried");
-                let (carries, second) = (
-                    node.carries.entry(place.shard).or_default(),
-                    self.now_us / 1_000_000,
-                );
-                *carries = (
-                    second,
-                    if carries.0 == second {
-                        carries.1 + 1
-                    } else {
-                        1
-                    },
-                );
-                require!(
-                    carries.1 < CARRIES_MAX,
-                    "busy-loop",
-                    "{} writes its tails again and again",
-                    place.words()
-                );
-            }
+            Note::Carried => return self.note_carry(place),
             Note::WrittenThrough { .. } => self.findings.count("written-through"),
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),

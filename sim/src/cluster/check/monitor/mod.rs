@@ -207,10 +207,7 @@ impl Monitor {
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
             self.forget_removed(place, shard, image);
-            let names = self.images.get(&before).unwrap_or(&NO_IMAGE).names().iter();
-            let deleted = names.filter(|(_, id)| !image.topics().contains_key(id));
-            self.deleted_us
-                .extend(deleted.map(|(name, _)| ((place.node, name.clone()), findings.now_us)));
+            self.note_deleted_topics(place.node, before, image, findings.now_us);
         }
         let old = self.voters.of(place.node);
         if let Some(set) = shard.voters() {
@@ -224,20 +221,8 @@ impl Monitor {
         let new = self.voters.of(place.node);
         for replica in replicas_of(shard) {
             let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
-            let held = self.commits.entry(id).or_default().held.get(&place.node);
-            // A shard that has ended does not count as recovered, and its last turn may have committed.
-            let is_whole =
-                shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
-            // While a partition moves to another shard, that shard has a second copy which is not whole yet.
-            let is_moving = shard.image().is_none()
-                && held.is_some_and(|it| {
-                    it.marks.life == place.life && marks.watermark < it.marks.watermark
-                });
-            if !is_whole
-                || is_moving
-                || self.forfeited.contains(&id)
-                || held.is_some_and(|it| it.marks == marks)
-            {
+
+            if !self.has_changed(place, shard, id, marks) {
                 continue;
             }
             // A commit of this turn may have come under any image, or either set of voters, of this turn.
@@ -278,6 +263,29 @@ impl Monitor {
             }
         }
         verdict
+    }
+
+    fn note_deleted_topics(&mut self, node: usize, before: i64, image: &Image, now_us: u64) {
+        let names = self.images.get(&before).unwrap_or(&NO_IMAGE).names().iter();
+        let deleted = names.filter(|(_, id)| !image.topics().contains_key(id));
+        self.deleted_us
+            .extend(deleted.map(|(name, _)| ((node, name.clone()), now_us)));
+    }
+
+    /// Whether a replica is whole, and has changed since the last look.
+    fn has_changed(&mut self, place: Place, shard: &Shard, id: PartitionId, marks: Marks) -> bool {
+        let held = self.commits.entry(id).or_default().held.get(&place.node);
+        // A shard that has ended does not count as recovered, and its last turn may have committed.
+        let is_whole = shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
+        // While a partition moves to another shard, that shard has a second copy which is not whole yet.
+        let is_moving = shard.image().is_none()
+            && held.is_some_and(|it| {
+                it.marks.life == place.life && marks.watermark < it.marks.watermark
+            });
+        is_whole
+            && !is_moving
+            && !self.forfeited.contains(&id)
+            && held.is_none_or(|it| it.marks != marks)
     }
 
     /// Keeps the commit or the election that this verdict contradicts. `leads` is the epoch of the replica at fault.
@@ -452,11 +460,8 @@ impl Monitor {
         copies: (usize, u8),
         findings: &mut Findings,
     ) -> Verdict {
-        let (id, node, marks) = (
-            replica.log().id(),
-            place.node,
-            Marks::of(replica, place.life),
-        );
+        let (id, node) = (replica.log().id(), place.node);
+        let marks = Marks::of(replica, place.life);
         let compacts = self
             .newest()
             .topic_of(id)

@@ -3,12 +3,13 @@
 use seedlog_core::api::*;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 
-use super::{groups, transactions, Arrival};
+use super::arrivals::Arrival;
+use super::{groups, transactions};
 use crate::cluster::check::versions::Versions;
 use crate::cluster::clients::errors::{first_error, is_retriable};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::report::words::exchange;
+use crate::cluster::report::timeline::calls::exchange;
 use crate::cluster::world::World;
 
 /// Whether `fits` holds for a state of the log from its end `from` on.

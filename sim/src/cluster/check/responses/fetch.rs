@@ -4,33 +4,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 
-use super::{rows, Arrival, Served};
+use super::arrivals::{rows, Arrival, Session, SessionRow};
+use super::served::Served;
 use crate::cluster::check::contents::Source;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::World;
-
-/// The partitions of a fetch session, in the order in which they must be served.
-pub type Session = Vec<SessionRow>;
-
-#[derive(Clone, Debug)]
-pub struct SessionRow {
-    topic: TopicRef,
-    asked: PartitionFetch,
-    /// The last row that the session has returned, without its records. An error must be repeated, so it is not kept.
-    told: Option<PartitionFetched>,
-}
-
-impl SessionRow {
-    fn is(&self, topic: &TopicRef, index: i32) -> bool {
-        self.asked.index == index
-            && if self.topic.id.is_zero() {
-                self.topic.name == topic.name
-            } else {
-                self.topic.id == topic.id
-            }
-    }
-}
 
 fn update(session: &mut Session, request: &FetchRequest) {
     for (topic, asked) in rows(&request.topics) {
@@ -46,6 +25,13 @@ fn update(session: &mut Session, request: &FetchRequest) {
     for ForgottenTopic { topic, partitions } in &request.forgotten {
         session.retain(|it| !partitions.iter().any(|index| it.is(topic, *index)));
     }
+}
+
+fn says_nothing(row: &PartitionFetched) -> bool {
+    row.error == ErrorCode::None
+        && row.bytes() == 0
+        && row.preferred_read_replica.0 < 0
+        && row.diverging.is_none()
 }
 
 impl World {
@@ -69,12 +55,7 @@ impl World {
             return Ok(());
         };
         update(&mut session, request);
-        let is_empty = rows(&response.topics).all(|(_, it)| {
-            it.error == ErrorCode::None
-                && it.bytes() == 0
-                && it.preferred_read_replica.0 < 0
-                && it.diverging.is_none()
-        });
+        let is_empty = rows(&response.topics).all(|(_, it)| says_nothing(it));
         let mut returned = rows(&response.topics).peekable();
         let (mut waiting, mut served_last) = (Vec::new(), Vec::new());
         for mut row in session {
@@ -85,13 +66,9 @@ impl World {
                 .count_many("session-incremental", new.is_none().into());
             // A partition that is left out has not changed, so its last row must still be true.
             let Some(told) = new.or(row.told.as_ref()).cloned() else {
-                return Err((
-                    "session",
-                    format!(
-                        "{}/{} is missing or out of turn",
-                        row.topic.name, row.asked.index
-                    ),
-                ));
+                let (name, index) = (&row.topic.name, row.asked.index);
+                let text = format!("{name}/{index} is missing or out of turn");
+                return Err(("session", text));
             };
             if let Some(served) = self.served(arrival, &row.topic, row.asked.index) {
                 self.check_fetched(arrival, served, &row.asked, &told)?;

@@ -3,93 +3,29 @@
 //! Nobody sees the moment at which a broker decides. So a response must fit the committed logs at some moment between
 //! the arrival of its request and now.
 
+pub mod arrivals;
 mod coordinators;
 mod fetch;
 mod groups;
 mod offsets;
 mod retriable;
+mod served;
 mod transactions;
 
 pub use groups::group_of;
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-
 use seedlog_core::api::*;
 use seedlog_core::contract::Effects;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId, Uuid};
+use seedlog_core::ids::{CallId, ConnId, PartitionId, Uuid};
 use seedlog_core::metadata::Image;
 
-use super::commits::Marks;
+use self::arrivals::{resolve, rows, Arrival};
+use self::served::Served;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
-
-/// A request that a shard has handled.
-#[derive(Clone, Debug)]
-pub struct Arrival {
-    request: Request,
-    place: Place,
-    since_us: u64,
-    /// The metadata offset of the broker's slowest shard at that time, and of the connection's shard.
-    offset: i64,
-    own_offset: i64,
-    /// The bytes of a memory pool that it holds.
-    held: u64,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Responses {
-    open: BTreeMap<(ConnId, CallId), Arrival>,
-    /// By topic name and index: the highest offset of a DeleteRecords.
-    deletions: BTreeMap<(String, u32), i64>,
-    sessions: BTreeMap<(Place, i32), fetch::Session>,
-}
-
-/// A replica on the answering broker, as it was before the request and as it is now.
-#[derive(Clone, Copy)]
-struct Served {
-    id: PartitionId,
-    then: Marks,
-    now: Marks,
-}
-
-/// The rows of a request or a response, each with its topic.
-fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
-    topics
-        .iter()
-        .map(T::parts)
-        .flat_map(|(topic, rows)| rows.iter().map(move |it| (topic, it)))
-}
-
-fn resolve(image: &Image, topic: &TopicRef, index: i32) -> Option<PartitionId> {
-    let topic = if topic.id.is_zero() {
-        image.named(&topic.name)?.0
-    } else {
-        topic.id
-    };
-    Some(PartitionId {
-        topic,
-        index: index as u32,
-    })
-}
-
-impl Arrival {
-    fn node(&self) -> NodeId {
-        NodeId(self.place.node as i32)
-    }
-}
-
-impl Responses {
-    pub fn deletion_asked(&self, topic: &str, index: u32) -> i64 {
-        self.deletions
-            .get(&(topic.into(), index))
-            .copied()
-            .unwrap_or(0)
-    }
-}
 
 impl World {
     pub fn note_request(
@@ -334,60 +270,5 @@ impl World {
         let is_same = served.then.life == arrival.place.life
             && resolve(self.monitor.newest(), topic, index) == Some(id);
         (is_same && !self.monitor.forfeited.contains(&id)).then_some(served)
-    }
-}
-
-impl Served {
-    /// The epoch in which the broker has led throughout the request.
-    fn epoch(&self) -> Option<i32> {
-        self.now.leads.filter(|_| self.then.leads == self.now.leads)
-    }
-
-    /// A request that names another leader epoch must not succeed.
-    fn check_epoch(&self, named: i32) -> Verdict {
-        require!(
-            named < 0 || self.epoch().is_none_or(|it| it == named),
-            "leader-epoch",
-            "{:?} accepts the wrong leader epoch {named}",
-            self.id
-        );
-        Ok(())
-    }
-
-    fn check_start(&self, start: i64) -> Verdict {
-        let starts = self.then.durable_start..=self.now.start;
-        require!(
-            starts.contains(&start),
-            "H5",
-            "{:?} starts at {start}, and not within {starts:?}",
-            self.id
-        );
-        Ok(())
-    }
-
-    /// The high watermarks during the request, or the last stable offsets for read_committed.
-    fn ends(&self, isolation: i8) -> RangeInclusive<i64> {
-        match isolation {
-            0 => self.then.watermark..=self.now.watermark,
-            _ => self.then.stable..=self.now.stable,
-        }
-    }
-
-    fn check_end(&self, isolation: i8, end: i64) -> Verdict {
-        let (ends, name) = (
-            self.ends(isolation),
-            if isolation == 0 {
-                "high watermark"
-            } else {
-                "last stable offset"
-            },
-        );
-        require!(
-            ends.contains(&end),
-            "H5",
-            "the {name} of {:?} is {end}, and not within {ends:?}",
-            self.id
-        );
-        Ok(())
     }
 }

@@ -8,7 +8,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
 
-use super::{Arrival, Served};
+use super::arrivals::Arrival;
+use super::served::Served;
 use crate::cluster::check::monitor::has_setting;
 use crate::cluster::faults::wounds::log_of;
 use crate::cluster::history::records_in;

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 
-use super::{resolve, rows, Arrival};
+use super::arrivals::{resolve, rows, Arrival};
 use crate::cluster::clients::errors::is_retriable;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};

@@ -7,7 +7,7 @@ use seedlog_core::time::Now;
 
 use super::model::{Model, Offsets};
 use crate::cluster::history::tenancy::Peer;
-use crate::cluster::report::words::exchange;
+use crate::cluster::report::timeline::calls::exchange;
 
 /// The state of the cluster when a client sends a request.
 #[derive(Clone, Copy, Debug)]

@@ -25,11 +25,9 @@ const BATCH_MAX: usize = 16 << 10;
 
 /// The topics that these clients add to the standard ones. The seed draws their configs.
 pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
-    let (mut draw, replicas, mut all) = (
-        Choices::new(plan.seed, "topic-configs", 0),
-        plan.holders().min(3),
-        Vec::new(),
-    );
+    let mut draw = Choices::new(plan.seed, "topic-configs", 0);
+    let replicas = plan.holders().min(3);
+    let mut all = Vec::new();
     if plan.mixed_clients > 0 {
         let retention = draw.pick(&[
             &[(RETENTION_MS, "4000"), ("segment.ms", "1000")][..],

@@ -537,9 +537,13 @@ impl Producer {
         };
         let batch = batches[self.failed].clone();
 
-        let reaction =
-            self.circumstances(scene)
-                .judge_batch(&batch, self.failed > 0, told.error, scene)?;
+        let reaction = self.circumstances(scene).judge_batch(
+            batch.route.id,
+            batch.sequence,
+            self.failed > 0,
+            told.error,
+            scene,
+        )?;
         let (Some(open), Some(session)) = (&mut self.open, &mut self.session) else {
             return Ok(false);
         };

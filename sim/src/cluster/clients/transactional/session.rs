@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
 use super::dialect::Dialect;
-use super::steps::Batch;
+
 use crate::cluster::clients::scene::Scene;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::Violation;
@@ -115,19 +115,19 @@ impl Circumstances<'_> {
     /// Judges the response to a batch. `follows_failure` says that an earlier one of the call has failed.
     pub fn judge_batch(
         &self,
-        batch: &Batch,
+        id: PartitionId,
+        sequence: i32,
         follows_failure: bool,
         error: ErrorCode,
         scene: &mut Scene,
     ) -> Result<Reaction, Violation> {
-        let id = batch.route.id;
         let is_doubtful = self.session.is_some_and(|it| it.doubtful.contains(&id));
         if error == ErrorCode::OutOfOrderSequenceNumber {
             if !is_doubtful && !follows_failure {
                 scene.judge_refused_oldest(
                     id,
                     self.session.map_or(-1, |it| it.pair.0),
-                    batch.sequence,
+                    sequence,
                 )?;
             }
             return Ok(if follows_failure && !is_doubtful {

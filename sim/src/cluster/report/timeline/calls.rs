@@ -331,3 +331,13 @@ pub fn told(request: &Request, response: &Response, names: &BTreeMap<Uuid, Strin
     }
     words.finish(request)
 }
+
+/// A request and its response, as a timeline shows them.
+pub fn exchange(request: &Request, response: &Response) -> String {
+    let names = BTreeMap::new();
+    format!(
+        "\"{}\" gets \"{}\"",
+        asked(request, &names).text,
+        told(request, response, &names).text
+    )
+}

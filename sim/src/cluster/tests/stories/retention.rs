@@ -39,5 +39,5 @@ fn a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged() {
         assert!(replica.log().start() == 1 && replica.leader_epoch() > 1);
         world.verb("fetch-after-one n1", 500).concat()
     };
-    assert_eq!([0, 748].map(answer), ["answered NONE", "diverged"]);
+    assert_eq!([0, 748].map(answer), ["answered NONE", "BROKEN: diverging"]);
 }

@@ -115,5 +115,5 @@ fn the_judge_rejects_a_commit_of_another_batch_than_was_appended_there() {
     };
     assert_eq!(verdict(&worlds[0]), None);
     let (_, why) = verdict(&worlds[1]).expect("they differ");
-    assert!(why.contains("appended was Some"), "{why}");
+    assert!(why.contains("has appended another"), "{why}");
 }

@@ -1,0 +1,87 @@
+//! What the judge remembers of requests: the open ones, the deletions, and the fetch sessions.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
+use seedlog_core::metadata::Image;
+
+use crate::cluster::world::node::Place;
+
+/// A request that a shard has handled.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    pub request: Request,
+    pub place: Place,
+    pub since_us: u64,
+    /// The metadata offset of the broker's slowest shard at that time, and of the connection's shard.
+    pub offset: i64,
+    pub own_offset: i64,
+    /// The bytes of a memory pool that it holds.
+    pub held: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Responses {
+    pub open: BTreeMap<(ConnId, CallId), Arrival>,
+    /// By topic name and index: the highest offset of a DeleteRecords.
+    pub deletions: BTreeMap<(String, u32), i64>,
+    pub sessions: BTreeMap<(Place, i32), Session>,
+}
+
+/// The rows of a request or a response, each with its topic.
+pub fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
+    topics
+        .iter()
+        .map(T::parts)
+        .flat_map(|(topic, rows)| rows.iter().map(move |it| (topic, it)))
+}
+
+pub fn resolve(image: &Image, topic: &TopicRef, index: i32) -> Option<PartitionId> {
+    let topic = if topic.id.is_zero() {
+        image.named(&topic.name)?.0
+    } else {
+        topic.id
+    };
+    Some(PartitionId {
+        topic,
+        index: index as u32,
+    })
+}
+
+impl Arrival {
+    pub fn node(&self) -> NodeId {
+        NodeId(self.place.node as i32)
+    }
+}
+
+impl Responses {
+    pub fn deletion_asked(&self, topic: &str, index: u32) -> i64 {
+        self.deletions
+            .get(&(topic.into(), index))
+            .copied()
+            .unwrap_or(0)
+    }
+}
+
+/// The partitions of a fetch session, in the order in which they must be served.
+pub type Session = Vec<SessionRow>;
+
+#[derive(Clone, Debug)]
+pub struct SessionRow {
+    pub topic: TopicRef,
+    pub asked: PartitionFetch,
+    /// The last row that the session has returned, without its records. An error must be repeated, so it is not kept.
+    pub told: Option<PartitionFetched>,
+}
+
+impl SessionRow {
+    pub fn is(&self, topic: &TopicRef, index: i32) -> bool {
+        self.asked.index == index
+            && if self.topic.id.is_zero() {
+                self.topic.name == topic.name
+            } else {
+                self.topic.id == topic.id
+            }
+    }
+}

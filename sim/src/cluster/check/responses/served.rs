@@ -1,0 +1,71 @@
+//! The bounds that a replica sets for the offsets and epochs in a response.
+
+use std::ops::RangeInclusive;
+
+use seedlog_core::ids::PartitionId;
+
+use crate::cluster::check::commits::Marks;
+use crate::cluster::report::findings::{require, Verdict};
+
+/// A replica on the answering broker, as it was before the request and as it is now.
+#[derive(Clone, Copy)]
+pub struct Served {
+    pub id: PartitionId,
+    pub then: Marks,
+    pub now: Marks,
+}
+
+impl Served {
+    /// The epoch in which the broker has led throughout the request.
+    pub fn epoch(&self) -> Option<i32> {
+        self.now.leads.filter(|_| self.then.leads == self.now.leads)
+    }
+
+    /// A request that names another leader epoch must not succeed.
+    pub fn check_epoch(&self, named: i32) -> Verdict {
+        require!(
+            named < 0 || self.epoch().is_none_or(|it| it == named),
+            "leader-epoch",
+            "{:?} accepts the wrong leader epoch {named}",
+            self.id
+        );
+        Ok(())
+    }
+
+    pub fn check_start(&self, start: i64) -> Verdict {
+        let starts = self.then.durable_start..=self.now.start;
+        require!(
+            starts.contains(&start),
+            "H5",
+            "{:?} starts at {start}, and not within {starts:?}",
+            self.id
+        );
+        Ok(())
+    }
+
+    /// The high watermarks during the request, or the last stable offsets for read_committed.
+    pub fn ends(&self, isolation: i8) -> RangeInclusive<i64> {
+        match isolation {
+            0 => self.then.watermark..=self.now.watermark,
+            _ => self.then.stable..=self.now.stable,
+        }
+    }
+
+    pub fn check_end(&self, isolation: i8, end: i64) -> Verdict {
+        let (ends, name) = (
+            self.ends(isolation),
+            if isolation == 0 {
+                "high watermark"
+            } else {
+                "last stable offset"
+            },
+        );
+        require!(
+            ends.contains(&end),
+            "H5",
+            "the {name} of {:?} is {end}, and not within {ends:?}",
+            self.id
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,39 @@
+//! What compaction may keep or remove.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_net::records::Record;
+
+use super::commits::Commits;
+use crate::cluster::history::records_in;
+use crate::cluster::report::findings::Verdict;
+
+/// The committed records of a compacted partition, without its markers.
+#[derive(Clone, Debug, Default)]
+pub struct Table {
+    pub end: i64,
+    pub records: BTreeMap<i64, Record>,
+    pub offsets_by_key: BTreeMap<Option<Bytes>, Vec<i64>>,
+    /// By node, life and offset: when the last fetch began that returned this record.
+    pub served_us: BTreeMap<(usize, u64, i64), u64>,
+}
+
+impl Table {
+    pub fn catch_up(&mut self, commits: &Commits) -> Verdict {
+        for (head, body) in commits
+            .overlapping(self.end..commits.end)
+            .filter(|(head, _)| !head.is_control())
+        {
+            for record in records_in(head, body)? {
+                self.offsets_by_key
+                    .entry(record.key.clone())
+                    .or_default()
+                    .push(record.offset);
+                self.records.insert(record.offset, record);
+            }
+        }
+        self.end = commits.end;
+        Ok(())
+    }
+}
