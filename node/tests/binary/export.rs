@@ -203,7 +203,10 @@ fn aborted_and_open_transactions_are_left_out_unless_they_are_asked_for() {
         let inspect = |path| output_of(seedlog().args(["inspect", "segment"]).arg(path)).stdout;
         String::from_utf8_lossy(&Vec::from_iter(segments().iter().flat_map(inspect))).into_owned()
     };
-    let shown = until(inspected, |it| it.contains("offsets=6..6"));
+    // The broker may still be writing an earlier segment when that is inspected.
+    let shown = until(inspected, |it| {
+        (0..=6).all(|offset| it.contains(&format!("offsets={offset}..{offset} ")))
+    });
     assert!(
         shown.contains(" control marker=commit coordinator-epoch="),
         "{shown}"
