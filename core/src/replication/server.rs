@@ -56,6 +56,11 @@ impl FollowerState {
         (is_led && !may_shrink).then_some(log)
     }
 
+    /// Notes whether the follower's position is in the leader's log.
+    fn match_position(&mut self, log: &Log) {
+        self.has_matched = self.has_matched || is_match(&judge(log, self.position, false));
+    }
+
     /// Its answer cuts off a tail, which may keep the follower's journal full: it waits for no other, and for no throttle.
     fn is_to_be_cut(&self) -> bool {
         !self.has_matched && self.position.last_epoch >= 0
@@ -292,28 +297,19 @@ impl Server {
         Some(each.fold(log.durable_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
     }
 
-    /// Marks the followers whose positions are in this leader's log.
-    fn match_followers(&mut self, replica: &Replica) {
-        let states = self
-            .sessions
-            .values_mut()
-            .filter_map(|it| it.partitions.get_mut(&replica.log().id()));
-        for state in states.filter(|it| !it.has_matched && replica.leader_epoch() >= 0) {
-            state.has_matched = state
-                .log(Some(replica))
-                .is_some_and(|log| is_match(&judge(log, state.position, false)));
-        }
-    }
-
     /// This replica has changed, or what is known of its followers.
     pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
         let id = replica.log().id();
-        // An idle partition is not polled again, so a follower that matches now must count now.
-        if !planted!(turn, ReconnectedFollowerHoldsTombstones) {
-            self.match_followers(replica);
+        // An idle partition is not polled again, so a follower that matches now must count for `cleaned` now.
+        if replica.log().config().compacts && !planted!(turn, ReconnectedFollowerHoldsTombstones) {
+            let sessions = self.sessions.values_mut();
+            for state in sessions.filter_map(|it| it.partitions.get_mut(&id)) {
+                if let Some(log) = state.log(Some(replica)) {
+                    state.match_position(log);
+                }
+            }
         }
         let cleaned = self.cleaned_by_all(turn, replica);
-        planted!(turn, ReconnectedFollowerHoldsTombstones => self.match_followers(replica));
         let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
         if replica.leader_epoch() < 0 {
             return learned;
@@ -325,7 +321,7 @@ impl Server {
             let Some(log) = state.log(Some(replica)) else {
                 continue;
             };
-
+            state.match_position(log);
             if state.is_open
                 && !state.is_queued
                 && (!state.has_matched || state.position.end < log.end())
