@@ -47,7 +47,7 @@ pub enum Event<L: Ledger, C> {
     Reply(C, L::Reply),
     /// The request ends with this error, and nothing was appended for it.
     Refused(C, ErrorCode),
-    /// The leadership ended before it was answered: what was asked may take effect or not.
+    /// The leadership ended, or the partition fell below min ISR, before it was answered. It may take effect or not.
     Maybe(C),
 }
 
@@ -215,6 +215,16 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 }
                 Outcome::Maybe | Outcome::Definite => (id, Event::Reply(caller, reply)),
             });
+        }
+    }
+
+    /// Ends the requests that wait for a commit in a partition that `is_stuck`. Their memory is not freed before that,
+    /// so their retries would fill the pool for all other requests.
+    pub(crate) fn end_waits(&mut self, is_stuck: impl Fn(PartitionId) -> bool) {
+        for id in Vec::from_iter(self.waiters.partitions().filter(|it| is_stuck(*it))) {
+            let ended = self.waiters.withdraw(id, |_| true).into_iter();
+            self.events
+                .extend(ended.map(|(caller, _)| (id, Event::Maybe(caller))));
         }
     }
 

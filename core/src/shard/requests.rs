@@ -6,7 +6,6 @@ use crate::batch::{is_transactional, HEADER_LEN};
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
-use crate::partition::Replica;
 use crate::principal::Identity;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requester, Requests};
@@ -349,12 +348,7 @@ impl Shard {
                 match self.storage.produce(turn, *id, records, admitted) {
                     // The retries of a batch that cannot commit would fill the pool again.
                     Some(AppendOutcome::Appended(it))
-                        if !it.fresh
-                            && !it.visible
-                            && self
-                                .storage
-                                .replica(*id)
-                                .is_some_and(Replica::is_under_min_isr) =>
+                        if !it.fresh && !it.visible && self.storage.is_under_min_isr(*id) =>
                     {
                         self.requests.time_out_uncommitted(turn, batch.at, *id)
                     }

@@ -3,7 +3,6 @@
 use super::dispatch::PARTS_IN_TURN;
 use super::{turn, Shard};
 use crate::contract::{Effects, Halt};
-use crate::partition::Replica;
 use crate::time::{Instant, Now};
 
 impl Shard {
@@ -52,12 +51,13 @@ impl Shard {
         if self.is_ready() && !stopping {
             self.gateway.report_congestion(turn!(self, now, out));
         }
+        if !planted!(self.config, CoordinatorWaitsUnderMinIsr) {
+            let is_stuck = |id| self.storage.is_under_min_isr(id);
+            self.groups.end_waits(is_stuck);
+            self.transactions.end_waits(is_stuck);
+        }
         self.run_pending(now, 0, out);
-        let is_under_min_isr = |id| {
-            self.storage
-                .replica(id)
-                .is_some_and(Replica::is_under_min_isr)
-        };
+        let is_under_min_isr = |id| self.storage.is_under_min_isr(id);
         self.requests
             .time_out_shed(turn!(self, now, out), is_under_min_isr);
         if !self.mailbox.is_empty() {

@@ -86,23 +86,22 @@ impl Storage {
         // A duplicate needs no space. If it were refused, its retry would be acknowledged after later batches.
         let is_duplicate = matches!(sequence, SequenceCheck::Duplicate(..))
             && !planted!(turn, DuplicateNeedsJournalSpace);
-        let had_other_leader =
-            leads_others || self.backlog.was_misdirected(validated.header().producer_id);
+        let had_other_leader = leads_others
+            || log.is_shared()
+            || self.backlog.was_misdirected(validated.header().producer_id);
         let is_out_of_order =
             sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
         // The producer's previous batch may have gone to another leader, or may still come.
-        let is_early = match is_out_of_order {
-            true => {
-                (had_other_leader || log.is_shared())
-                    && log.is_behind_refusal(&validated)
-                    && !planted!(turn, OutOfOrderBehindRefusal)
-            }
-            false => {
-                had_other_leader
-                    && log.may_have_overtaken(&validated)
-                    && !planted!(turn, TrustUnknownSequenceAtOnce)
-            }
-        };
+        let is_early = had_other_leader
+            && match is_out_of_order {
+                true => {
+                    log.is_behind_refusal(&validated) && !planted!(turn, OutOfOrderBehindRefusal)
+                }
+                false => {
+                    log.may_have_overtaken(&validated)
+                        && !planted!(turn, TrustUnknownSequenceAtOnce)
+                }
+            };
         // A deposed leader lacks the batches that its successor has taken.
         let may_be_deposed = is_out_of_order && leads_others && !turn.has_lease();
         if let Some(error) = commit_error
@@ -300,7 +299,7 @@ impl Storage {
     ) -> Result<(), ErrorCode> {
         let bytes: usize = batches.iter().map(Bytes::len).sum();
         let fits = self.has_space_for(bytes, false) || self.has_reserve_for(bytes);
-        if !fits || self.replica(id).is_some_and(Replica::is_under_min_isr) {
+        if !fits || self.is_under_min_isr(id) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         self.append_own(turn, id, batches, false)

@@ -67,6 +67,11 @@ impl Storage {
         }
     }
 
+    /// Whether this broker leads the partition, and cannot commit for lack of replicas.
+    pub(crate) fn is_under_min_isr(&self, id: PartitionId) -> bool {
+        self.replica(id).is_some_and(Replica::is_under_min_isr)
+    }
+
     /// Makes this broker the leader. This writes nothing: a log records an epoch with its first batch, or through
     /// [`Storage::begin_epoch`].
     pub fn lead(&mut self, id: PartitionId, leadership: Leadership) {

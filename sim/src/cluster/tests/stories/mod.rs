@@ -6,11 +6,12 @@
 
 mod blocked_leaders;
 mod commit_cost;
-mod former_coordinator;
+mod coordinators;
 mod forwarding;
 mod full_disks;
 mod leaving;
 mod retention;
+mod sequences;
 mod timeouts;
 mod write_through;
 
@@ -204,6 +205,7 @@ fn answer(response: &Response) -> String {
             told if told.diverging.is_some() => return "diverged".into(),
             told => told.error,
         },
+        Response::DeleteRecords(it) => it.topics[0].partitions[0].error,
         Response::CreateTopics(it) => it.topics[0].error,
         Response::CreatePartitions(it) => it.topics[0].error,
         Response::DeleteTopics(it) => it.topics[0].error,
@@ -306,6 +308,12 @@ impl World {
 }
 
 /// Its chaos does not end, and with an operator the judge does not take it for a mild one.
+fn ask(world: &mut World, node: usize, request: &Request) -> String {
+    let conn = world.connect(0, node).expect("the node is up");
+    world.send_request(conn, request, None);
+    world.verb("wait", 200).concat()
+}
+
 fn plan_of(header: &str) -> Plan {
     format!("{header}\nchaos_ms 600000\noperator 1")
         .parse()

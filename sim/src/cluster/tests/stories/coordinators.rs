@@ -1,19 +1,13 @@
-//! A coordinator that does not know of its successor yet.
+//! A group coordinator that cannot commit.
 
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::planted::Bug;
 
-use super::{plan_of, reassignment, without_clients, TOPIC};
+use super::{ask, plan_of, reassignment, without_clients, TOPIC};
 use crate::cluster::clients::probes;
 use crate::cluster::world::World;
-
-fn ask(world: &mut World, node: usize, request: &Request) -> String {
-    let conn = world.connect(0, node).expect("the node is up");
-    world.send_request(conn, request, None);
-    world.verb("wait", 200).concat()
-}
 
 fn move_group(world: &mut World, replicas: &[NodeId]) {
     let index = world.history.metadata.home_of("g").index as i32;
@@ -84,4 +78,27 @@ fn a_former_coordinator_serves_no_stable_offset() {
         with_bug.starts_with("BROKEN: uncommitted-state"),
         "{with_bug}"
     );
+}
+
+#[test]
+fn a_coordinator_below_min_isr_keeps_no_request() {
+    let plan = plan_of("brokers 5\nobservers 2");
+    let held_bytes = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(&["wait", "create n0", "find-coordinator n0"], 2_000);
+        for replicas in [&[NodeId(0)][..], &[NodeId(0), NodeId(1)]] {
+            move_group(&mut world, replicas);
+            world.verbs(&["wait"], 2_000);
+        }
+        assert_eq!(ask(&mut world, 0, &commit(1)), "answered NONE");
+        world.verbs(&["crash n1"], 0);
+        // The commit waits from before the ISR shrinks. The fetch reads its uncommitted offset afterwards.
+        let answers = [commit(2), fetch(false)]
+            .map(|it| ask(&mut world, 0, &it) + &world.verb("wait", 6_000).concat());
+        (answers, world.nodes[0].shards[0].pools().requests.held())
+    };
+    let (answers, held) = held_bytes(0);
+    assert_eq!(answers, ["answered NOT_COORDINATOR"; 2]);
+    assert_eq!(held, 0);
+    assert!(held_bytes(Bug::CoordinatorWaitsUnderMinIsr.number()).1 > 0);
 }
