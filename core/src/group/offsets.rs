@@ -211,7 +211,12 @@ impl<'a> GroupView<'a> {
                     .offset(&name, index)
                     .filter(|it| counts(step, &name, it))
                 {
-                    _ if request.require_stable && self.is_pending(&name, index) => {
+                    known
+                        if request.require_stable
+                            && self.is_pending(&name, index)
+                            && !(known.is_none()
+                                && planted!(step, FirstPendingOffsetLooksAbsent)) =>
+                    {
                         Some(unstable(index))
                     }
                     Some(value) => seen

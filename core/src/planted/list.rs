@@ -351,6 +351,11 @@ bugs! {
     DeleteRecordsNeedsNoLease = 960, [ClusterSeeds], "A former leader answers DeleteRecords by its own log after its lease has ended.";
     ReconnectedFollowerHoldsTombstones = 961, [Scenario("scenarios/cluster/tombstones-after-reconnect.sim")], "An idle partition keeps its expired tombstones after a follower has reconnected.";
     CoordinatorWaitsUnderMinIsr = 962, [Test("a_coordinator_below_min_isr_keeps_no_request")], "A request that waits for a coordinator's commit keeps its memory while the partition is below min ISR.";
+    UnsyncedGenerationLoadsStable = 981, [ClusterSeeds], "A classic group that is stored before its leader has synced loads as stable, with the old assignment.";
+    EmptyTargetNotWritten = 982, [ClusterSeeds], "A member whose new target assignment is empty keeps its old one.";
+    FirstPendingOffsetLooksAbsent = 983, [TransactionSeeds], "A stable OffsetFetch overlooks a pending offset if the partition has no committed one.";
+    LeaderlessPartitionGetsNoMarker = 989, [TransactionSeeds], "A coordinator sends no marker to a partition that has no leader at that moment.";
+    MergedSegmentAgesFromFirst = 992, [ClusterSeeds], "A segment that compaction has merged ages from the last append of its first part.";
     SlowSessionRestart = 740, [Test("a_batch_that_takes_seventy_seconds_on_the_wire_is_replicated")], "A follower restarts a replication session that is silent for a minute.";
     FullDiskWritesAllSegments = 741, [Test("retention_frees_a_journal_whose_tail_is_larger_than_the_room_on_the_disk")], "On a full disk, a write-behind takes all segments at once.";
     DamagedLeaderStaysOnFullDisks = 742, [Test("where_all_disks_are_full_a_replica_that_can_be_read_leads")], "A damaged leader does not resign for a sound replica whose disk is full.";

@@ -130,6 +130,7 @@ impl MarkerSender {
             prepared
                 .unmarked
                 .retain(|id, _| turn.image.partition(*id).is_some());
+            planted!(turn, LeaderlessPartitionGetsNoMarker => prepared.unmarked.retain(|id, _| leader_of(turn, *id).is_some()));
             if prepared.unmarked.is_empty() {
                 let command = Command::Complete(prepared.id.clone(), position.offset);
                 complete.push((own, position, command));

@@ -7,7 +7,14 @@ use super::world::driver::run;
 use super::world::Options;
 
 /// A bug that so many seeds do not show is missed.
-const SEEDS_MAX: u64 = 2_000;
+const SEEDS_MAX: usize = 2_000;
+/// Words of the form `BUG:SEED`. A seed that has found a bug is likely to find it again, so it is tried first.
+const LAST_FOUND: &str = include_str!("last_found.txt");
+
+fn last_found(bug: u16) -> impl Iterator<Item = u64> {
+    let words = LAST_FOUND.split_whitespace();
+    words.filter_map(move |it| it.strip_prefix(&format!("{bug}:"))?.parse().ok())
+}
 
 /// The options that plant each bug that the seeds of clusters find.
 pub fn all() -> Vec<Options> {
@@ -28,14 +35,25 @@ pub fn all() -> Vec<Options> {
 
 /// The seeds that are searched for this bug, in their order.
 pub fn seeds(bug: u16) -> Vec<u64> {
-    let mut bugs = Bug::ALL.iter().filter(|it| it.number() == bug);
-    match bugs.any(|it| it.finders().contains(&Finder::TransactionSeeds)) {
-        true => (0..)
-            .filter(|it| Plan::of_seed(*it).has_transactions())
-            .take(SEEDS_MAX as usize)
-            .collect(),
-        false => (0..SEEDS_MAX).collect(),
+    let known = Bug::ALL.iter().find(|it| it.number() == bug);
+    let finders = known.map_or(&[][..], |it| it.finders());
+    let fits = |seed: &u64| {
+        !finders.contains(&Finder::TransactionSeeds) || Plan::of_seed(*seed).has_transactions()
+    };
+    let mut seeds = Vec::from_iter((0..).filter(fits).take(SEEDS_MAX));
+    // One broker meets its local faults more often than a cluster does, so two in three of the first seeds have one.
+    if finders.contains(&Finder::Seeds) {
+        seeds.sort_by_cached_key(|it| {
+            it * if Plan::of_seed(*it).brokers == 1 {
+                1
+            } else {
+                8
+            }
+        });
     }
+    let first = Vec::from_iter(last_found(bug));
+    seeds.sort_by_key(|it| !first.contains(it));
+    seeds
 }
 
 /// The plan of the first seed that breaks a rule with this bug and none without it, and that rule.

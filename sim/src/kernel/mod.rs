@@ -4,7 +4,7 @@
 //! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects
 //! - `clock.rs`: a machine's clocks; `tasks.rs`: shards as madsim's tasks; `trace/`: the hash of a run
 //! - `link.rs`, `sockets.rs`, `logins.rs`: clients' connections
-//! -  `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
+//! - `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
 
 pub mod clock;
 mod effects;
@@ -35,6 +35,7 @@ pub use machine::{Event, LinkEvent, Machine};
 
 pub use process::{kill, panic_text, start, take, turn, waits_for_tasks, Step};
 pub use rest::unrest;
+pub use rows::wrong_entry;
 pub use sockets::Sockets;
 
 /// Pools so small that a few clients use them up.

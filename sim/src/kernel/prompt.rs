@@ -9,6 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
 use super::host::Host;
+use super::trace::words;
 
 /// A response that nothing holds up comes within the time of so many disk operations. A Fetch of many partitions reads
 /// several segments in turn, and a shard has others to serve.
@@ -239,8 +240,9 @@ pub fn check(
     let late_us = (now_us - since).saturating_sub(stood_us);
     if late_us > WITHIN_OPERATIONS * host.machine().disk_us {
         let text = format!(
-            "a Fetch is answered {} ms after it could be",
-            late_us / 1_000
+            "a Fetch is answered {} ms after it could be: {}",
+            late_us / 1_000,
+            words::asked(&Request::Fetch(request))
         );
         host.violate("late-fetch", text);
     }
@@ -251,7 +253,7 @@ mod tests {
     use super::*;
     use crate::kernel::pending::Prompt;
 
-    use seedlog_core::api::{PerTopic, Request, TopicFetched};
+    use seedlog_core::api::{PerTopic, TopicFetched};
     use seedlog_core::batch::{build_batch, BatchSpec};
     use seedlog_core::contract::Input;
 

@@ -9,6 +9,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::host::Host;
+use crate::disk::SimDisk;
 
 /// Once a shard has taken all its inputs, the rows that it has read and kept are true.
 pub fn check(host: &mut impl Host, shard: usize) {
@@ -21,19 +22,24 @@ pub fn check(host: &mut impl Host, shard: usize) {
         .iter()
         .filter_map(|it| kept_rows(&machine.shards[shard], it));
     let wrong = kept.find_map(|(log, segment)| {
-        let path = log.segment_path(segment.name());
         // A changed base offset or epoch is not seen in the batch alone.
-        let bytes = machine
-            .disk
-            .bytes(&path)
-            .filter(|_| !machine.changed.contains(&*path))?;
-        let rows = log.loaded_rows().flatten().copied();
-        let rows = rows.filter(|row| (segment.base..segment.end).contains(&row.base));
-        Some(format!("{path}: {}", untrue(log, rows, &bytes)?))
+        let is_changed = machine.changed.contains(&*log.segment_path(segment.name()));
+        wrong_entry(log, segment, &machine.disk).filter(|_| !is_changed)
     });
     if let Some(text) = wrong {
         host.violate("rows", text);
     }
+}
+
+/// The first cached index entry of this segment that differs from its batch on the disk.
+pub fn wrong_entry(log: &Log, segment: &Segment, disk: &SimDisk) -> Option<String> {
+    let path = log.segment_path(segment.name());
+    let rows = log.loaded_rows().flatten().copied();
+    let rows = rows.filter(|row| (segment.base..segment.end).contains(&row.base));
+    Some(format!(
+        "{path}: {}",
+        untrue(log, rows, &disk.bytes(&path)?)?
+    ))
 }
 
 /// The segment that this side file is of.

@@ -136,11 +136,13 @@ impl ClassicGroup {
             subscription: member.metadata(self.protocol.as_deref()),
             ..member.saved.clone()
         });
+        let is_stable =
+            self.phase == Phase::Stable || planted!(step, UnsyncedGenerationLoadsStable);
         step.write(Change::Classic(Some(Arc::new(ClassicValue {
             protocol_type: self.protocol_type.clone(),
             generation: self.generation,
             protocol: self.protocol.clone(),
-            leader: self.leader.clone().filter(|_| self.phase == Phase::Stable),
+            leader: self.leader.clone().filter(|_| is_stable),
             since_ms: step.wall_ms(),
             members: members.collect(),
         }))));

@@ -240,7 +240,8 @@ impl<'a> Draft<'a> {
             .iter()
             .zip(before)
             .zip(targets)
-            .filter(|((_, before), target)| **before != *target);
+            .filter(|((_, before), target)| **before != *target)
+            .filter(|(_, target)| !(target.is_empty() && planted!(step, EmptyTargetNotWritten)));
         let changed = changed.map(|(((id, _), _), target)| {
             Change::Target(
                 id.to_string(),

@@ -53,9 +53,10 @@ impl Log {
         };
         let old = Vec::from_iter(later.iter().take_while(fits));
         self.cleaner.last_number = self.cleaner.last_number.checked_add(1)?;
+        let last_ms = old.iter().map(|it| it.last_ms).max()?;
         let new = Segment {
             cleaning: self.cleaner.last_number,
-            last_ms: old.iter().map(|it| it.last_ms).max()?,
+            last_ms: planted!(self, MergedSegmentAgesFromFirst => first.last_ms, else last_ms),
             ..Segment::empty(first.base, first.begun_ms)
         };
         Some((

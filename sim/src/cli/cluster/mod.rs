@@ -188,7 +188,14 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
             say(&format!("| {name} | NO |\n"));
             return false;
         };
-        let seeds = planted::seeds(options.bug).partition_point(|it| *it <= plan.seed);
+        let tried = planted::seeds(options.bug).into_iter();
+        let seeds = tried.take_while(|it| *it != plan.seed).count() + 1;
+        if seeds > 1 {
+            eprintln!(
+                "{}:{} goes into sim/src/cluster/last_found.txt",
+                options.bug, plan.seed
+            );
+        }
         let small = asked
             .shrink
             .then(|| cluster::shrink_failure(plan, options))

@@ -112,7 +112,7 @@ impl World {
         Ok(())
     }
 
-    /// Whatever it has been through, a replica knows each producer's last batch above its log start .
+    /// Whatever it has been through, a replica knows each producer's last batch above its log start.
     fn audit_producers(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let lasts = log
             .producers()

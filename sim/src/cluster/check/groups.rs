@@ -46,6 +46,8 @@ pub struct StoredMember {
 pub struct Generation {
     pub number: i32,
     pub assignments: BTreeMap<String, Bytes>,
+    /// The record says that the generation's leader has synced.
+    is_synced: bool,
     topics: Vec<String>,
 }
 
@@ -54,7 +56,7 @@ pub struct StoredGroup {
     pub offsets: BTreeMap<OffsetKey, StoredOffset>,
     /// The offsets of open transactions, each with its producer id.
     pub pending: BTreeMap<(OffsetKey, i64), StoredOffset>,
-    /// The last generation that a classic group has synced.
+    /// The last generation that a classic group has stored.
     pub generation: Option<Arc<Generation>>,
     /// The members of a consumer group.
     pub members: Arc<BTreeMap<String, StoredMember>>,
@@ -69,6 +71,8 @@ pub struct StoredGroups {
     pub deletions: BTreeMap<String, u64>,
     /// By group: the highest generation that a coordinator has reported a rebalance for.
     pub rebalances: BTreeMap<String, i32>,
+    /// By group and generation: the assignments that leaders have sent in SyncGroup.
+    pub proposed: BTreeMap<(String, i32), BTreeSet<Bytes>>,
     /// The offset up to which each partition is folded.
     ends: BTreeMap<PartitionId, i64>,
 }
@@ -95,6 +99,10 @@ impl StoredGroup {
                 .generation
                 .as_ref()
                 .is_some_and(|it| !it.assignments.is_empty())
+    }
+
+    fn synced(&self) -> Option<&Generation> {
+        self.generation.as_deref().filter(|it| it.is_synced)
     }
 
     fn set_offset(&mut self, key: OffsetKey, value: StoredOffset) {
@@ -156,6 +164,7 @@ impl StoredGroup {
                     Arc::new(Generation {
                         number: it.generation,
                         assignments: assignments.collect(),
+                        is_synced: it.leader.is_some(),
                         topics: subscriptions.flat_map(|it| it.topics).collect(),
                     })
                 })
@@ -264,6 +273,29 @@ impl StoredGroups {
         Ok(())
     }
 
+    /// A generation becomes stable only with the assignments that its own leader has sent.
+    fn check_synced(
+        &self,
+        name: &str,
+        before: Option<&StoredGroup>,
+        group: &StoredGroup,
+    ) -> Verdict {
+        let known = before.and_then(StoredGroup::synced).map(|it| it.number);
+        let Some(generation) = group.synced().filter(|it| Some(it.number) != known) else {
+            return Ok(());
+        };
+        let proposed = self.proposed.get(&(name.into(), generation.number));
+        for (member, assignment) in &generation.assignments {
+            require!(
+                proposed.is_some_and(|it| assignment.is_empty() || it.contains(assignment)),
+                "never-sent",
+                "no leader has sent the assignment of {member} in generation {} of group {name}",
+                generation.number
+            );
+        }
+        Ok(())
+    }
+
     fn check_change(
         &self,
         name: &str,
@@ -280,6 +312,10 @@ impl StoredGroups {
             );
         }
         let before = self.versions.get(name).and_then(Versions::last);
+        // A downgrade takes its assignments from the consumer group.
+        if before.is_none_or(|it| !it.is_consumer_group) {
+            self.check_synced(name, before, group)?;
+        }
         for (key, value) in before.iter().flat_map(|it| &it.offsets) {
             if group.offsets.contains_key(key) || !image.topics().contains_key(&value.topic_id) {
                 continue;

@@ -1,6 +1,5 @@
 //! Requires a cause for each move of a log start, and that what has expired is deleted.
 
-use seedlog_core::batch::BatchHeader;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Topic;
 use seedlog_core::partition::Replica;
@@ -16,8 +15,6 @@ use crate::kernel::clock::Clock;
 const WEEK_MS: u64 = 7 * 86_400_000;
 /// Two wall clocks differ by less than this, after any jump.
 const SKEW_MAX_MS: u64 = 46_000_000;
-/// A run waits for a retention time up to this one.
-const AWAITED_MS: u64 = 5_000;
 
 impl World {
     /// Judges a replica's log start, if no replica has had a higher one.
@@ -44,11 +41,19 @@ impl World {
         let now_us = self.now_us + slack_ms * 1_000;
         let leaves_enough =
             setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
-        let is_due = !has_setting(topic, CLEANUP_POLICY, "compact")
-            && (leaves_enough
-                || commits.overlapping(from..start).all(|(head, _)| {
-                    head.is_control() || has_expired(topic, commits, head, now_us)
-                }));
+        let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
+        let have_expired = if topic.effective().compacts {
+            // The records that compaction has replaced do not keep their segment.
+            let table = self.tables.entry(id).or_default();
+            table.catch_up(commits)?;
+            let mut records = table.records.range(from..start).map(|(_, it)| it);
+            records.all(|it| table.is_replaced(it) || is_old(it.offset, it.timestamp))
+        } else {
+            let mut batches = commits.overlapping(from..start).map(|(head, _)| head);
+            batches.all(|it| it.is_control() || is_old(it.base_offset, it.max_timestamp))
+        };
+        let is_due =
+            !has_setting(topic, CLEANUP_POLICY, "compact") && (leaves_enough || have_expired);
         require!(
             self.history
                 .contradicted
@@ -62,15 +67,15 @@ impl World {
         Ok(())
     }
 
-    /// Once the clients are silent, a short retention time empties its topic.
-    pub fn old_records_are_deleted(&self) -> Verdict {
+    /// Once the clients are silent, a retention time up to `awaited_ms` empties its topic.
+    pub fn old_records_are_deleted(&self, awaited_ms: u64) -> Verdict {
         for (id, _) in self
             .monitor
             .partitions()
             .filter(|_| self.plan.has_right_time() && self.plan.mixed_clients > 0)
         {
             let is_short = setting(&self.monitor.topics[&id.topic], RETENTION_MS)
-                .is_some_and(|it| it <= AWAITED_MS);
+                .is_some_and(|it| it <= awaited_ms);
             let Commits { start, end, .. } = self.monitor.commits[&id];
             require!(
                 !is_short || start == end,
@@ -83,13 +88,12 @@ impl World {
 
     /// A start dates the producers of the batches in its journal anew. This records where those batches begin.
     pub fn note_journal_starts(&mut self) {
-        for node in 0..self.nodes.len() {
-            let restarted = self.restart_on(node, self.nodes[node].disk.clone());
-            let logs = restarted
+        for node in &mut self.nodes {
+            let logs = node
                 .replicas()
                 .map(Replica::log)
                 .filter(|it| it.start() == 0);
-            self.nodes[node].journal_starts = logs.map(|it| (it.id(), it.tail_start())).collect();
+            node.journal_starts = logs.map(|it| (it.id(), it.tail_start())).collect();
         }
     }
 
@@ -136,10 +140,10 @@ impl World {
 }
 
 /// An old timestamp cannot make a batch older than its segment, which may have begun `segment.ms` before it.
-fn has_expired(topic: &Topic, commits: &Commits, head: &BatchHeader, now_us: u64) -> bool {
+fn has_expired(topic: &Topic, commits: &Commits, offset: i64, timestamp: i64, now_us: u64) -> bool {
     let age_ms = |offset| (now_us - commits.appended_us(offset)) / 1_000;
-    let stored_ms = age_ms(head.base_offset);
+    let stored_ms = age_ms(offset);
     let segment_age_ms = age_ms(0).min(stored_ms + setting(topic, "segment.ms").unwrap_or(WEEK_MS));
-    let claimed_ms = (Clock::default().wall_ms(now_us) - head.max_timestamp).max(0) as u64;
+    let claimed_ms = (Clock::default().wall_ms(now_us) - timestamp).max(0) as u64;
     claimed_ms.clamp(stored_ms, segment_age_ms) >= setting(topic, RETENTION_MS).unwrap_or(WEEK_MS)
 }

@@ -75,7 +75,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("moved-too-soon", "A reassignment removes a copy only while enough others are in sync."),
     ("needless-fence", "The controller of a sound cluster fences no broker."),
     ("needless-shrink", "No ISR shrinks in a sound cluster."),
-    ("never-sent", "Clients read only what some client has sent."),
+    ("never-sent", "Clients read only what some client has sent, and a group stores only such assignments."),
     ("no-controller", "A majority of voters that can talk elects a controller within 5 s."),
     ("no-goodput", "After the faults end, nine writes of ten succeed under the same load."),
     ("no-lease", "A broker that enforces ACLs serves no fetch after its lease has ended."),

@@ -20,6 +20,11 @@ pub struct Table {
 }
 
 impl Table {
+    /// Whether a later record has the same key.
+    pub fn is_replaced(&self, record: &Record) -> bool {
+        self.offsets_by_key[&record.key].last() > Some(&record.offset)
+    }
+
     pub fn catch_up(&mut self, commits: &Commits) -> Verdict {
         for (head, body) in commits
             .overlapping(self.end..commits.end)

@@ -1,4 +1,4 @@
-//! A client that asks for what cannot be, of the partitions that the others use (L6). It must be refused each time; that
+//! A client that asks for what cannot be, of the partitions that the others use. It must be refused each time; that
 //! the others are served meanwhile is what the phases wait for.
 
 use seedlog_core::api::*;

@@ -54,6 +54,10 @@ impl Admin {
         }
         let copies = match name == PLAIN || scene.draw.chance(1, 2) {
             true => scene.draw.pick(&[-1, scene.plan.holders().min(3) as i16]),
+            // A transaction must also end in a partition that has no leader for a while.
+            false if name == TRIMMED && scene.plan.has_transactions() => {
+                scene.plan.least_copies.min(scene.plan.holders()) as i16
+            }
             false => scene.draw.between(
                 scene.plan.least_copies.min(scene.plan.holders()),
                 scene.plan.holders().min(5),

@@ -117,7 +117,7 @@ impl Consumer {
         let is_whole = workload.topic_names().contains(&name.as_str())
             && !workload.is_trimmed(name)
             && !workload.is_compacted(name);
-        let is_due = self.phase == Phase::Chaos && self.least_end > 0 && scene.draw.chance(1, 4);
+        let is_due = self.phase == Phase::Chaos && self.least_end > 0 && scene.draw.chance(1, 2);
         let offset =
             (is_whole && is_due).then(|| scene.draw.below(self.least_end as u64) as i64)?;
         Some((offset, scene.history.timestamp_at(self.route.id, offset)?))

@@ -45,7 +45,7 @@ impl Mover {
         }
         let cancels = scene
             .draw
-            .chance(1, if self.moving == Some(self.id) { 3 } else { 20 });
+            .chance(1, if self.moving == Some(self.id) { 2 } else { 8 });
         self.target = Some(target).filter(|_| !cancels);
         *self.open.entry(self.id).or_default() += 1;
         let route = Route {

@@ -6,7 +6,7 @@ use super::mixed::{
 };
 use super::*;
 use crate::cluster::history::drills::{MEMBER_GROUPS, SLOTS};
-use crate::cluster::scenario::workload::{TABLE, UNSYNCED};
+use crate::cluster::scenario::workload::{IMPORTED, TABLE, UNSYNCED, WINDOWED};
 
 #[derive(Default)]
 struct Roster(Vec<Client>);
@@ -38,7 +38,7 @@ impl Roster {
     fn add_workload(&mut self, plan: &Plan) {
         let (workload, is_standard) = (&plan.workload, plan.workload.is_standard());
         if is_standard {
-            self.add("admin", admin::Admin::default(), 2);
+            self.add("admin", admin::Admin::default(), 1);
         } else {
             self.add("admin", creator::Creator::new(&workload.topics), 1);
         }
@@ -124,6 +124,18 @@ impl Roster {
             "fetch session",
             SessionReader::default(),
             slowness,
+        );
+        self.add_if(
+            plan.mixed_clients,
+            "importer",
+            TableClient::new(IMPORTED),
+            4,
+        );
+        self.add_if(
+            plan.tombstones,
+            "window writer",
+            TableClient::new(WINDOWED),
+            1,
         );
         self.add_if(plan.tombstones, "table client", TableClient::new(TABLE), 0);
         self.add_if(

@@ -85,6 +85,23 @@ impl Route {
         }
     }
 
+    pub fn fetch_offset(&self, group: &str, require_stable: bool) -> Request {
+        let topic = TopicIndexes {
+            topic: self.by_name(),
+            partitions: vec![self.id.index as i32],
+        };
+        let group = GroupOffsetQuery {
+            group_id: group.into(),
+            topics: Some(vec![topic]),
+            ..Default::default()
+        };
+        Request::OffsetFetch(OffsetFetchRequest {
+            groups: vec![group],
+            require_stable,
+            ..Default::default()
+        })
+    }
+
     pub fn delete_before(&self, offset: i64) -> Request {
         let partitions = vec![NewLogStart {
             index: self.id.index as i32,

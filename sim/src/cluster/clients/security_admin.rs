@@ -200,7 +200,14 @@ impl SecurityAdmin {
             0 => set_mode("log"),
             step @ (1 | 2) => set_password(USERS[step - 1], scene),
             3 => {
+                let has_broad = scene.draw.chance(1, 2);
                 self.acls = Vec::from_iter((0..ACLS_MAX / 2).map(|_| draw_acl(&mut scene.draw)));
+                // A request that needs rights on several resources would seldom have them all by chance.
+                let broad = [Topic, Group, AclResourceType::TransactionalId].map(|it| AclBinding {
+                    principal: format!("User:{}", USERS[0]),
+                    ..acl(it, "acl-", AclPermission::Allow)
+                });
+                self.acls.extend(broad.into_iter().filter(|_| has_broad));
                 let mut creations = self.acls.clone();
                 // No drawn ACL has this prefix, so it is never deleted.
                 creations.push(acl(Topic, "acl-hidden-", AclPermission::Deny));

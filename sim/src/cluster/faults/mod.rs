@@ -32,7 +32,11 @@ const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 fn trouble_disk(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
     use FaultKind::*;
     match kind {
-        Kind::SlowJobs => node.slow_jobs_until = node.slow_jobs_until.max(until_us),
+        Kind::SlowJobs => {
+            node.slow_jobs_until = node.slow_jobs_until.max(until_us);
+            // With the shorter jobs, a compaction can overtake a read.
+            node.slow_job_us = draw.pick(&[20_000, 1_500_000]);
+        }
         Kind::SlowDisk => node.slow = (node.slow.0.max(until_us), 100),
         Kind::StalledDisk => node.stalled_until = node.stalled_until.max(until_us),
         Kind::FullDisk => (node.disk.room, node.full_until) = (Some(draw.below(4_096)), until_us),

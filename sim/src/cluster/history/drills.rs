@@ -107,7 +107,8 @@ impl Members {
                     .iter()
                     .flat_map(|it| metadata.partitions_of(it)),
             );
-            if standing.owned.is_empty() || !standing.owned.keys().all(|it| subscribed.contains(it))
+            if standing.owned.is_empty() != subscribed.is_empty()
+                || !standing.owned.keys().all(|it| subscribed.contains(it))
             {
                 return Some(format!(
                     "member {slot} owns nothing, or what it does not subscribe to"

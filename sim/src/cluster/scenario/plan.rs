@@ -161,6 +161,8 @@ named! {
         Forwards = "next-forwarder",
         Starts = "next-start",
         ChangesVoters = "next-voter-change",
+        Grows = "next-journal-growth",
+        Removes = "next-removal",
         Adds = "next-add",
         Prepares = "next-prepare",
         Marks = "next-marker",
@@ -333,7 +335,7 @@ header! {
     mixed_clients = 0, 0..=8;
     /// One of them has a fetch session.
     sessions = 0, 0..=1;
-    /// A writer and a reader use a compacted topic with tombstones.
+    /// Clients use two compacted topics with tombstones, of which one has retention too.
     tombstones = 0, 0..=1;
     /// An operator forces unclean elections in a topic of its own.
     unclean = 0, 0..=1;

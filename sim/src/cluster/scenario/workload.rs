@@ -11,6 +11,10 @@ pub const KEYED: &str = "keyed";
 pub const UNCLEAN: &str = "topic-400";
 /// The compacted topic with tombstones.
 pub const TABLE: &str = "topic-table";
+/// The topic that has both compaction and retention.
+pub const WINDOWED: &str = "topic-windowed";
+/// The topic whose records all have timestamps from 1970.
+pub const IMPORTED: &str = "topic-imported";
 /// The topic that opts out of syncing, and its `flush.ms`.
 pub const UNSYNCED: &str = "topic-unsynced";
 pub const FLUSH_MS: u64 = 300;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use seedlog_core::api::*;
-use seedlog_core::contract::{CloseReason, Effects, Input};
+use seedlog_core::contract::{CloseReason, Effects, Input, Note, TransactionEvent};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::metadata::OFFSETS_TOPIC;
@@ -56,6 +56,19 @@ fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -
             doctor(response);
         }
     })
+}
+
+/// The rule that n0 breaks if it responds so to this request.
+fn rule_of_exchange(
+    world: &mut World,
+    request: &Request,
+    response: Response,
+) -> Option<&'static str> {
+    let (place, conn, call) = (world.nodes[0].place(0), ConnId(0), CallId(0));
+    world.note_request(place, (conn, call), request, 0);
+    let mut out = Effects::default();
+    out.replies.push((conn, call, response));
+    world.check_responses(place, &out).err().map(|it| it.0)
 }
 
 /// Most rules need no peers, and one broker is cheap.
@@ -322,13 +335,7 @@ fn a_cluster_that_gives_in_to_load_or_to_bad_input_is_rejected() {
 #[test]
 fn a_sound_broker_that_does_not_serve_is_rejected() {
     let mut world = world_at(ONE, Phase::Resting);
-    let mut rule = |request: &Request, response| {
-        let (place, conn, call) = (world.nodes[0].place(0), ConnId(0), CallId(0));
-        world.note_request(place, (conn, call), request, 0);
-        let mut out = Effects::default();
-        out.replies.push((conn, call, response));
-        world.check_responses(place, &out).err().map(|it| it.0)
-    };
+    let mut rule = |request: &Request, response| rule_of_exchange(&mut world, request, response);
     let fetch = Request::Fetch(probes::fetch(probes::named(PLAIN), 0, 0));
     let partitions = vec![PartitionFetched {
         error: ErrorCode::NotLeaderOrFollower,
@@ -359,6 +366,40 @@ fn a_sound_broker_that_does_not_serve_is_rejected() {
         rule(&heartbeat, Response::Heartbeat(loads)),
         Some("unavailable")
     );
+}
+
+#[test]
+fn a_fetch_that_withholds_committed_records_is_rejected() {
+    let mut world = world_at(ONE, Phase::Resting);
+    let end = world.monitor.commits[&super::first_of(&world, PLAIN)].end;
+    let partitions = vec![PartitionFetched {
+        high_watermark: end,
+        last_stable_offset: end,
+        log_start_offset: 0,
+        ..Default::default()
+    }];
+    let response = Response::Fetch(FetchResponse {
+        topics: vec![TopicFetched::new(probes::named(PLAIN), partitions)],
+        ..Default::default()
+    });
+    let rules = [end, 0].map(|offset| {
+        let fetch = Request::Fetch(probes::fetch(probes::named(PLAIN), offset, 0));
+        rule_of_exchange(&mut world, &fetch, response.clone())
+    });
+    assert_eq!(rules, [None, Some("empty-fetch")]);
+}
+
+#[test]
+fn a_transaction_that_times_out_early_is_rejected() {
+    let plan = "sim 3\nbrokers 1\nwith transactions".parse();
+    let mut world = World::new(&plan.expect("it is a plan"), Options::default());
+    let id = "writer-0".to_string();
+    while !world.transactions.ledgers.versions.contains_key(&id) {
+        assert_eq!(world.step(), Ok(()));
+    }
+    let timed_out = Note::Transaction(TransactionEvent::TimedOut { id });
+    let verdict = world.note(world.nodes[0].place(0), &timed_out);
+    assert_eq!(verdict.map_err(|it| it.0), Err("early-timeout"));
 }
 
 #[test]

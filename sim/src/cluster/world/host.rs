@@ -103,6 +103,8 @@ impl Host for NodeHost<'_> {
         from_us: u64,
     ) -> Option<u64> {
         let monitor = &self.world.monitor;
+        // A fetch may name a deleted topic by its id.
+        monitor.newest().partition(id)?;
         let marks = monitor
             .commits
             .get(&id)
@@ -148,21 +150,24 @@ impl Host for NodeHost<'_> {
     }
 
     fn long_job_us(&mut self, draw: &mut Choices) -> Option<u64> {
-        let left_us = self.world.nodes[self.node]
-            .slow_jobs_until
-            .saturating_sub(self.world.now_us);
-        (left_us > 0 && draw.chance(1, 2)).then(|| draw.between(1, left_us.min(1_500_000)))
+        let node = &self.world.nodes[self.node];
+        let left_us = node.slow_jobs_until.saturating_sub(self.world.now_us);
+        (left_us > 0 && draw.chance(1, 2)).then(|| draw.between(1, left_us.min(node.slow_job_us)))
     }
 
     fn overtaken_until(&mut self, request: &DiskRequest) -> Option<u64> {
-        if self.world.now_us >= self.world.nodes[self.node].slow_jobs_until
+        let now_us = self.world.now_us;
+        let until_us = self.world.nodes[self.node]
+            .slow_jobs_until
+            .min(now_us + 1_500_000);
+        if now_us >= until_us
             || !matches!(request, DiskRequest::Read { file, .. } if file.starts_with("topics/"))
         {
             return None;
         }
         let mut draw = self.world.draws.of("late-read", self.node as u64);
-        let took_us = self.long_job_us(&mut draw).filter(|_| draw.chance(1, 4))?;
-        Some(self.world.now_us + took_us)
+        draw.chance(1, 8)
+            .then(|| draw.between(now_us + 1, until_us))
     }
 
     fn handling(&mut self, shard: usize, input: &Input) {

@@ -22,13 +22,14 @@ impl World {
         self.damage_journal(index);
         let node = &mut self.nodes[index];
         node.has_stopped_cleanly = false;
+        node.is_resharding = false;
         // Each start raises the count by which a copy is told from its original.
         if let Some((copy, _)) = node.backup.as_ref().filter(|_| node.is_restored) {
             node.machine.disk = copy.clone();
             node.disk.heal();
             self.monitor.wiped(index, node.directory());
         }
-        let first = node.config(&self.plan, self.options.bug, &node.disk);
+        let first = node.config(&self.plan, self.options.bug, node.wanted_shards, &node.disk);
         self.findings.tell(
             "life",
             format_args!("n{index} starts with {} shards", first.shards),

@@ -55,6 +55,8 @@ pub struct Node {
     pub wanted_shards: u16,
     /// A fault has changed that number.
     pub was_resharded: bool,
+    /// Its process is moving partitions between shards.
+    pub is_resharding: bool,
     /// By shard: a second of the run, and the tails that the shard has carried forward in it.
     pub carries: BTreeMap<usize, (u64, u32)>,
     /// A bit for each client that cannot reach it, and until when.
@@ -65,6 +67,8 @@ pub struct Node {
     pub holds_requests_until: u64,
     /// Some of its CPU jobs and reads take long before then.
     pub slow_jobs_until: u64,
+    /// The longest that such a job takes.
+    pub slow_job_us: u64,
     /// A recovery of the quorum has given its directory up.
     pub is_lost: bool,
     /// Its metadata journal when it first served.
@@ -155,8 +159,7 @@ impl Node {
     }
 
     /// The config of the first shard of its next process.
-    pub fn config(&self, plan: &Plan, bug: u16, disk: &SimDisk) -> Config {
-        let shards = self.wanted_shards;
+    pub fn config(&self, plan: &Plan, bug: u16, shards: u16, disk: &SimDisk) -> Config {
         let journals = disk.list("journal");
         Config {
             node: self.id,

@@ -31,7 +31,9 @@ const PHASE_WITHIN_US: u64 = 30_000_000;
 const READING_WITHIN_US: u64 = 60_000_000;
 /// A cluster that is to be idle for longer is without power meanwhile.
 const POWERED_FOR_S: u64 = 3_600;
-/// A short retention time, and two of the checks that come every 5 s.
+/// At its end, a run waits for a retention time up to this one.
+const AWAITED_RETENTION_MS: u64 = 5_000;
+/// That time, and two of the checks that come every 5 s.
 const DELETED_WITHIN_US: u64 = 15_000_000;
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// More events between two looks are a storm of messages that feed each other.
@@ -85,7 +87,7 @@ impl World {
             self.takes_writes()?;
         }
         if phase == Phase::Resting && spent_us > DELETED_WITHIN_US && !self.history.is_fork {
-            self.inside(self.old_records_are_deleted())?;
+            self.inside(self.old_records_are_deleted(AWAITED_RETENTION_MS))?;
         }
         if phase == Phase::Chaos {
             return self.look_at_chaos();
@@ -169,13 +171,13 @@ impl World {
             self.groups.check_empty()?;
         }
         if !self.history.is_fork {
-            self.old_records_are_deleted()?;
+            self.old_records_are_deleted(AWAITED_RETENTION_MS)?;
             self.table_is_compacted()?;
         }
         self.leaks_nothing()
     }
 
-    /// A controller that stands still may resign up to so late (L3). Its successor has the same five timeouts.
+    /// A controller that stands still may resign up to so late. Its successor has the same five timeouts.
     fn stall_noticed_us(&self) -> u64 {
         let shards = self.nodes.iter().flat_map(|it| &it.shards);
         let configs = shards
@@ -206,6 +208,11 @@ impl World {
     /// A cluster without clients and faults keeps its controller and its leaders, however long that lasts.
     fn stay_idle(&mut self) -> Verdict {
         if self.now_us >= self.history.idle_until_us {
+            if self.plan.idle_s <= POWERED_FOR_S {
+                // The markers of timed-out transactions come late.
+                let awaited_ms = (self.plan.idle_s * 1_000).saturating_sub(20_000);
+                self.inside(self.old_records_are_deleted(awaited_ms))?;
+            }
             self.controlled_us = self.now_us;
             return self.begin(Phase::Healed);
         }
@@ -220,7 +227,7 @@ impl World {
         Ok(())
     }
 
-    /// L1, so long into a phase, and so long after the cluster could know who is broken in it.
+    /// Requires a controller. The phase began `spent_us` ago, and the cluster could know of its broken nodes for `known_us`.
     fn is_controlled(&mut self, spent_us: u64, known_us: u64) -> Verdict {
         let phase = self.history.phase;
         if phase == Phase::Chaos || self.has_controller() {
@@ -246,7 +253,7 @@ impl World {
         Ok(())
     }
 
-    /// L4: work that piles up behind slow disks unseats nobody, which would make more work.
+    /// Work that piles up behind slow disks unseats nobody, which would make more work.
     fn stays_steady(&mut self) -> Verdict {
         if !self.plan.is_mild() {
             return Ok(());
@@ -269,7 +276,7 @@ impl World {
         Ok(())
     }
 
-    /// L4: the faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
+    /// The faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
     fn awaits_goodput(&mut self) -> Result<bool, Violation> {
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
         let plain = self
@@ -326,8 +333,8 @@ impl World {
                 let until_us = self.now_us + self.plan.expiry_days * 86_400_000_000;
                 self.history.idle_until_us = until_us;
                 self.history.phase_since_us = until_us;
-                self.power_down(until_us);
                 self.note_journal_starts();
+                self.power_down(until_us);
             }
             Phase::Chaos | Phase::Writing | Phase::Reading | Phase::Resting | Phase::Over => {}
         }

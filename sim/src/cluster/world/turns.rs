@@ -16,6 +16,7 @@ use crate::cluster::check::decisions::{check_eligible, check_levels, check_undis
 use crate::cluster::check::{balance, transactions};
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
+use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;
 use crate::disk::path_of;
 use crate::kernel::paths::dir_of;
@@ -83,6 +84,7 @@ impl World {
                 .and(found);
         }
         self.monitor.changed.clear();
+        self.note_disk_cues(place, out);
         self.observe_turn(place);
         let verdict = verdict
             .and(self.leases_are_earned(place, out))
@@ -92,11 +94,30 @@ impl World {
         self.check_responses(place, out)
     }
 
+    fn note_disk_cues(&mut self, place: Place, out: &Effects) {
+        let shard = &self.nodes[place.node].shards[place.shard];
+        let is_hosted = |file| shard.replicas().any(|it| it.log().dir() == dir_of(file));
+        for op in out.disk.iter().filter(|_| shard.is_ready()) {
+            self.monitor.cues.extend(match &op.request {
+                DiskRequest::Allocate { file, .. } if file.ends_with(".ring") => Some(Cue::Grows),
+                DiskRequest::Unlink { file } if file.starts_with("topics/") && !is_hosted(file) => {
+                    Some(Cue::Removes)
+                }
+                _ => None,
+            });
+        }
+    }
+
     /// Learns what a shard has committed, and folds that.
     fn look_at_logs(&mut self, place: Place) -> Verdict {
         let shard = &self.nodes[place.node].shards[place.shard];
         let (newest, replaced) = (self.monitor.newest().offset(), self.monitor.unadmitted);
+        let voters = self.monitor.voters.newest();
         let mut verdict = self.monitor.look(place, shard, &mut self.findings);
+        // An operator's request may take effect long after it was sent, and a controller that is removed resigns.
+        if self.monitor.voters.newest() != voters {
+            self.disturb(self.now_us);
+        }
         if self.monitor.newest().offset() > newest {
             verdict = verdict.and(self.check_decisions(newest, replaced));
             self.note_metadata();
@@ -180,7 +201,11 @@ impl World {
         if !node.disk.fired.is_empty() {
             self.damage.strike_file(place, path);
         }
-        if error.is_some_and(|it| *it != DiskError::NotFound) {
+        // A full disk stops writes, and not a broker that has started.
+        let is_survivable = error == Some(&DiskError::NoSpace)
+            && path.starts_with("journal/")
+            && node.shards[place.shard].is_ready();
+        if error.is_some_and(|it| *it != DiskError::NotFound) && !is_survivable {
             node.threads[place.shard].failed.push(request.clone());
         }
         self.plan_restart(place.node, request);
@@ -306,6 +331,7 @@ impl World {
                 }
                 (node.has_served, node.is_restored, node.damaged_journal) = (true, false, None)
             }
+            Note::Resharding => node.is_resharding = true,
             Note::Restored if node.is_restored => self.findings.count("restored"),
             Note::Stalled(Some(_)) => self.findings.count("stalled"),
             Note::LossyRestart if self.plan.flush_messages > 0 => {}

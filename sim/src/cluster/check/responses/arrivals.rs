@@ -14,9 +14,10 @@ pub struct Arrival {
     pub request: Request,
     pub place: Place,
     pub since_us: u64,
-    /// The metadata offset of the broker's slowest shard at that time, and of the connection's shard.
-    pub offset: i64,
-    pub own_offset: i64,
+    /// The metadata offset that all shards of the broker had then.
+    pub broker_offset: i64,
+    /// The metadata offset that the connection's shard had then.
+    pub shard_offset: i64,
     /// The bytes of a memory pool that it holds.
     pub held: u64,
 }

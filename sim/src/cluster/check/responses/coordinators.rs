@@ -41,7 +41,7 @@ impl World {
         }
         let (metadata, then) = (
             &self.history.metadata,
-            self.monitor.images.get(&arrival.offset),
+            self.monitor.images.get(&arrival.broker_offset),
         );
         let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
             (Some(group), _) => (group, metadata.home_of(group)),

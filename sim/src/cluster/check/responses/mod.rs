@@ -50,19 +50,27 @@ impl World {
                 *asked = offset.max(*asked);
             }
         }
+        if let Request::SyncGroup(it) = request {
+            for sent in &it.assignments {
+                let proposed = self
+                    .groups
+                    .proposed
+                    .entry((it.group_id.clone(), it.generation_id));
+                proposed.or_default().insert(sent.assignment.clone());
+            }
+        }
         if let Some(group) = groups::deletes_offsets_of(request) {
             *self.groups.deletions.entry(group.into()).or_default() += 1;
         }
 
-        let offset = self.monitor.applied_by(place);
         self.responses.open.insert(
             key,
             Arrival {
                 request: request.clone(),
                 place,
                 since_us: self.now_us,
-                offset,
-                own_offset: self.nodes[place.node].shards[place.shard]
+                broker_offset: self.monitor.applied_by(place),
+                shard_offset: self.nodes[place.node].shards[place.shard]
                     .image()
                     .map_or(-1, Image::offset),
                 held,
@@ -206,7 +214,7 @@ impl World {
     /// Every shard of a broker knows a partition once the shard of the connection has routed a request to it.
     fn check_known(&self, arrival: &Arrival, response: &Response) -> Verdict {
         let (Response::Produce(told), Some(then)) =
-            (response, self.monitor.images.get(&arrival.own_offset))
+            (response, self.monitor.images.get(&arrival.shard_offset))
         else {
             return Ok(());
         };
@@ -255,7 +263,11 @@ impl World {
 
     /// `None` unless the name has meant one partition throughout the request, and the broker has had one replica of it.
     fn served(&self, arrival: &Arrival, topic: &TopicRef, index: i32) -> Option<Served> {
-        let id = resolve(self.monitor.images.get(&arrival.offset)?, topic, index)?;
+        let id = resolve(
+            self.monitor.images.get(&arrival.broker_offset)?,
+            topic,
+            index,
+        )?;
         let marks = self
             .monitor
             .commits

@@ -48,8 +48,13 @@ impl World {
 
     /// Recovers this node's logs from `disk`.
     pub fn restart_on(&self, node: usize, disk: SimDisk) -> Restarted {
+        self.restart_with(node, self.nodes[node].wanted_shards, disk)
+    }
+
+    /// The same with this number of shards.
+    pub fn restart_with(&self, node: usize, shards: u16, disk: SimDisk) -> Restarted {
         let node = &self.nodes[node];
-        let first = node.config(&self.plan, self.options.bug, &disk);
+        let first = node.config(&self.plan, self.options.bug, shards, &disk);
         let mut broker = Restarted {
             shards: Vec::new(),
             disk,

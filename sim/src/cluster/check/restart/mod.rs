@@ -18,14 +18,17 @@ use super::audit::stored_bytes;
 use super::contents::Source;
 use crate::cluster::faults::wounds::log_of;
 use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::scenario::workload::TABLE;
 use crate::cluster::world::{Event, World};
 use crate::disk::SimDisk;
 
 pub use copy::Restarted;
 
-/// The power is cut after one in so many disk operations, and after one in so many removals of a file.
+/// The power is cut after one in so many disk operations, and more often at the removal of a file or while resharding.
 const OPERATIONS_PER_CUT: u64 = 1_500;
 const REMOVALS_PER_CUT: u64 = 150;
+/// The same for the topic with tombstones. Its lags can be judged only soon after a compaction has replaced a segment.
+const COMPACTIONS_PER_CUT: u64 = 30;
 
 /// The last batches of each producer from this offset on: its id and epoch, their sequences and their offsets.
 fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
@@ -39,10 +42,11 @@ fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
 impl World {
     /// A removal is the last step of most procedures, so it must come after all their syncs.
     pub fn plan_restart(&mut self, node: usize, request: &DiskRequest) {
-        let one_in = if matches!(request, DiskRequest::Unlink { .. }) {
-            REMOVALS_PER_CUT
-        } else {
-            OPERATIONS_PER_CUT
+        let one_in = match request {
+            _ if self.nodes[node].is_resharding => REMOVALS_PER_CUT,
+            DiskRequest::Unlink { file } if file.contains(TABLE) => COMPACTIONS_PER_CUT,
+            DiskRequest::Unlink { .. } => REMOVALS_PER_CUT,
+            _ => OPERATIONS_PER_CUT,
         };
         // A run of one broker is cheap, and has no other copy.
         let times = if self.plan.brokers == 1 { 8 } else { 1 };
@@ -57,7 +61,12 @@ impl World {
         }
         self.findings.count("restart-compared");
         let disk = self.disk_after_power_cut(node);
-        let mut restarted = self.restart_on(node, disk);
+        // An operator who interrupts resharding may ask for any number of shards.
+        let shards = match self.nodes[node].is_resharding {
+            true => self.draws.of("reshard", 0).between(1, 3) as u16,
+            false => self.nodes[node].wanted_shards,
+        };
+        let mut restarted = self.restart_with(node, shards, disk);
         if self.nodes[node].was_resharded && !restarted.shards.iter().all(Shard::has_recovered) {
             if restarted
                 .shards
@@ -66,7 +75,7 @@ impl World {
             {
                 return Ok(());
             }
-            restarted = self.restart_on(node, restarted.disk);
+            restarted = self.restart_with(node, shards, restarted.disk);
         }
         self.compare(node, &restarted)
             .map_err(|(rule, text)| (rule, format!("if n{node} loses power now: {text}")))

@@ -22,6 +22,7 @@ use crate::cluster::world::node::{replicas_of, METADATA_JOURNAL};
 use crate::cluster::world::World;
 use crate::disk::faults::{Ending, FaultKind};
 use crate::disk::SimDisk;
+use crate::kernel::wrong_entry;
 
 impl World {
     pub fn check_only_copy(&mut self) -> Verdict {
@@ -230,6 +231,11 @@ impl World {
             let batches = records::batches(told.records.concat().into()).unwrap_or_default();
             self.check_contents(id, offset..end.max(offset + 1), &batches, Source::File)?;
         }
-        Ok(())
+        // A fetch does not need every field of an index entry, but a lookup by time believes them.
+        let log = restarted.replica(id).map(Replica::log);
+        let wrong = log
+            .filter(|_| harm == Harm::FlipRow)
+            .and_then(|it| wrong_entry(it, it.segment_at(wound.offsets.start)?, &restarted.disk));
+        wrong.map_or(Ok(()), |text| Err(("rows", text)))
     }
 }

@@ -48,7 +48,13 @@ pub struct GroupMember {
 fn some_topics(scene: &mut Scene) -> Vec<String> {
     scene
         .draw
-        .pick(&[&FEEDS[..1], &FEEDS[1..2], &FEEDS[..2], &FEEDS[..2]])
+        .pick(&[
+            &FEEDS[..1],
+            &FEEDS[1..2],
+            &FEEDS[..2],
+            &FEEDS[..2],
+            &FEEDS[2..],
+        ])
         .iter()
         .map(|it| it.to_string())
         .collect()

@@ -10,7 +10,7 @@ use seedlog_core::api::*;
 use super::probes;
 use super::scene::Scene;
 
-/// Members subscribe to the first two by name. A drill creates the third, which only a regular expression matches.
+/// The topics of the members. The third exists only once a drill has created it, so its subscribers may own nothing.
 pub const FEEDS: [&str; 3] = ["topic-feed0", "topic-feed1", "topic-feed2"];
 
 /// A commit of random offsets for these partitions, by no member.

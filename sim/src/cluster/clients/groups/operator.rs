@@ -106,7 +106,7 @@ impl GroupOperator {
                     timeout_ms: 1_000,
                     ..Default::default()
                 }),
-                2 | 3 => Request::DeleteGroups(DeleteGroupsRequest { groups }),
+                2 | 3 | 19 | 20 => Request::DeleteGroups(DeleteGroupsRequest { groups }),
                 4 => Request::DescribeGroups(DescribeGroupsRequest {
                     groups,
                     ..Default::default()
@@ -124,7 +124,11 @@ impl GroupOperator {
                 }),
                 11..=18 => Request::OffsetCommit(commit(
                     group,
-                    &[(topic, index), (OWN_TOPIC, index)],
+                    &[
+                        (topic, index),
+                        (OWN_TOPIC, index),
+                        (OWN_TOPIC, (index + 1) % 3),
+                    ],
                     scene,
                 )),
                 _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], scene),

@@ -16,8 +16,8 @@ use super::scene::{Route, Scene};
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
-    TopicPlan, CLEANUP_POLICY, EXPIRING, FLUSH_MS, KEYED, PLAIN, RETENTION_BYTES, RETENTION_MS,
-    STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED,
+    TopicPlan, CLEANUP_POLICY, EXPIRING, FLUSH_MS, IMPORTED, KEYED, PLAIN, RETENTION_BYTES,
+    RETENTION_MS, STAMPED, TABLE, TIMESTAMP_TYPE, TRIMMED, UNSYNCED, WINDOWED,
 };
 
 /// The `max.message.bytes` of the topic `stamped`.
@@ -62,6 +62,9 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             ),
         ];
         all.push(TopicPlan::new(STAMPED, 1, replicas, &configs));
+        // Several checks of retention pass in the shorter time, and find nothing to do.
+        let retention = draw.pick(&[&[][..], &[(RETENTION_MS, "20000")]]);
+        all.push(TopicPlan::new(IMPORTED, 1, replicas, retention));
     }
     if plan.tombstones > 0 {
         // With a short maximum, a pass takes the last segment too.
@@ -80,6 +83,13 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             ("delete.retention.ms", "1500"),
         ];
         all.push(TopicPlan::new(TABLE, 1, replicas, &configs));
+        let configs = [
+            (CLEANUP_POLICY, "compact,delete"),
+            ("internal.segment.bytes", "2048"),
+            ("min.cleanable.dirty.ratio", "0.1"),
+            (RETENTION_MS, "4000"),
+        ];
+        all.push(TopicPlan::new(WINDOWED, 1, replicas, &configs));
     }
     if plan.flush_messages > 0 {
         all.push(TopicPlan::new(

@@ -1,4 +1,4 @@
-//! The clients of the compacted topic with tombstones, and of the topic that opts out of syncing.
+//! The client of a topic with unusual configs: tombstones, a window of time, imported records, or no syncs.
 
 use bytes::Bytes;
 use seedlog_core::api::*;
@@ -12,9 +12,9 @@ use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
-use crate::cluster::scenario::workload::TABLE;
+use crate::cluster::scenario::workload::{TABLE, WINDOWED};
 
-/// It writes to its topic alone, and reads that from the start again and again.
+/// It is the only writer of its topic. It reads the one with tombstones from the start again and again.
 #[derive(Clone, Default)]
 pub struct TableClient {
     topic: &'static str,
@@ -37,9 +37,13 @@ impl TableClient {
     fn next_batch(&mut self, scene: &mut Scene) -> (Bytes, i64) {
         // Few keys fit into one pass, and many do not.
         let keys = Choices::new(scene.plan.seed, "keys", 0).between(8, 200);
-        let count = scene
-            .draw
-            .between(1, if self.topic == TABLE { 12 } else { 3 }) as i64;
+        let (keys, records_max, time_ms) = match self.topic {
+            TABLE => (keys, 12, 1_000),
+            // With few keys its segments shrink, so that compaction merges them.
+            WINDOWED => (2, 8, scene.wall_ms() - 50),
+            _ => (keys, 3, 1_000),
+        };
+        let count = scene.draw.between(1, records_max) as i64;
         let record = |offset: i64| Record {
             // Keys go out of use, so that no later value hides what a pass has left.
             key: Some(vec![(offset as u64 / 4 + scene.draw.below(keys)) as u8].into()),
@@ -48,7 +52,7 @@ impl TableClient {
                 .draw
                 .chance(5, 6)
                 .then(|| offset.to_be_bytes().repeat(offset as usize % 17).into()),
-            timestamp: 1_000 + offset * 7 % 50,
+            timestamp: time_ms + offset * 7 % 50,
             ..Record::default()
         };
         let batch = records::build(

@@ -117,23 +117,6 @@ impl Copier {
         }
     }
 
-    fn fetch_offset(&self, route: &Route) -> Request {
-        let topic = TopicIndexes {
-            topic: route.by_name(),
-            partitions: vec![route.id.index as i32],
-        };
-        let group = GroupOffsetQuery {
-            group_id: self.member.config.group.into(),
-            topics: Some(vec![topic]),
-            ..Default::default()
-        };
-        Request::OffsetFetch(OffsetFetchRequest {
-            groups: vec![group],
-            require_stable: true,
-            ..Default::default()
-        })
-    }
-
     fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let Some(coordinator) = self.coordinator else {
             return Some(scene.find_coordinator(self.member.config.group));
@@ -153,7 +136,10 @@ impl Copier {
         };
         let Some(position) = self.positions.get(&route.id) else {
             self.fetching.route = route.clone();
-            return Some((coordinator, self.fetch_offset(route)));
+            return Some((
+                coordinator,
+                route.fetch_offset(self.member.config.group, true),
+            ));
         };
         self.fetching = Fetching::new(route, *position, READ_COMMITTED);
         Some(self.fetching.call(route.leader, scene))

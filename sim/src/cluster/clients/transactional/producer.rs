@@ -12,6 +12,7 @@ use seedlog_core::ids::NodeId;
 use super::dialect::Dialect;
 use super::session::{Circumstances, Reaction, Responder, Session};
 use super::steps::{Offset, Step};
+use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::scene::{unasked, Call, Routes, Scene};
 use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
@@ -240,7 +241,9 @@ impl Producer {
         let step = open.steps.front_mut()?;
         let node = match step {
             Step::Produce(batches) => routes.get(&batches[0].route.id).map(|it| it.leader),
-            Step::CommitOffset(_) | Step::CommitOutside(_) => self.group_coordinator,
+            Step::CommitOffset(_) | Step::CommitOutside(_) | Step::FetchOffset(_) => {
+                self.group_coordinator
+            }
             _ => self.coordinator,
         };
         let is_impatient = scene.history.phase == Phase::Chaos && open.tries > 0;
@@ -252,7 +255,7 @@ impl Producer {
         let Some(node) = node else {
             return Some(match step {
                 Step::Produce(_) => scene.fetch_metadata(),
-                Step::CommitOffset(it) | Step::CommitOutside(it) => {
+                Step::CommitOffset(it) | Step::CommitOutside(it) | Step::FetchOffset(it) => {
                     self.asked = Some(Asked::GroupCoordinator);
                     scene.find_coordinator(it.group)
                 }
@@ -416,9 +419,9 @@ impl Producer {
             (Response::TxnOffsetCommit(told), Some(Step::CommitOffset(offset))) => {
                 return self.committed_offset(&offset, told.topics[0].partitions[0].error, scene)
             }
-            (Response::OffsetCommit(told), Some(Step::CommitOutside(_))) => {
-                let error = told.topics[0].partitions[0].error;
-                scene.allows(error, &[])?;
+            (Response::OffsetCommit(_), Some(Step::CommitOutside(_)))
+            | (Response::OffsetFetch(_), Some(Step::FetchOffset(_))) => {
+                scene.allows(first_error(response), &[ErrorCode::UnstableOffsetCommit])?;
                 return Ok(Reaction::Done);
             }
             (Response::EndTxn(told), Some(Step::End(is_commit))) => {

@@ -43,6 +43,8 @@ pub enum Step {
     CommitOffset(Offset),
     /// A plain OffsetCommit.
     CommitOutside(Offset),
+    /// An OffsetFetch for the same group and partition, which the white box judges.
+    FetchOffset(Offset),
     /// The application does nothing for so many microseconds.
     Stall(u64),
     /// The next request goes over a new connection.
@@ -233,6 +235,7 @@ impl Step {
                 offset.in_transaction(id, session.pair)
             }
             Step::CommitOutside(offset) => offset.outside(),
+            Step::FetchOffset(it) => it.route.fetch_offset(it.group, scene.draw.chance(2, 3)),
             Step::End(committed) => {
                 outcomes.transactions[number].is_commit_sent |= *committed;
                 Request::EndTxn(EndTxnRequest {

@@ -10,7 +10,7 @@ use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
 
-/// All writers commit offsets of this group, which has no members. So their pending offsets share one key.
+/// All writers commit offsets of this group, which has no members. So their pending offsets share few keys.
 const GROUP: &str = TRANSACTION_GROUPS[0];
 
 #[derive(Clone)]
@@ -68,7 +68,7 @@ impl Writer {
 
     fn offsets(routes: &Routes, scene: &mut Scene) -> Option<Vec<Step>> {
         let first_topic = scene.plan.workload.first_topic();
-        let route = routes.values().find(|it| it.name == first_topic)?;
+        let route = scene.any_of(routes.values().filter(|it| it.name == first_topic))?;
         let offset = |scene: &mut Scene| Offset {
             group: GROUP,
             member: None,
@@ -80,7 +80,7 @@ impl Writer {
         match scene.draw.below(4) {
             0 => steps.push(Step::CommitOutside(offset(scene))),
             1 => steps.push(Step::CommitOffset(offset(scene))),
-            _ => {}
+            _ => steps.push(Step::FetchOffset(offset(scene))),
         }
         Some(steps)
     }

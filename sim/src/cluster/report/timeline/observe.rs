@@ -3,6 +3,7 @@
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use seedlog_core::contract::Note;
+use seedlog_core::contract::{Audit, AuditEvent};
 use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::image::{Image, PartitionState};
 
@@ -116,16 +117,39 @@ fn note_text(note: &Note, shard: usize) -> (String, bool) {
         Note::Stalled(None) => ("finds no shard stalled any more".into(), false),
         Note::Transaction(event) => transactions::noted(event),
         Note::DuplicateSequence => ("recognises a producer's retry".into(), true),
-        Note::Carried
-        | Note::Compacted
-        | Note::FaultyLogs(_)
-        | Note::PeerAddress { .. }
-        | Note::Rebalance { .. }
-        | Note::Retained { .. }
-        | Note::Scrubbed { .. }
-        | Note::SegmentRolled
-        | Note::WrittenThrough { .. } => (format!("reports {note:?}"), true),
+        Note::Audit(audit) => (audit_text(audit), true),
+        Note::Carried => ("carries a tail forward in its journal".into(), true),
+        Note::Compacted => ("has compacted a log".into(), true),
+        Note::FaultyLogs(count) => (format!("has {count} damaged logs"), true),
+        Note::PeerAddress { node, address } => (format!("finds n{} at {address}", node.0), true),
+        Note::Rebalance { group, epoch, .. } => {
+            (format!("rebalances {group} for epoch {epoch}"), true)
+        }
+        Note::Retained { segments } => (format!("deletes {segments} old segments"), true),
+        Note::Scrubbed { bytes } => (format!("has scrubbed {bytes} bytes"), true),
+        Note::SegmentRolled => ("rolls a segment".into(), true),
+        Note::WrittenThrough { bytes } => (format!("writes {bytes} bytes through"), true),
+        Note::DataLoss { dir, end } => (format!("has lost {dir} from offset {end} on"), false),
+        Note::Restored => ("finds that its directory is an old copy".into(), false),
+        Note::Recovery { survivor, lost } => {
+            let text = format!(
+                "learns that n{} has recovered the quorum without {}",
+                survivor.0,
+                nodes(lost)
+            );
+            (text, false)
+        }
         _ => (noted(note), false),
+    }
+}
+
+fn audit_text(audit: &Audit) -> String {
+    let user = audit.identity.principal.name();
+    match &audit.event {
+        AuditEvent::Login { .. } => format!("logs {user} in"),
+        AuditEvent::LoginFailed { why, .. } => format!("refuses a login: {why}"),
+        AuditEvent::Denied { api, .. } => format!("finds that {user} lacks a right for {api}"),
+        _ => format!("audits {user}"),
     }
 }
 

@@ -2,6 +2,7 @@
 //! protocol is the second fault, while it deals with the first.
 
 mod http;
+mod rare;
 mod transactions;
 
 use super::plan::{Cue, Fault, Kind, Plan, Target};
@@ -39,6 +40,10 @@ const LOCAL: &[Kind] = {
 /// Draws whether a seed has something, independently of all else.
 fn has(seed: u64, what: &str, one_in: u64) -> bool {
     Choices::new(seed, what, 0).chance(1, one_in)
+}
+
+fn has_transactions(seed: u64) -> bool {
+    has(seed, "transactions", 4)
 }
 
 impl Plan {
@@ -87,8 +92,11 @@ impl Plan {
             members: draw.chance(times, 6).into(),
             classic_members: draw.chance(times, 6).into(),
             tombstones: draw.chance(times, 6).into(),
-            flush_messages: draw.pick(&[5, 20]) * u64::from(draw.chance(times, 8)),
-            unclean: draw.chance(1, 4).into(),
+            flush_messages: draw.pick(&[5, 20, 100]) * u64::from(draw.chance(times, 8)),
+            // Few of these seeds come to an abort by hand.
+            unclean: draw
+                .chance(if has_transactions(seed) { 2 } else { 1 }, 4)
+                .into(),
             small_pools: draw.chance(1, 4).into(),
             exact_clocks: draw.chance(1, 2).into(),
             nap_ms: draw.pick(&[0, 0, 0, 8_000]),
@@ -171,10 +179,11 @@ impl Plan {
         if brokers == 1 && draw.chance(2, 3) {
             plan.add_local_faults(&mut draw);
         }
+        plan.aim_at_files(&mut Choices::new(seed, "cluster-files", 0));
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
-        if has(seed, "transactions", 4) {
+        if has_transactions(seed) {
             plan.add_transactions(&mut Choices::new(seed, "cluster-transactions", 0));
         }
         if has(seed, "http", 7) {
@@ -254,6 +263,18 @@ impl Plan {
         }
     }
 
+    /// A disk fills up just as a journal grows, or a broker dies while it removes the files of a partition.
+    fn aim_at_files(&mut self, draw: &mut Choices) {
+        let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
+        for (kind, cue) in [(Kind::FullDisk, Cue::Grows), (end, Cue::Removes)] {
+            if draw.chance(1, 4) {
+                // With this value it strikes at once.
+                let value = 4 * draw.below(2_500);
+                self.insert(Fault::new(0, kind, Target::Next(cue), 300, value));
+            }
+        }
+    }
+
     /// In a secured cluster, some broker decides by old ACLs: once while it still reaches the controller, and once not.
     fn delay_revocations(&mut self, draw: &mut Choices) {
         if self.security == 0 {
@@ -267,57 +288,6 @@ impl Plan {
             let (target, for_ms) = (Target::Node(node as usize), draw.between(1_500, 3_000));
             self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
         }
-    }
-
-    /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
-    fn take_rare_shape(&mut self, draw: &mut Choices) {
-        let steps = match self.seed % 50 {
-            // A leader cannot write its folder, and its journal is too large to fill.
-            13 => {
-                (self.journal_kib, self.pace_ms, self.chaos_ms, self.mover) =
-                    (8_192, 200, 12_000, 0);
-                vec![(1_500, Kind::StuckFolder, Target::Leader, 0)]
-            }
-            // A full leader has nobody to give way to, until it cannot store the metadata any more.
-            23 => {
-                (self.brokers, self.observers, self.controllers) = (5, 3, 2);
-                (
-                    self.journal_kib,
-                    self.pace_ms,
-                    self.chaos_ms,
-                    self.ballast_bytes,
-                ) = (8_192, 100, 19_000, 2_000);
-                let full = |node| (500, Kind::FullDisk, Target::Node(node), 14_000);
-                vec![
-                    full(1),
-                    full(2),
-                    (1_500, Kind::StuckFull, Target::Node(0), 0),
-                ]
-            }
-            // Controllers are replaced before they know it, while clients ask them for what changes nothing.
-            49 => {
-                (self.pace_ms, self.chaos_ms, self.abuser, self.mover) = (100, 9_000, 1, 0);
-                let depose = |at_ms| {
-                    [
-                        (at_ms, Kind::Isolate, Target::Controller, 1_200),
-                        (at_ms, Kind::FalseHint, Target::Same, 0),
-                    ]
-                };
-                [1_000, 3_000, 5_000, 7_000].map(depose).concat()
-            }
-            // A new controller finds two brokers gone (KAFKA-13173).
-            43 => {
-                (self.brokers, self.observers, self.controllers) = (5, 0, 0);
-                (self.dead, self.frozen, self.sustained, self.chaos_ms) = (2, 0, 0, 6_000);
-                vec![(5_950, Kind::Crash, Target::Controller, 50)]
-            }
-            _ => return,
-        };
-        let fault = |(at_ms, kind, target, for_ms)| {
-            Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
-        };
-        (self.operator, self.balancer) = (0, 0);
-        self.faults = steps.into_iter().map(fault).collect();
     }
 
     /// n0 leaves every ISR, and n1 goes before n0 has caught up. Only an unclean election can then make n0 lead.

@@ -40,6 +40,12 @@ impl Plan {
         if self.unclean == 0 && draw.chance(1, 3) {
             self.calm_down();
         }
+        // The second topic may have one replica. It then has no leader, while the coordinators go on.
+        if self.least_copies == 1 && self.brokers > 1 {
+            let at_ms = draw.between(1_000, self.chaos_ms - 1_000);
+            let leader = Target::LeaderOf { topic: 1, index: 0 };
+            self.insert(Fault::new(at_ms, Kind::HandOver, leader, 600, 0));
+        }
         for _ in 0..draw.pick(&[0, 2, 2, 3, 3, 3, 4, 4]) {
             self.add_transaction_faults(draw);
         }
@@ -73,10 +79,12 @@ impl Plan {
         ];
         for (name, configs) in topics {
             let configs = [configs, &[("internal.segment.bytes", "4096")]].concat();
+            let has_fewest = name == "expiring" && draw.chance(1, 2);
+            let replicas = if has_fewest { self.least_copies } else { 3 };
             self.workload.topics.push(TopicPlan::new(
                 name,
                 draw.pick(&[1, 2]),
-                self.holders().min(3),
+                self.holders().min(replicas),
                 &configs,
             ));
         }
