@@ -107,6 +107,16 @@ impl Log {
         self.producers.lead_shared(self.log_end);
     }
 
+    /// Records that another broker leads, or none does.
+    pub(crate) fn follow(&mut self) {
+        self.producers.follow();
+    }
+
+    /// Whether [`Log::follow`] was called since the start.
+    pub(crate) fn has_followed(&self) -> bool {
+        self.producers.has_followed()
+    }
+
     /// Whether [`Log::lead_shared`] was called since the start.
     pub(crate) fn is_shared(&self) -> bool {
         self.producers.is_shared()

@@ -128,6 +128,7 @@ impl Replica {
     /// Makes this broker a follower in `epoch`.
     pub(crate) fn follow(&mut self, epoch: i32) {
         self.log.set_cleaned_by_all(Some(0));
+        self.log.follow();
         self.role = std::mem::take(&mut self.role).follow(epoch);
     }
 

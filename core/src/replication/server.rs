@@ -297,17 +297,21 @@ impl Server {
         Some(each.fold(log.durable_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
     }
 
+    fn match_followers(&mut self, replica: &Replica) {
+        let sessions = self.sessions.values_mut();
+        for state in sessions.filter_map(|it| it.partitions.get_mut(&replica.log().id())) {
+            if let Some(log) = state.log(Some(replica)) {
+                state.match_position(log);
+            }
+        }
+    }
+
     /// This replica has changed, or what is known of its followers.
     pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
         let id = replica.log().id();
         // An idle partition is not polled again, so a follower that matches now must count for `cleaned` now.
         if replica.log().config().compacts && !planted!(turn, ReconnectedFollowerHoldsTombstones) {
-            let sessions = self.sessions.values_mut();
-            for state in sessions.filter_map(|it| it.partitions.get_mut(&id)) {
-                if let Some(log) = state.log(Some(replica)) {
-                    state.match_position(log);
-                }
-            }
+            self.match_followers(replica);
         }
         let cleaned = self.cleaned_by_all(turn, replica);
         let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));

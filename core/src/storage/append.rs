@@ -87,21 +87,23 @@ impl Storage {
         let is_duplicate = matches!(sequence, SequenceCheck::Duplicate(..))
             && !planted!(turn, DuplicateNeedsJournalSpace);
         let had_other_leader = leads_others
-            || log.is_shared()
+            || (log.is_shared() && log.has_followed())
             || self.backlog.was_misdirected(validated.header().producer_id);
         let is_out_of_order =
             sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
         // The producer's previous batch may have gone to another leader, or may still come.
-        let is_early = had_other_leader
-            && match is_out_of_order {
-                true => {
-                    log.is_behind_refusal(&validated) && !planted!(turn, OutOfOrderBehindRefusal)
-                }
-                false => {
-                    log.may_have_overtaken(&validated)
-                        && !planted!(turn, TrustUnknownSequenceAtOnce)
-                }
-            };
+        let is_early = match is_out_of_order {
+            true => {
+                (had_other_leader || log.is_shared())
+                    && log.is_behind_refusal(&validated)
+                    && !planted!(turn, OutOfOrderBehindRefusal)
+            }
+            false => {
+                had_other_leader
+                    && log.may_have_overtaken(&validated)
+                    && !planted!(turn, TrustUnknownSequenceAtOnce)
+            }
+        };
         // A deposed leader lacks the batches that its successor has taken.
         let may_be_deposed = is_out_of_order && leads_others && !turn.has_lease();
         if let Some(error) = commit_error

@@ -30,6 +30,8 @@ pub(super) struct ProducerState {
     led_from: Option<i64>,
     /// The end of the last gap in the offsets that this replica has copied from a compacted log.
     gap_end: i64,
+    /// This replica has been a follower, so a producer's earlier batch may have gone to another leader.
+    has_followed: bool,
 }
 
 impl ProducerState {
@@ -60,6 +62,14 @@ impl ProducerState {
     pub fn lead_shared(&mut self, log_end: i64) {
         self.led_from = Some(log_end);
         self.refused = Refused::default();
+    }
+
+    pub fn follow(&mut self) {
+        self.has_followed = true;
+    }
+
+    pub fn has_followed(&self) -> bool {
+        self.has_followed
     }
 
     pub fn is_shared(&self) -> bool {

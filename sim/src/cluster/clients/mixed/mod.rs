@@ -67,29 +67,7 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
         all.push(TopicPlan::new(IMPORTED, 1, replicas, retention));
     }
     if plan.tombstones > 0 {
-        // With a short maximum, a pass takes the last segment too.
-        let (least, most) = draw.pick(&[
-            ("0", "200"),
-            ("0", "1800"),
-            ("1200", "1400"),
-            ("1200", "3000"),
-        ]);
-        let configs = [
-            (CLEANUP_POLICY, "compact"),
-            ("internal.segment.bytes", "4000"),
-            ("min.cleanable.dirty.ratio", "0.1"),
-            ("min.compaction.lag.ms", least),
-            ("max.compaction.lag.ms", most),
-            ("delete.retention.ms", "1500"),
-        ];
-        all.push(TopicPlan::new(TABLE, 1, replicas, &configs));
-        let configs = [
-            (CLEANUP_POLICY, "compact,delete"),
-            ("internal.segment.bytes", "2048"),
-            ("min.cleanable.dirty.ratio", "0.1"),
-            (RETENTION_MS, "4000"),
-        ];
-        all.push(TopicPlan::new(WINDOWED, 1, replicas, &configs));
+        all.extend(compacted_topics(replicas, &mut draw));
     }
     if plan.flush_messages > 0 {
         all.push(TopicPlan::new(
@@ -103,6 +81,32 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
         ));
     }
     all
+}
+
+fn compacted_topics(replicas: u64, draw: &mut Choices) -> [TopicPlan; 2] {
+    // With a short maximum, a pass takes the last segment too.
+    let (least, most) = draw.pick(&[
+        ("0", "200"),
+        ("0", "1800"),
+        ("1200", "1400"),
+        ("1200", "3000"),
+    ]);
+    let configs = [
+        (CLEANUP_POLICY, "compact"),
+        ("internal.segment.bytes", "4000"),
+        ("min.cleanable.dirty.ratio", "0.1"),
+        ("min.compaction.lag.ms", least),
+        ("max.compaction.lag.ms", most),
+        ("delete.retention.ms", "1500"),
+    ];
+    let table = TopicPlan::new(TABLE, 1, replicas, &configs);
+    let configs = [
+        (CLEANUP_POLICY, "compact,delete"),
+        ("internal.segment.bytes", "2048"),
+        ("min.cleanable.dirty.ratio", "0.1"),
+        (RETENTION_MS, "4000"),
+    ];
+    [table, TopicPlan::new(WINDOWED, 1, replicas, &configs)]
 }
 
 fn is_stamped(plan: &Plan) -> bool {
