@@ -190,7 +190,8 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
         };
         let tried = planted::seeds(options.bug).into_iter();
         let seeds = tried.take_while(|it| *it != plan.seed).count() + 1;
-        if seeds > 1 {
+        // A bug has a second entry if the clients alone need another seed.
+        if seeds > 2 {
             eprintln!(
                 "{}:{} goes into sim/src/cluster/last_found.txt",
                 options.bug, plan.seed
