@@ -1,8 +1,8 @@
 //! Decides when availability is judged.
 //!
 //! The cluster is sound once no fault lasts and it has settled. Only the next fault or a change of the voters ends
-//! that, so a broker cannot excuse itself. A minority that stays broken and is fenced does not count. In a sound cluster, a partition is available once
-//! every broker knows its last change and its leader has loaded it.
+//! that, so a broker cannot excuse itself. A minority that stays broken and is fenced does not count. In a sound
+//! cluster, a partition is available once every broker knows its last change and its leader has loaded it.
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;

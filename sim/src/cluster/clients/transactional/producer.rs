@@ -419,8 +419,11 @@ impl Producer {
             (Response::TxnOffsetCommit(told), Some(Step::CommitOffset(offset))) => {
                 return self.committed_offset(&offset, told.topics[0].partitions[0].error, scene)
             }
-            (Response::OffsetCommit(_), Some(Step::CommitOutside(_)))
-            | (Response::OffsetFetch(_), Some(Step::FetchOffset(_))) => {
+            (Response::OffsetCommit(_), Some(Step::CommitOutside(_))) => {
+                scene.allows(first_error(response), &[])?;
+                return Ok(Reaction::Done);
+            }
+            (Response::OffsetFetch(_), Some(Step::FetchOffset(_))) => {
                 scene.allows(first_error(response), &[ErrorCode::UnstableOffsetCommit])?;
                 return Ok(Reaction::Done);
             }
