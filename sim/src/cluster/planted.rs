@@ -11,7 +11,9 @@ const SEEDS_MAX: usize = 2_000;
 /// Words of the form `BUG:SEED`. A seed that has found a bug is likely to find it again, so it is tried first.
 const LAST_FOUND: &str = include_str!("last_found.txt");
 
-fn last_found(bug: u16) -> impl Iterator<Item = u64> {
+/// The seeds that `last_found.txt` names for this bug.
+#[doc(hidden)]
+pub fn last_found(bug: u16) -> impl Iterator<Item = u64> {
     let words = LAST_FOUND.split_whitespace();
     words.filter_map(move |it| it.strip_prefix(&format!("{bug}:"))?.parse().ok())
 }

@@ -18,14 +18,12 @@ pub fn check(host: &mut impl Host, shard: usize) {
         return;
     };
     let (files, machine) = (std::mem::take(&mut thread.rows_given), host.machine());
-    let mut kept = files
+    let wrong = files
         .iter()
-        .filter_map(|it| kept_rows(&machine.shards[shard], it));
-    let wrong = kept.find_map(|(log, segment)| {
+        .filter_map(|it| kept_rows(&machine.shards[shard], it))
         // A changed base offset or epoch is not seen in the batch alone.
-        let is_changed = machine.changed.contains(&*log.segment_path(segment.name()));
-        wrong_entry(log, segment, &machine.disk).filter(|_| !is_changed)
-    });
+        .filter(|(log, segment)| !machine.changed.contains(&*log.segment_path(segment.name())))
+        .find_map(|(log, segment)| wrong_entry(log, segment, &machine.disk));
     if let Some(text) = wrong {
         host.violate("rows", text);
     }

@@ -190,8 +190,7 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
         };
         let tried = planted::seeds(options.bug).into_iter();
         let seeds = tried.take_while(|it| *it != plan.seed).count() + 1;
-        // A bug has a second entry if the clients alone need another seed.
-        if seeds > 2 {
+        if planted::last_found(options.bug).all(|it| it != plan.seed) {
             eprintln!(
                 "{}:{} goes into sim/src/cluster/last_found.txt",
                 options.bug, plan.seed

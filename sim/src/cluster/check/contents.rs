@@ -90,11 +90,7 @@ impl World {
             return Ok(());
         }
         let (table, topic) = (&self.tables[&id], &self.monitor.topics[&id.topic]);
-        let fate = |offset| {
-            self.transactions
-                .fold(id)
-                .map_or(Some(true), |it| it.fate(offset))
-        };
+        let fold = self.transactions.fold(id);
         let least_us = |config, default_ms| {
             setting(topic, config).unwrap_or(default_ms)
                 * 1_000
@@ -112,9 +108,7 @@ impl World {
                 "compacted-early",
                 "{id:?}: offset {offset} is gone before its lag has passed"
             );
-            let same_key = &table.offsets_by_key[&record.key];
-            let mut later = same_key.iter().rev().take_while(|it| **it > offset);
-            if later.any(|it| fate(*it) == Some(true)) || fate(offset) == Some(false) {
+            if table.is_obsolete(record, fold) {
                 continue;
             }
             require!(
@@ -123,16 +117,15 @@ impl World {
                 "{id:?}: offset {offset} is the last value of its key, and is gone"
             );
             // A consumer that has just read a deleted value must still find its tombstone.
-            let served_us =
-                same_key
-                    .iter()
-                    .filter(|it| **it < offset)
-                    .filter_map(|it| match source {
-                        Source::Fetch { place, .. } => {
-                            table.served_us.get(&(place.node, place.life, *it)).copied()
-                        }
-                        Source::File => None,
-                    });
+            let served_us = table.offsets_by_key[&record.key]
+                .iter()
+                .filter(|it| **it < offset)
+                .filter_map(|it| match source {
+                    Source::Fetch { place, .. } => {
+                        table.served_us.get(&(place.node, place.life, *it)).copied()
+                    }
+                    Source::File => None,
+                });
             require!(
                 now_us >= served_us.fold(appended_us, u64::max) + tombstone_us,
                 "tombstone-early",

@@ -43,11 +43,12 @@ impl World {
             setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
         let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
         let have_expired = if topic.effective().compacts {
-            // The records that compaction has replaced do not keep their segment.
+            // The records that compaction may remove do not keep their segment.
             let table = self.tables.entry(id).or_default();
             table.catch_up(commits)?;
             let mut records = table.records.range(from..start).map(|(_, it)| it);
-            records.all(|it| table.is_replaced(it) || is_old(it.offset, it.timestamp))
+            let fold = self.transactions.fold(id);
+            records.all(|it| table.is_obsolete(it, fold) || is_old(it.offset, it.timestamp))
         } else {
             let mut batches = commits.overlapping(from..start).map(|(head, _)| head);
             batches.all(|it| it.is_control() || is_old(it.base_offset, it.max_timestamp))

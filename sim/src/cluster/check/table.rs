@@ -6,6 +6,7 @@ use bytes::Bytes;
 use seedlog_net::records::Record;
 
 use super::commits::Commits;
+use super::transactions::Fold;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::Verdict;
 
@@ -20,9 +21,12 @@ pub struct Table {
 }
 
 impl Table {
-    /// Whether a later record has the same key.
-    pub fn is_replaced(&self, record: &Record) -> bool {
-        self.offsets_by_key[&record.key].last() > Some(&record.offset)
+    /// Whether this record is aborted, or a later committed record has its key. `fold` knows the partition's transactions.
+    pub fn is_obsolete(&self, record: &Record, fold: Option<&Fold>) -> bool {
+        let fate = |offset| fold.map_or(Some(true), |it| it.fate(offset));
+        let same_key = self.offsets_by_key[&record.key].iter().rev();
+        let mut later = same_key.take_while(|it| **it > record.offset);
+        later.any(|it| fate(*it) == Some(true)) || fate(record.offset) == Some(false)
     }
 
     pub fn catch_up(&mut self, commits: &Commits) -> Verdict {

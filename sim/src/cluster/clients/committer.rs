@@ -2,14 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use seedlog_core::api::{
-    GroupOffsetQuery, OffsetCommitRequest, OffsetFetchRequest, PartitionCommit, Request, Response,
-    TopicCommit, TopicIndexes,
-};
+use seedlog_core::api::{OffsetCommitRequest, PartitionCommit, Request, Response, TopicCommit};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -75,12 +72,9 @@ impl Script for Committer {
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;
         }
-        let route = routes.values().find(|it| it.name == PLAIN)?;
-        let topic = route.by_name();
-        self.partition = PartitionId {
-            index: 0,
-            ..route.id
-        };
+        let is_first = |it: &&Route| it.name == PLAIN && it.id.index == 0;
+        let route = routes.values().find(is_first)?;
+        self.partition = route.id;
         let Some(node) = self.coordinator.take() else {
             self.is_read = false;
             return Some(scene.find_coordinator(&group_id));
@@ -88,22 +82,7 @@ impl Script for Committer {
         self.asked = node;
         if !self.is_read || self.read_in != phase || scene.draw.chance(1, 4) {
             self.must_be_current = scene.must_be_current(scene.home_of(&group_id), node);
-            let topics = Some(vec![TopicIndexes {
-                topic,
-                partitions: vec![0],
-            }]);
-            let groups = vec![GroupOffsetQuery {
-                group_id,
-                topics,
-                ..Default::default()
-            }];
-            return Some((
-                node,
-                Request::OffsetFetch(OffsetFetchRequest {
-                    groups,
-                    ..Default::default()
-                }),
-            ));
+            return Some((node, route.fetch_offset(&group_id, false)));
         }
         self.sent += 1;
         self.maybe.insert(self.sent);
@@ -111,6 +90,7 @@ impl Script for Committer {
             offset: self.sent,
             ..Default::default()
         }];
+        let topic = route.by_name();
         let topics = vec![TopicCommit { topic, partitions }];
         Some((
             node,

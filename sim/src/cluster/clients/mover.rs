@@ -27,8 +27,8 @@ pub struct Mover {
     /// Of the last call: its partition, and where that is to go.
     id: PartitionId,
     target: Option<Vec<NodeId>>,
-    /// The partition whose reassignment was acknowledged last.
-    moving: Option<PartitionId>,
+    /// It cancels the acknowledged reassignment at once, because most end within its usual pause.
+    cancels_next: bool,
     /// Changes that have had no answer, and may come about at any time.
     open: BTreeMap<PartitionId, u64>,
 }
@@ -43,9 +43,7 @@ impl Mover {
             true => target.retain(|it| replicas.contains(it)),
             false => target.truncate(count),
         }
-        let cancels = scene
-            .draw
-            .chance(1, if self.moving == Some(self.id) { 2 } else { 8 });
+        let cancels = std::mem::take(&mut self.cancels_next) || scene.draw.chance(1, 8);
         self.target = Some(target).filter(|_| !cancels);
         *self.open.entry(self.id).or_default() += 1;
         let route = Route {
@@ -69,7 +67,7 @@ impl Mover {
         if error != ErrorCode::None {
             return Ok(());
         }
-        self.moving = self.target.as_ref().map(|_| self.id);
+        self.cancels_next = self.target.is_some() && scene.draw.chance(1, 4);
         scene.findings.count(if self.target.is_some() {
             "reassigned"
         } else {
@@ -123,13 +121,16 @@ fn throttle(topic: String, scene: &mut Scene) -> Request {
 impl Script for Mover {
     fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
         if scene.history.phase != Phase::Chaos {
+            self.cancels_next = false;
             return None;
         }
-        if scene.draw.chance(1, 2) || !self.partitions.contains_key(&self.id) {
+        let stays = self.cancels_next || scene.draw.chance(1, 2);
+        if !stays || !self.partitions.contains_key(&self.id) {
             self.id = scene.any_of(self.partitions.keys().copied())?;
         }
         let (name, replicas) = self.partitions[&self.id].clone();
         let request = match scene.draw.below(8) {
+            _ if self.cancels_next => self.reassign(name, &replicas, scene),
             // The mixed clients write more than the rates would let a follower copy within a phase.
             0 if scene.plan.mixed_clients == 0 => throttle(name, scene),
             1 | 2 => {
@@ -148,6 +149,10 @@ impl Script for Mover {
             _ => self.reassign(name, &replicas, scene),
         };
         Some((scene.any_node(), request))
+    }
+
+    fn wakes_us(&self) -> Option<u64> {
+        self.cancels_next.then_some(0)
     }
 
     fn learn(&mut self, told: &MetadataResponse) {

@@ -166,6 +166,7 @@ named! {
         Adds = "next-add",
         Prepares = "next-prepare",
         Marks = "next-marker",
+        WritesUnreplicated = "next-unreplicated-write",
     }
 }
 

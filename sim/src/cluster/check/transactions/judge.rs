@@ -129,6 +129,8 @@ impl Judge {
             return Ok(());
         };
         let name = monitor.names.get(&id.topic).map_or("", String::as_str);
+        let state = monitor.newest().partition(id);
+        let has_one_replica = state.is_some_and(|it| it.replicas.len() == 1);
         for (_, batch) in commits.batches.range(fold.end..commits.end) {
             let (head, body) = batch;
             let marker = match head.is_control() {
@@ -155,7 +157,11 @@ impl Judge {
                 let marked = |(what, offset)| ((what, id, offset), marker == Some(true));
                 self.marked.extend(writes.into_iter().map(marked));
             }
-            monitor.cues.extend(marker.map(|_| Cue::Marks));
+            if marker.is_some() {
+                monitor.cues.push(Cue::Marks);
+            } else if head.is_transactional() && has_one_replica {
+                monitor.cues.push(Cue::WritesUnreplicated);
+            }
             if name == TRANSACTIONS_TOPIC {
                 monitor.cues.extend(self.ledgers.take(id, batch)?);
             }

@@ -180,6 +180,7 @@ impl Plan {
             plan.add_local_faults(&mut draw);
         }
         plan.aim_at_files(&mut Choices::new(seed, "cluster-files", 0));
+        plan.depose_controller(&mut Choices::new(seed, "cluster-deposal", 0));
         plan.delay_revocations(&mut Choices::new(seed, "cluster-revocations", 0));
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
@@ -272,6 +273,23 @@ impl Plan {
                 let value = 4 * draw.below(2_500);
                 self.insert(Fault::new(0, kind, Target::Next(cue), 300, value));
             }
+        }
+    }
+
+    /// A controller appends records that no voter gets, and is replaced. It may crash as it truncates them.
+    fn depose_controller(&mut self, draw: &mut Choices) {
+        if self.brokers == 1 || !draw.chance(1, 6) {
+            return;
+        }
+        let at_ms = draw.between(1_000, 4_000);
+        let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
+        for (after_ms, kind, target, for_ms) in [
+            (0, Kind::Isolate, Target::Controller, 1_200),
+            (400, Kind::FalseHint, Target::Controller, 0),
+            (1_200, end, Target::Next(Cue::Truncates), 100),
+        ] {
+            let value = draw.below(10_000);
+            self.insert(Fault::new(at_ms + after_ms, kind, target, for_ms, value));
         }
     }
 

@@ -40,11 +40,11 @@ impl Plan {
         if self.unclean == 0 && draw.chance(1, 3) {
             self.calm_down();
         }
-        // The second topic may have one replica. It then has no leader, while the coordinators go on.
+        // A partition with an open transaction loses its only replica, while the coordinators go on.
         if self.least_copies == 1 && self.brokers > 1 {
-            let at_ms = draw.between(1_000, self.chaos_ms - 1_000);
-            let leader = Target::LeaderOf { topic: 1, index: 0 };
-            self.insert(Fault::new(at_ms, Kind::HandOver, leader, 600, 0));
+            let at_ms = draw.between(1_000, self.chaos_ms - 1_000) / 2;
+            let leader = Target::Next(Cue::WritesUnreplicated);
+            self.insert(Fault::new(at_ms, Kind::HandOver, leader, 1_500, 0));
         }
         for _ in 0..draw.pick(&[0, 2, 2, 3, 3, 3, 4, 4]) {
             self.add_transaction_faults(draw);
