@@ -95,3 +95,24 @@ fn an_upgrade_waits_for_a_cooperative_member_to_revoke() {
     assert_eq!(old.join(&mut broker).len(), 2);
     assert_eq!(new.settle(&mut broker).len(), 2);
 }
+
+#[test]
+fn an_evicted_cooperative_member_learns_that_it_has_lost_its_partitions() {
+    let mut broker = coordinator(&[]);
+    let all = Consumer::new("new", None).settle(&mut broker);
+    let join = |member_id: &str, owned: &[i32]| JoinGroupRequest {
+        takes_member_id: true,
+        ..join_owning(member_id, owned)
+    };
+    let evicted = ask!(broker, JoinGroup, join("evicted", &all));
+    assert_eq!(evicted.error, ErrorCode::UnknownMemberId);
+    // A client that still lists them must not be refused for ever.
+    assert_eq!(
+        ask!(broker, JoinGroup, join("", &all)).error,
+        ErrorCode::None
+    );
+    let named = ask!(broker, JoinGroup, join("", &[]));
+    assert_eq!(named.error, ErrorCode::MemberIdRequired);
+    let joined = ask!(broker, JoinGroup, join(&named.member_id, &[]));
+    assert_eq!(joined.error, ErrorCode::None);
+}

@@ -216,16 +216,22 @@ impl Draft<'_> {
             saved.instance_id.as_deref(),
             None,
         );
+        // An evicted cooperative member must learn that it has lost its partitions. Nothing records the ids of
+        // MEMBER_ID_REQUIRED, so a new member that claims partitions skips that round.
+        let claims_partitions = subscription
+            .owned
+            .iter()
+            .any(|it| !it.partitions.is_empty());
         if id.is_empty() {
             id = step.new_member_id(instance.unwrap_or(&saved.client_id));
             old = instance
                 .and_then(|it| self.group.instance(it))
                 .map(str::to_string);
-            if instance.is_none() && request.takes_member_id {
+            if instance.is_none() && request.takes_member_id && !claims_partitions {
                 step.answer(joined_with(ErrorCode::MemberIdRequired, &id));
                 return Ok(());
             }
-        } else if instance.is_some() {
+        } else if instance.is_some() || claims_partitions {
             self.check_member(&id, instance).map_err(|(code, _)| code)?;
         }
         if !self.has_capacity(step, (&id, &member), Some(old.as_deref().unwrap_or(&id))) {

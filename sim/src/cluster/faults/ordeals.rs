@@ -114,6 +114,7 @@ impl World {
                 &mut node.slow_jobs_until,
                 &mut node.cut_clients.1,
                 &mut node.slow_clients_until,
+                &mut node.holds_requests_until,
                 &mut machine.slow.0,
                 &mut machine.slow_end,
                 &mut machine.stalled_until,

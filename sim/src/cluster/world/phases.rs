@@ -153,7 +153,10 @@ impl World {
         // A broker that has not been admitted on its directory has no vote: it is one of the dead already.
         let can_freeze = self.plan.dead > 0
             && self.is_whole().is_ok()
-            && self.nodes.iter().all(|it| it.has_served);
+            && self
+                .nodes
+                .iter()
+                .all(|it| it.has_served && !it.has_damage_coming);
         self.begin(if can_freeze {
             Phase::Minority
         } else {

@@ -301,7 +301,7 @@ impl Membership {
             }
             (_, ErrorCode::None) => self.succeeded(response, scene),
             (_, ErrorCode::StaleMemberEpoch) => {}
-            (Response::SyncGroup(_), ErrorCode::RebalanceInProgress) => {
+            (Response::JoinGroup(_) | Response::SyncGroup(_), ErrorCode::RebalanceInProgress) => {
                 self.state = MemberState::Joining
             }
             (_, ErrorCode::RebalanceInProgress) => self.must_rejoin = true,

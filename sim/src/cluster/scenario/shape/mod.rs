@@ -176,6 +176,10 @@ impl Plan {
             at_ms += draw.between(200, 4_000);
         }
         plan.add_kind_in_turn(&mut draw);
+        // A burst seldom leaves a folder that the cluster can spare.
+        if kinds.contains(&Kind::Wipe) {
+            plan.add_twice(Kind::Wipe, &mut Choices::new(seed, "cluster-wipes", 0));
+        }
         if brokers == 1 && draw.chance(2, 3) {
             plan.add_local_faults(&mut draw);
         }
@@ -248,9 +252,12 @@ impl Plan {
     /// Seeds take the kinds of faults in turn, so that a short campaign has each.
     fn add_kind_in_turn(&mut self, draw: &mut Choices) {
         let kind = Kind::GENERAL[self.seed as usize % Kind::GENERAL.len()];
-        if kind.strikes_copy() || (kind.loses_folder() && self.least_copies == 1) {
-            return;
+        if !kind.strikes_copy() && (!kind.loses_folder() || self.least_copies > 1) {
+            self.add_twice(kind, draw);
         }
+    }
+
+    fn add_twice(&mut self, kind: Kind, draw: &mut Choices) {
         for _ in 0..2 {
             let (at_ms, node) = (draw.between(1_000, self.chaos_ms), draw.below(self.brokers));
             let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
@@ -278,16 +285,18 @@ impl Plan {
 
     /// A controller appends records that no voter gets, and is replaced. It may crash as it truncates them.
     fn depose_controller(&mut self, draw: &mut Choices) {
-        if self.brokers == 1 || !draw.chance(1, 6) {
+        if self.brokers == 1 || draw.chance(1, 2) {
             return;
         }
         let at_ms = draw.between(1_000, 4_000);
         let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
-        for (after_ms, kind, target, for_ms) in [
-            (0, Kind::Isolate, Target::Controller, 1_200),
-            (400, Kind::FalseHint, Target::Controller, 0),
-            (1_200, end, Target::Next(Cue::Truncates), 100),
-        ] {
+        let steps = [
+            (0, Kind::Isolate, Target::Controller, 1_500),
+            (1, Kind::FalseHint, Target::Follower, 0),
+            (700, Kind::FalseHint, Target::Controller, 0),
+            (1_500, end, Target::Next(Cue::Truncates), 100),
+        ];
+        for &(after_ms, kind, target, for_ms) in &steps[..draw.pick(&[3, 3, 4])] {
             let value = draw.below(10_000);
             self.insert(Fault::new(at_ms + after_ms, kind, target, for_ms, value));
         }
