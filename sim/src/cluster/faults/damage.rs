@@ -76,7 +76,7 @@ impl World {
         let logs = logs.filter(|it| Some(it.id().topic) != unclean);
         // The metadata log has segments only now and then.
         let logs =
-            logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 6 } else { 1 }));
+            logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 10 } else { 1 }));
         let logs =
             Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
         match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {

@@ -85,8 +85,8 @@ impl World {
             .filter_map(|(conn, call, _)| self.responses.open.get(&(*conn, *call)));
         let released: u64 = released.map(|it| it.held).sum();
         let pools = self.nodes[place.node].shards[place.shard].pools();
-        // A fetch that this turn has evicted is a running request again.
-        let was_pool_full = pools.parked.available() <= released + pools.requests.held()
+        let was_pool_full = pools.parked.available() <= released
+            || pools.frames.is_nearly_full()
             || [pools.requests, pools.produces]
                 .iter()
                 .any(|it| it.holding(it.held() + released).is_nearly_full());

@@ -126,8 +126,10 @@ impl GroupOperator {
                     group,
                     &[
                         (topic, index),
-                        (OWN_TOPIC, index),
-                        (OWN_TOPIC, (index + 1) % 3),
+                        (topic, (index + 1) % 3),
+                        (OWN_TOPIC, 0),
+                        (OWN_TOPIC, 1),
+                        (OWN_TOPIC, 2),
                     ],
                     scene,
                 )),
