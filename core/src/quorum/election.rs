@@ -26,7 +26,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::contract::peer::{Address, Status, VoterSet};
+use crate::contract::peer::{Address, Registration, Status, VoterSet};
 use crate::ids::NodeId;
 use crate::image::timeouts::BROKER_SESSION;
 use crate::seed::Stream;
@@ -112,6 +112,12 @@ struct Peer {
 /// Whether `at` was less than `millis` ago.
 pub fn within(at: Option<Instant>, millis: u64, turn: &Turn) -> bool {
     at.is_some_and(|at| turn.now.mono < at.plus_millis(millis))
+}
+
+/// Whether `new` has started after `old` for certain. A wiped or restored directory counts its starts anew.
+fn is_later_start(new: &Registration, old: &Registration) -> bool {
+    let order = |it: &Registration| (it.restored_start, it.starts);
+    new.directory == old.directory && order(new) > order(old)
 }
 
 /// One voter's part in elections.
@@ -230,7 +236,7 @@ impl Election {
         let is_late = known.is_some_and(|it| match it.address == from {
             true => status.sequence <= it.status.sequence,
             false => {
-                status.registration.starts <= it.status.registration.starts
+                !is_later_start(&status.registration, &it.status.registration)
                     && within(it.heard_at, FRESH_MS, turn)
             }
         });
