@@ -252,3 +252,18 @@ fn a_fetch_succeeds_if_compaction_replaces_the_segment_during_its_index_read() {
         assert_eq!(first.base_offset, 1);
     });
 }
+
+#[test]
+fn the_output_of_an_interrupted_pass_goes_although_no_pass_is_due() {
+    let mut broker = cramped(&[batch_of(b"k", Some(b"old")), batch_of(b"k", Some(b"new"))]);
+    broker.pass(120_000);
+    let mut files = broker.disk.files.keys();
+    let segment = files.find(|it| it.starts_with("topics/t-0")).unwrap();
+    let dir = segment.rsplit_once('/').unwrap().0;
+    let orphan = format!("{dir}/00000000000000000000.99.log");
+    broker.disk.files.insert(orphan.clone(), vec![7; 100]);
+    broker.disk.durable.insert(orphan.clone(), vec![7; 100]);
+    broker.restart();
+    broker.pass(600_000);
+    assert!(broker.disk.files.keys().all(|it| !it.starts_with(&orphan)));
+}

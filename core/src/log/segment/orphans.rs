@@ -1,5 +1,5 @@
-//! Scans a partition's directory for orphan files, which belong to segments that no manifest lists. The scan runs
-//! before the first write-behind after a start.
+//! Scans a partition's directory for orphan files, which belong to segments that no manifest lists. After a start,
+//! the scan runs before the first write-behind, and in a compacted log at the first check of retention.
 //!
 //! A crash during a write-behind leaves orphans whose batches are all in the journal. A journal that is older than the
 //! segment files, after a restore or a disk fault, also leaves orphans, and those may hold the only copy of

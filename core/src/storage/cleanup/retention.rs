@@ -85,7 +85,11 @@ impl Storage {
         due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
         let cleaning = replica.log().compaction_due(now_ms);
         due.again_by(cleaning.again_ms);
-        if cleaning.to.is_some() {
+        // A crash may have left the output of a pass, and an idle log may never have another.
+        let log = replica.log();
+        let must_scan = log.config().compacts && !log.orphans_scanned() && log.tail_start() > 0;
+        due.again_by(must_scan.then_some(now_ms));
+        if cleaning.to.is_some() || must_scan {
             self.cleaner.push(id, turn.now.mono);
         }
         // What cannot begin now is retried at the next scan.

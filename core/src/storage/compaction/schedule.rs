@@ -37,15 +37,13 @@ impl Storage {
             if log.job().is_some() {
                 return;
             }
-            match log.compaction_due(self.clock.earliest_ms()).to {
-                Some(to) if log.orphans_scanned() => self.begin_pass(turn, id, to),
-                Some(_) => {
-                    self.scan_for_orphans(turn, id, false);
-                    if self.replicas.log(&id).is_some_and(|it| it.job().is_some()) {
-                        return;
-                    }
+            if !log.orphans_scanned() {
+                self.scan_for_orphans(turn, id, false);
+                if self.replicas.log(&id).is_some_and(|it| it.job().is_some()) {
+                    return;
                 }
-                None => {}
+            } else if let Some(to) = log.compaction_due(self.clock.earliest_ms()).to {
+                self.begin_pass(turn, id, to);
             }
             self.cleaner.pop();
         }
