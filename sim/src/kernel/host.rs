@@ -39,6 +39,11 @@ pub trait Host: Sized {
     /// When the broker last removed a partition of this name.
     fn removed_us(&self, topic: &str, index: i32) -> Option<u64>;
 
+    /// When the broker last learned of a new topic of this name, if that is known.
+    fn created_us(&self, _topic: &str) -> Option<u64> {
+        None
+    }
+
     /// The base offset and the size of each known batch from this offset on.
     fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)>;
     /// For how long the broker has stood still since then. `None` if a fault may explain any delay.

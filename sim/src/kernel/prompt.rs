@@ -121,6 +121,14 @@ fn enough_at(
     response: &FetchResponse,
     begun: u64,
 ) -> Option<u64> {
+    // Until compaction removed the batch at a fetch offset, the response would have held that one instead.
+    let has_gap = asked(request, response).any(|(id, offset)| {
+        let first = batches(response).find(|it| it.0 == id);
+        first.is_some_and(|it| it.1 > offset)
+    });
+    if has_gap {
+        return None;
+    }
     let came = batches(response).map(|(id, base, bytes)| {
         let at = host.readable_us(request.isolation, (id, base), begun)?;
         Some((at, bytes))
@@ -190,7 +198,9 @@ fn due_since(
         true => enough_at(host, request, response, begun)
             .or_else(|| enough_there_at(host, request, response, begun)),
     };
+    // A fetch does not watch a topic that was created after it began.
     let removed = unknown(request, response)
+        .filter(|(topic, _)| host.created_us(topic) <= Some(begun))
         .filter_map(|(topic, index)| host.removed_us(topic, index).filter(|at| *at > begun));
     // What a slow disk was given takes its time after that as well.
     let is_disk_well = |since: &u64| {

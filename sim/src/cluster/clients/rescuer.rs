@@ -1,13 +1,15 @@
 //! An operator who forces unclean elections, and aborts open transactions by hand.
 //!
 //! After a recovery it does so in all partitions. Otherwise it keeps to the topic of the unclean elections, where it also
-//! aborts transactions whose producer is alive.
+//! aborts transactions whose producer is alive. After a recovery it first makes the longest log the preferred one, as
+//! `seedlog cluster elect --unclean` does.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::PartitionId;
+use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::errors::first_error;
 use super::scene::{Call, Route, Routes, Scene, Script};
@@ -19,9 +21,12 @@ use crate::cluster::scenario::workload::UNCLEAN;
 pub struct Rescuer {
     /// Its partitions by the last metadata, also those without a leader.
     partitions: Vec<Route>,
+    replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     route: Route,
-    /// The abort that it sends next.
-    abort: Option<Request>,
+    /// The call that follows from the last response.
+    next: Option<Call>,
+    /// The last epoch and the log end of each replica of `route` that has told them.
+    ends: BTreeMap<NodeId, (i32, i64)>,
     /// The partitions in which it has found no open transaction after the faults.
     clean: BTreeSet<PartitionId>,
     has_all_partitions: bool,
@@ -45,6 +50,27 @@ impl Rescuer {
             topics: Some(vec![topic]),
             timeout_ms: 1_500,
         })
+    }
+
+    /// Asks the next replica for its log end. Once all have told theirs, moves the longest log to the front.
+    fn compare_logs(&self, scene: &mut Scene) -> Call {
+        let mut replicas = self.replicas[&self.route.id].clone();
+        if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {
+            let index = self.route.id.index as i32;
+            let topic = QuorumTopic::new(self.route.by_name(), vec![QuorumPartition { index }]);
+            let topics = vec![topic];
+            return (
+                node,
+                Request::DescribeQuorum(DescribeQuorumRequest { topics }),
+            );
+        }
+        let first = replicas[0];
+        replicas.sort_by_key(|it| Reverse(self.ends[it]));
+        let request = match replicas[0] == first {
+            true => Rescuer::elect(&self.route),
+            false => self.route.reassign(Some(replicas), 1_500),
+        };
+        (scene.any_node(), request)
     }
 
     fn described(&mut self, told: &PartitionProducers, scene: &mut Scene) {
@@ -73,14 +99,15 @@ impl Rescuer {
             topics,
             coordinator_epoch: open.coordinator_epoch,
         }];
-        self.abort = Some(Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers }));
+        let abort = Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers });
+        self.next = Some((self.route.leader, abort));
     }
 }
 
 impl Script for Rescuer {
     fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if let Some(request) = self.abort.take() {
-            return Some((self.route.leader, request));
+        if let Some(call) = self.next.take() {
+            return Some(call);
         }
         let is_chaos = scene.history.phase == Phase::Chaos;
         let is_due = |it: &&Route| {
@@ -94,6 +121,10 @@ impl Script for Rescuer {
             .any_of(self.partitions.iter().filter(is_due))
             .filter(|_| is_chaos || scene.history.phase == Phase::Reading)?
             .clone();
+        if is_chaos && self.has_all_partitions {
+            self.ends.clear();
+            return Some(self.compare_logs(scene));
+        }
         if is_chaos && (self.route.leader.0 < 0 || scene.draw.chance(1, 2)) {
             return Some((scene.any_node(), Rescuer::elect(&self.route)));
         }
@@ -113,6 +144,30 @@ impl Script for Rescuer {
             (Response::DescribeProducers(told), None) => {
                 self.described(&told.topics[0].partitions[0], scene);
                 return Ok(true);
+            }
+            (Response::DescribeQuorum(told), None) => {
+                let told = &told.topics[0].partitions[0];
+                let own = &told.observers[0];
+                self.ends
+                    .insert(own.node, (told.leader_epoch, own.log_end_offset));
+                self.next = Some(self.compare_logs(scene));
+                return Ok(true);
+            }
+            (Response::AlterPartitionReassignments(_), None) => {
+                scene.findings.count("longest-log-preferred");
+                self.next = Some((scene.any_node(), Rescuer::elect(&self.route)));
+                return Ok(true);
+            }
+            // The metadata may still name a lost replica, and a survivor may still be starting.
+            (Response::DescribeQuorum(_) | Response::AlterPartitionReassignments(_), error) => {
+                scene.allows(
+                    error,
+                    &[
+                        NotLeaderOrFollower,
+                        UnknownTopicOrPartition,
+                        InvalidReplicaAssignment,
+                    ],
+                )?
             }
             (Response::ElectLeaders(_), None) => scene.findings.count("elected-uncleanly"),
             (Response::ElectLeaders(_), error) => {
@@ -137,9 +192,14 @@ impl Script for Rescuer {
             .topics
             .iter()
             .filter(|it| self.has_all_partitions || it.name() == UNCLEAN);
-        self.partitions = topics
-            .flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)))
-            .collect();
+        self.partitions.clear();
+        for topic in topics {
+            for it in &topic.partitions {
+                let route = Route::of(topic, it);
+                self.replicas.insert(route.id, it.replicas.clone());
+                self.partitions.push(route);
+            }
+        }
     }
 
     fn is_done(&self, phase: Phase) -> bool {

@@ -209,7 +209,15 @@ impl World {
                 .monitor
                 .voters
                 .all(|it| self.nodes.len() >= 3 && it >> (self.nodes.len() - 3) == 7)
-            && self.nodes.iter().all(|it| it.id == id || it.has_served)
+            && self
+                .nodes
+                .iter()
+                .all(|it| it.id == id || self.is_admitted(it))
+    }
+
+    /// The cluster has admitted this node's folder, and the folder has stored that. Until then the node has no vote.
+    pub fn is_admitted(&self, node: &Node) -> bool {
+        node.has_served && self.monitor.voteless & 1 << node.index == 0
     }
 
     pub fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {

@@ -137,6 +137,11 @@ impl Host for NodeHost<'_> {
             .copied()
     }
 
+    fn created_us(&self, topic: &str) -> Option<u64> {
+        let key = (self.node, topic.into());
+        self.world.monitor.created_us.get(&key).copied()
+    }
+
     fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)> {
         let monitor = &self.world.monitor;
         let is_whole = monitor

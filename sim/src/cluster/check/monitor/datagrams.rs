@@ -90,6 +90,7 @@ impl Monitor {
     }
 
     fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
+        self.voteless = self.voteless & !(1 << node.0) | u8::from(!status.is_voter) << node.0;
         let now = (status.epoch, status.voted_for);
         self.voters.ballots.insert((now.0, now.1 .0, node.0));
         let before = self

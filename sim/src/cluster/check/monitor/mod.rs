@@ -38,7 +38,8 @@ pub struct Monitor {
     pub names: BTreeMap<Uuid, String>,
     /// Each of those topics as it was last.
     pub topics: BTreeMap<Uuid, Topic>,
-    /// By node and name: when a shard last applied the deletion of such a topic.
+    /// By node and name: when a shard last applied the creation of such a topic, and when the deletion.
+    pub created_us: BTreeMap<(usize, String), u64>,
     pub deleted_us: BTreeMap<(usize, String), u64>,
     /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not folded.
     pub forfeited: BTreeSet<PartitionId>,
@@ -51,6 +52,8 @@ pub struct Monitor {
     incarnations: BTreeMap<NodeId, u64>,
     /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
     pub unadmitted: u8,
+    /// Nodes whose last status said that their folder has no vote yet: a bit mask.
+    pub voteless: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,
     /// Requests that went to a controller whose successor had committed, by sender and token.
@@ -207,7 +210,7 @@ impl Monitor {
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
             self.forget_removed(place, shard, image);
-            self.note_deleted_topics(place.node, before, image, findings.now_us);
+            self.note_topics(place.node, before, image, findings.now_us);
         }
         let old = self.voters.of(place.node);
         if let Some(set) = shard.voters() {
@@ -265,11 +268,16 @@ impl Monitor {
         verdict
     }
 
-    fn note_deleted_topics(&mut self, node: usize, before: i64, image: &Image, now_us: u64) {
-        let names = self.images.get(&before).unwrap_or(&NO_IMAGE).names().iter();
-        let deleted = names.filter(|(_, id)| !image.topics().contains_key(id));
-        self.deleted_us
-            .extend(deleted.map(|(name, _)| ((node, name.clone()), now_us)));
+    fn note_topics(&mut self, node: usize, before: i64, image: &Image, now_us: u64) {
+        let before = self.images.get(&before).unwrap_or(&NO_IMAGE);
+        for (times, with, without) in [
+            (&mut self.created_us, image, before),
+            (&mut self.deleted_us, before, image),
+        ] {
+            let names = with.names().iter();
+            let changed = names.filter(|(_, id)| !without.topics().contains_key(id));
+            times.extend(changed.map(|(name, _)| ((node, name.clone()), now_us)));
+        }
     }
 
     /// Whether a replica is whole, and has changed since the last look.

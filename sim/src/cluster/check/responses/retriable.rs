@@ -107,15 +107,23 @@ impl World {
             && self.history.metadata.leads(id, arrival.node())
     }
 
+    /// A transaction needs its coordinator, and waits for the markers of the one before it in any partition.
+    fn serves_transactions(&self, arrival: &Arrival) -> bool {
+        self.availability.all_have_served(arrival.since_us)
+            && self
+                .history
+                .metadata
+                .topics
+                .contains_key(TRANSACTIONS_TOPIC)
+    }
+
     fn needless_produce_error(
         &mut self,
         arrival: &Arrival,
         asked: &ProduceRequest,
         told: &ProduceResponse,
     ) -> Option<ErrorCode> {
-        // A transaction waits for the markers of the one before it, in any partition.
-        if asked.transactional_id.is_some() && !self.availability.all_have_served(arrival.since_us)
-        {
+        if asked.transactional_id.is_some() && !self.serves_transactions(arrival) {
             return None;
         }
         rows(&asked.topics)
@@ -181,11 +189,7 @@ impl World {
                 .topics
                 .iter()
                 .all(|it| it.partitions.iter().all(|index| exists(&it.name, *index))),
-            Request::TxnOffsetCommit(_)
-                if !are_all_available || !metadata.topics.contains_key(TRANSACTIONS_TOPIC) =>
-            {
-                false
-            }
+            Request::TxnOffsetCommit(_) if !self.serves_transactions(arrival) => false,
             // As in Kafka, the request for a node that does not exist times out.
             Request::AddRaftVoter(it) => (it.node.0 as u64) < self.plan.brokers,
             Request::CreateTopics(_) if error != ErrorCode::RequestTimedOut => {
