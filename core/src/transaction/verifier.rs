@@ -47,6 +47,8 @@ struct Wait<T> {
     leader_epoch: i32,
     /// Responses with lower tokens answer earlier questions.
     first_token: u64,
+    /// The number of writes at the first question. A refusal may be older than the add of a later write.
+    covered: Option<usize>,
     /// The newest marker of this producer that was appended since the question.
     marker: Option<CoordinatorPosition>,
     /// The coordinator that was asked last, and its epoch.
@@ -68,8 +70,9 @@ impl<T> Wait<T> {
             .writes
             .first()
             .map(|it| (it.producer, it.transaction.id.clone()));
-        let each = self.writes.into_iter().map(|write| {
-            let is_asked = first == Some((write.producer, write.transaction.id.clone()));
+        let each = self.writes.into_iter().enumerate().map(|(nth, write)| {
+            let is_asked = self.covered.is_some_and(|it| nth < it)
+                && first == Some((write.producer, write.transaction.id.clone()));
             let error = match error {
                 Some(ErrorCode::CoordinatorNotAvailable) => error,
                 _ if !is_asked => None,
@@ -146,6 +149,7 @@ impl<T> Verifier<T> {
             writes: vec![write],
             leader_epoch: replica.leader_epoch(),
             first_token: self.next_token,
+            covered: None,
             marker: None,
             asked: None,
             backoff: Backoff::default(),
@@ -191,6 +195,7 @@ impl<T> Verifier<T> {
             wait.due = wait.backoff.next(turn.now.mono).min(wait.until);
             self.timers.set(wait.due, key);
             if let Some(((to, _), first)) = wait.asked.zip(wait.writes.first()) {
+                wait.covered.get_or_insert(wait.writes.len());
                 let about = (
                     to,
                     first.producer,

@@ -74,6 +74,31 @@ fn batches_that_wait_for_a_grant_keep_their_order() {
 }
 
 #[test]
+fn the_refusal_of_a_late_batch_spares_a_batch_that_follows_an_add() {
+    let mut adds = 0;
+    for (index, from) in (0..4).flat_map(|it| [(it, 0), (it, 1)]) {
+        let (broker, to) = (&mut broker(), 1 - from);
+        let mut producer = Producer::start(broker, "x", false);
+        let batch = Request::Produce(producer.produce_of(broker, index));
+        broker.stall_link(from, to);
+        broker.send(to.into(), batch.clone());
+        let add = Request::AddPartitionsToTxn(producer.add_of(&[index]));
+        let add = broker.send(from.into(), add);
+        // Otherwise the link does not begin at the coordinator.
+        if broker.is_answered(add) {
+            let call = broker.send(u64::from(to) + 2, batch);
+            broker.resume_link();
+            let Response::Produce(told) = broker.wait(call) else {
+                panic!("it is no Produce response");
+            };
+            assert_eq!(told.topics[0].partitions[0].error, OK);
+            adds += 1;
+        }
+    }
+    assert_eq!(adds, 4);
+}
+
+#[test]
 fn an_add_with_an_unknown_partition_adds_none() {
     let broker = &mut broker();
     let producer = Producer::start(broker, "x", false);
