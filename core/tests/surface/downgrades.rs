@@ -99,7 +99,8 @@ fn an_upgrade_waits_for_a_cooperative_member_to_revoke() {
 #[test]
 fn an_evicted_cooperative_member_learns_that_it_has_lost_its_partitions() {
     let mut broker = coordinator(&[]);
-    let all = Consumer::new("new", None).settle(&mut broker);
+    assert_eq!(Consumer::new("new", None).settle(&mut broker).len(), 4);
+    let all = [0, 1, 2, 3];
     let join = |member_id: &str, owned: &[i32]| JoinGroupRequest {
         takes_member_id: true,
         ..join_owning(member_id, owned)

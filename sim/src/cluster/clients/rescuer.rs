@@ -154,7 +154,6 @@ impl Script for Rescuer {
                 return Ok(true);
             }
             (Response::AlterPartitionReassignments(_), None) => {
-                scene.findings.count("longest-log-preferred");
                 self.next = Some((scene.any_node(), Rescuer::elect(&self.route)));
                 return Ok(true);
             }

@@ -85,7 +85,12 @@ impl World {
             .filter_map(|(conn, call, _)| self.responses.open.get(&(*conn, *call)));
         let released: u64 = released.map(|it| it.held).sum();
         let pools = self.nodes[place.node].shards[place.shard].pools();
-        let was_pool_full = pools.parked.available() <= released
+        // A fetch of a session holds more than it did at its arrival, so only the last turn's count bounds it.
+        let parked_before = self
+            .responses
+            .parked
+            .insert((place.node, place.shard), pools.parked.held());
+        let was_pool_full = pools.parked.available() <= released + parked_before.unwrap_or(0)
             || pools.frames.is_nearly_full()
             || [pools.requests, pools.produces]
                 .iter()

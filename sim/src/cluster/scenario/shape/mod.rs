@@ -66,7 +66,7 @@ impl Plan {
             frozen: draw.below(8),
             observers: draw.pick(&[0, 0, 1]) * draw.below(brokers),
             controllers: draw.below(2) * draw.below(brokers.max(3) - 2),
-            operator: draw.pick(&[0, 0, 1]),
+            operator: draw.pick(&[0, 0, 0, 1, 1]),
             pipeliners: draw.pick(&[0, 1, 2]),
             mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
             racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
@@ -175,7 +175,7 @@ impl Plan {
             }
             at_ms += draw.between(200, 4_000);
         }
-        plan.add_kind_in_turn(&mut draw);
+        plan.add_kinds_in_turn(&mut draw);
         // A burst seldom leaves a folder that the cluster can spare.
         if kinds.contains(&Kind::Wipe) {
             plan.add_twice(Kind::Wipe, &mut Choices::new(seed, "cluster-wipes", 0));
@@ -250,16 +250,20 @@ impl Plan {
     }
 
     /// Seeds take the kinds of faults in turn, so that a short campaign has each.
-    fn add_kind_in_turn(&mut self, draw: &mut Choices) {
-        let kind = Kind::GENERAL[self.seed as usize % Kind::GENERAL.len()];
-        if !kind.strikes_copy() && (!kind.loses_folder() || self.least_copies > 1) {
-            self.add_twice(kind, draw);
+    fn add_kinds_in_turn(&mut self, draw: &mut Choices) {
+        for turn in [self.seed, self.seed / 2] {
+            let kind = Kind::GENERAL[turn as usize % Kind::GENERAL.len()];
+            if !kind.strikes_copy() && (!kind.loses_folder() || self.least_copies > 1) {
+                self.add_twice(kind, draw);
+            }
         }
     }
 
     fn add_twice(&mut self, kind: Kind, draw: &mut Choices) {
+        // Transactions may yet shorten the plan.
+        let end_ms = self.chaos_ms.min(transactions::CHAOS_MAX_MS);
         for _ in 0..2 {
-            let (at_ms, node) = (draw.between(1_000, self.chaos_ms), draw.below(self.brokers));
+            let (at_ms, node) = (draw.between(1_000, end_ms), draw.below(self.brokers));
             let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
             self.insert(Fault::new(
                 at_ms,
