@@ -123,20 +123,17 @@ impl Plan {
         self.chaos_ms = self.chaos_ms.min(8_000);
     }
 
-    /// The plan of this seed.
-    pub fn of_seed(seed: u64) -> Plan {
-        let mut draw = Choices::new(seed, "cluster-plan", 0);
-        let mut plan = Plan::without_faults(seed, &mut draw);
-        let brokers = plan.brokers;
+    /// The kinds of faults that its bursts consist of.
+    fn draw_kinds(&self, draw: &mut Choices) -> Vec<Kind> {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
         // Where one copy may be the only one, no folder can be spared.
         kinds.retain(|kind| !kind.loses_folder() && !kind.strikes_copy());
-        if brokers == 1 {
+        if self.brokers == 1 {
             kinds = Vec::from_iter((0..draw.between(3, 9)).map(|_| draw.pick(LOCAL)));
             kinds.push(Kind::PowerLoss);
         }
-        if plan.least_copies > 1 && draw.chance(1, 2) {
+        if self.least_copies > 1 && draw.chance(1, 2) {
             kinds.extend(draw.pick(&[
                 &[Kind::Wipe][..],
                 &[Kind::Restore; 2],
@@ -144,9 +141,18 @@ impl Plan {
             ]));
         }
         if !kinds.contains(&Kind::JournalDamage) {
-            kinds.extend(rot(&mut draw));
+            kinds.extend(rot(draw));
         }
         kinds.extend(draw.chance(1, 2).then_some(Kind::Disconnect));
+        kinds
+    }
+
+    /// The plan of this seed.
+    pub fn of_seed(seed: u64) -> Plan {
+        let mut draw = Choices::new(seed, "cluster-plan", 0);
+        let mut plan = Plan::without_faults(seed, &mut draw);
+        let brokers = plan.brokers;
+        let kinds = plan.draw_kinds(&mut draw);
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
         let motif = motif(&mut draw, &plan, &kinds).filter(|_| brokers > 1);
         while at_ms < plan.chaos_ms {
