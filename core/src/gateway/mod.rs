@@ -64,6 +64,8 @@ struct Purgatory {
     waiting: BTreeSet<u64>,
     /// The parked requests that have other requests queued behind them.
     blocking: BTreeSet<u64>,
+    /// When a parked request last had to respond early, and the pools at that moment.
+    last_eviction: Option<(Instant, Pools)>,
 }
 
 /// The timers that close idle and stalled connections.

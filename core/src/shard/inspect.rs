@@ -9,7 +9,7 @@ use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::pools::Pools;
 use crate::principal::Identity;
-use crate::time::Now;
+use crate::time::{Instant, Now};
 use crate::transaction::Transactions;
 use crate::turn::Turn;
 
@@ -32,6 +32,13 @@ impl Shard {
     /// The memory pools that count what clients make this shard hold.
     pub fn pools(&self) -> &Pools {
         self.gateway.pools()
+    }
+
+    /// When a parked request last had to respond early, and the pools at that moment. The end of a turn no longer shows
+    /// that they were full.
+    #[doc(hidden)]
+    pub fn last_eviction(&self) -> Option<(Instant, Pools)> {
+        self.gateway.last_eviction()
     }
 
     /// Whether the shard has recovered its logs and has not halted. Only then are its replicas meaningful.

@@ -121,15 +121,16 @@ fn enough_at(
     response: &FetchResponse,
     begun: u64,
 ) -> Option<u64> {
+    let batches: Vec<_> = batches(response).collect();
     // Until compaction removed the batch at a fetch offset, the response would have held that one instead.
     let has_gap = asked(request, response).any(|(id, offset)| {
-        let first = batches(response).find(|it| it.0 == id);
+        let first = batches.iter().find(|it| it.0 == id);
         first.is_some_and(|it| it.1 > offset)
     });
     if has_gap {
         return None;
     }
-    let came = batches(response).map(|(id, base, bytes)| {
+    let came = batches.into_iter().map(|(id, base, bytes)| {
         let at = host.readable_us(request.isolation, (id, base), begun)?;
         Some((at, bytes))
     });

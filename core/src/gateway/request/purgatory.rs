@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use super::in_flight::Awaited;
 use crate::gateway::connection::state::Connection;
 use crate::gateway::{Gateway, Purgatory};
+use crate::pools::Pools;
+use crate::time::Instant;
 use crate::turn::Turn;
 
 impl Purgatory {
@@ -99,8 +101,13 @@ impl Gateway {
 
     /// Makes a parked request respond early.
     fn evict(&mut self, turn: &mut Turn, token: u64) {
+        self.purgatory.last_eviction = Some((turn.now.mono, self.pools));
         self.unpark(token);
         self.respond_now(turn, token);
+    }
+
+    pub fn last_eviction(&self) -> Option<(Instant, Pools)> {
+        self.purgatory.last_eviction
     }
 
     /// Panics unless every parked request has a live connection, every parked fetch has a deadline, and the pool counts

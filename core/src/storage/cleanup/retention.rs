@@ -87,7 +87,8 @@ impl Storage {
         due.again_by(cleaning.again_ms);
         // A crash may have left the output of a pass, and an idle log may never have another.
         let log = replica.log();
-        let must_scan = log.config().compacts && !log.orphans_scanned() && log.tail_start() > 0;
+        let may_have_output = log.config().compacts && log.tail_start() > 0;
+        let must_scan = may_have_output && !log.orphans_scanned() && !replica.is_quarantined();
         due.again_by(must_scan.then_some(now_ms));
         if cleaning.to.is_some() || must_scan {
             self.cleaner.push(id, turn.now.mono);

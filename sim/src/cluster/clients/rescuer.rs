@@ -21,7 +21,6 @@ use crate::cluster::scenario::workload::UNCLEAN;
 pub struct Rescuer {
     /// Its partitions by the last metadata, also those without a leader.
     partitions: Vec<Route>,
-    replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     route: Route,
     /// The call that follows from the last response.
     next: Option<Call>,
@@ -54,7 +53,7 @@ impl Rescuer {
 
     /// Asks the next replica for its log end. Once all have told theirs, moves the longest log to the front.
     fn compare_logs(&self, scene: &mut Scene) -> Call {
-        let mut replicas = self.replicas[&self.route.id].clone();
+        let mut replicas = self.route.replicas.clone();
         if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {
             let index = self.route.id.index as i32;
             let topic = QuorumTopic::new(self.route.by_name(), vec![QuorumPartition { index }]);
@@ -191,14 +190,9 @@ impl Script for Rescuer {
             .topics
             .iter()
             .filter(|it| self.has_all_partitions || it.name() == UNCLEAN);
-        self.partitions.clear();
-        for topic in topics {
-            for it in &topic.partitions {
-                let route = Route::of(topic, it);
-                self.replicas.insert(route.id, it.replicas.clone());
-                self.partitions.push(route);
-            }
-        }
+        self.partitions = topics
+            .flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)))
+            .collect();
     }
 
     fn is_done(&self, phase: Phase) -> bool {

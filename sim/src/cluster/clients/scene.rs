@@ -22,6 +22,7 @@ pub struct Route {
     pub name: String,
     pub leader: NodeId,
     pub epoch: i32,
+    pub replicas: Vec<NodeId>,
 }
 
 impl Route {
@@ -34,6 +35,7 @@ impl Route {
             name: topic.name().into(),
             leader: partition.leader,
             epoch: partition.leader_epoch,
+            replicas: partition.replicas.clone(),
         }
     }
 

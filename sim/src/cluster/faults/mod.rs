@@ -209,14 +209,11 @@ impl World {
                 .monitor
                 .voters
                 .all(|it| self.nodes.len() >= 3 && it >> (self.nodes.len() - 3) == 7)
-            && self
-                .nodes
-                .iter()
-                .all(|it| it.id == id || self.is_admitted(it))
+            && self.nodes.iter().all(|it| it.id == id || self.has_vote(it))
     }
 
-    /// The cluster has admitted this node's folder, and the folder has stored that. Until then the node has no vote.
-    pub fn is_admitted(&self, node: &Node) -> bool {
+    /// A node may vote once the cluster has admitted its directory, and the directory has stored that.
+    pub fn has_vote(&self, node: &Node) -> bool {
         node.has_served && self.monitor.voteless & 1 << node.index == 0
     }
 

@@ -156,7 +156,7 @@ impl World {
             && self
                 .nodes
                 .iter()
-                .all(|it| self.is_admitted(it) && !it.has_damage_coming);
+                .all(|it| self.has_vote(it) && !it.has_damage_coming);
         self.begin(if can_freeze {
             Phase::Minority
         } else {

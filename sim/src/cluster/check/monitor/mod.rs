@@ -52,7 +52,7 @@ pub struct Monitor {
     incarnations: BTreeMap<NodeId, u64>,
     /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
     pub unadmitted: u8,
-    /// Nodes whose last status said that their folder has no vote yet: a bit mask.
+    /// Nodes whose last status said that they may not vote yet: a bit mask. A node learns of its admission after the commit.
     pub voteless: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,

@@ -28,8 +28,6 @@ pub struct Responses {
     /// By topic name and index: the highest offset of a DeleteRecords.
     pub deletions: BTreeMap<(String, u32), i64>,
     pub sessions: BTreeMap<(Place, i32), Session>,
-    /// By node and shard: the bytes of parked requests after the last turn.
-    pub parked: BTreeMap<(usize, usize), u64>,
 }
 
 /// The rows of a request or a response, each with its topic.

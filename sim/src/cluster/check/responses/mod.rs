@@ -84,17 +84,6 @@ impl World {
             .iter()
             .filter_map(|(conn, call, _)| self.responses.open.get(&(*conn, *call)));
         let released: u64 = released.map(|it| it.held).sum();
-        let pools = self.nodes[place.node].shards[place.shard].pools();
-        // A fetch of a session holds more than it did at its arrival, so only the last turn's count bounds it.
-        let parked_before = self
-            .responses
-            .parked
-            .insert((place.node, place.shard), pools.parked.held());
-        let was_pool_full = pools.parked.available() <= released + parked_before.unwrap_or(0)
-            || pools.frames.is_nearly_full()
-            || [pools.requests, pools.produces]
-                .iter()
-                .any(|it| it.holding(it.held() + released).is_nearly_full());
         for (conn, call, response) in &out.replies {
             let Some(arrival) = self
                 .responses
@@ -104,7 +93,7 @@ impl World {
             else {
                 continue;
             };
-            self.check_retriable(&arrival, response, was_pool_full)?;
+            self.check_retriable(&arrival, response, released)?;
             if self.options.clients_only {
                 continue;
             }

@@ -6,19 +6,22 @@ use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
+use seedlog_core::pools::Pool;
 
 use super::arrivals::{resolve, rows, Arrival};
 use crate::cluster::clients::errors::is_retriable;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
+use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
 
 impl World {
+    /// `released` is the memory of all requests that this turn answers.
     pub(super) fn check_retriable(
         &mut self,
         arrival: &Arrival,
         response: &Response,
-        was_pool_full: bool,
+        released: u64,
     ) -> Verdict {
         let api = arrival.request.api();
         let mut found = None;
@@ -33,15 +36,9 @@ impl World {
         let Some(error) = found.and_then(|it| self.needless_error(arrival, response, it)) else {
             return Ok(());
         };
-        let is_shed = matches!(
-            error,
-            ErrorCode::RequestTimedOut
-                | ErrorCode::CoordinatorNotAvailable
-                | ErrorCode::NotEnoughReplicas
-        );
+        let is_shed = self.is_shed(arrival.place, error, released);
         require!(
-            self.findings
-                .excuses(Excuse::PoolFull, is_shed && was_pool_full),
+            self.findings.excuses(Excuse::PoolFull, is_shed),
             "unavailable",
             "n{} answers {} with {} in a sound cluster",
             arrival.place.node,
@@ -49,6 +46,27 @@ impl World {
             error.name()
         );
         Ok(())
+    }
+
+    /// Whether this is the error of a waiting request that a full memory pool has ended in this turn.
+    fn is_shed(&self, place: Place, error: ErrorCode, released: u64) -> bool {
+        let node = &self.nodes[place.node];
+        let shard = &node.shards[place.shard];
+        match error {
+            ErrorCode::CoordinatorNotAvailable => {
+                shard.last_eviction().is_some_and(|(at, pools)| {
+                    let read = [pools.frames, pools.requests, pools.produces];
+                    at == node.clock.mono(self.now_us)
+                        && (!pools.parked.has_space() || read.iter().any(Pool::is_nearly_full))
+                })
+            }
+            ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicas => {
+                [shard.pools().requests, shard.pools().produces]
+                    .iter()
+                    .any(|it| it.holding(it.held() + released).is_nearly_full())
+            }
+            _ => false,
+        }
     }
 
     /// A retriable error that is not the right answer to its request. `first` is the response's first retriable error.

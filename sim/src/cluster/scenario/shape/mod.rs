@@ -303,12 +303,17 @@ impl Plan {
         let steps = [
             (0, Kind::Isolate, Target::Controller, 1_500),
             (1, Kind::FalseHint, Target::Follower, 0),
-            (700, Kind::FalseHint, Target::Controller, 0),
-            (1_500, end, Target::Next(Cue::Truncates), 100),
+            (699, Kind::FalseHint, Target::Controller, 0),
+            (800, end, Target::Next(Cue::Truncates), 100),
         ];
-        for &(after_ms, kind, target, for_ms) in &steps[..draw.pick(&[3, 3, 4])] {
-            let value = draw.below(10_000);
-            self.insert(Fault::new(at_ms + after_ms, kind, target, for_ms, value));
+        let steps = &steps[..draw.pick(&[3, 3, 4])];
+        self.insert_steps(at_ms, steps, || draw.below(10_000));
+    }
+
+    fn insert_steps(&mut self, mut at_ms: u64, steps: &[Step], mut value: impl FnMut() -> u64) {
+        for &(after_ms, kind, target, for_ms) in steps {
+            at_ms += after_ms;
+            self.insert(Fault::new(at_ms, kind, target, for_ms, value()));
         }
     }
 
@@ -331,19 +336,12 @@ impl Plan {
     fn strand_first_replica(&mut self, draw: &mut Choices) {
         let at_ms = draw.between(1_500, self.chaos_ms.min(transactions::CHAOS_MAX_MS) - 3_000);
         self.faults.retain(|it| it.at_ms > at_ms + 2_000);
-        for (after_ms, kind, node, for_ms) in [
-            (0, Kind::CutBulk, 0, 2_000),
-            (0, Kind::HandOver, 0, 400),
-            (1_200, Kind::HandOver, 1, 2_000),
-        ] {
-            self.insert(Fault::new(
-                at_ms + after_ms,
-                kind,
-                Target::Node(node),
-                for_ms,
-                0,
-            ));
-        }
+        let steps = [
+            (0, Kind::CutBulk, Target::Node(0), 2_000),
+            (0, Kind::HandOver, Target::Node(0), 400),
+            (1_200, Kind::HandOver, Target::Node(1), 2_000),
+        ];
+        self.insert_steps(at_ms, &steps, || 0);
     }
 
     fn vary(&mut self, draw: &mut Choices) {
