@@ -13,6 +13,15 @@ use crate::disk::concerns;
 use crate::draws::Draws;
 use crate::kernel::{self, Host};
 
+/// Whether a broker halts for this cause only after it has accepted its files.
+fn follows_recovery(cause: &HaltCause) -> bool {
+    use HaltCause::*;
+    matches!(
+        cause,
+        ShardCountFixed(_) | Decommissioned(_) | Unregistered(_) | LostInRecovery(_)
+    )
+}
+
 impl World {
     pub fn start(&mut self, index: usize) {
         let node = &mut self.nodes[index];
@@ -139,10 +148,9 @@ impl World {
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
             let node = &self.nodes[place.node];
-            // That refusal comes after every journal was accepted.
             let cause = node.shards[place.shard].halt_cause();
-            let is_of_shards = matches!(cause, Some(HaltCause::ShardCountFixed(_)));
-            if node.damaged_journal.is_some() && !has_failed && !is_of_shards {
+            if node.damaged_journal.is_some() && !has_failed && !cause.is_some_and(follows_recovery)
+            {
                 return self.refused_journal(place.node, reason);
             }
         }

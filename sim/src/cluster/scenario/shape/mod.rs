@@ -295,7 +295,7 @@ impl Plan {
 
     /// A controller appends records that no voter gets, and is replaced. It may crash as it truncates them.
     fn depose_controller(&mut self, draw: &mut Choices) {
-        if self.brokers == 1 || draw.chance(1, 2) {
+        if self.brokers == 1 || draw.chance(1, 4) {
             return;
         }
         let at_ms = draw.between(1_000, 4_000);
