@@ -22,6 +22,7 @@ struct Lane {
     /// The batch that is not acknowledged, and when it was made.
     records: Vec<Record>,
     made_in: Phase,
+    tried_in: Phase,
     /// The place of its last try in `History::goodput`.
     counted: Option<usize>,
 }
@@ -41,12 +42,19 @@ impl Producer {
         }
     }
 
+    /// A leader notices a broken link only when it has records to replicate, so each partition gets some early.
+    fn is_untried(&self, route: &Route, phase: Phase) -> bool {
+        let lane = self.lanes.get(&route.id);
+        phase == Phase::Minority && lane.is_none_or(|it| it.tried_in != phase)
+    }
+
     fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
         let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
         let counts = route.name == scene.plan.workload.first_topic()
             && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
         lane.counted = counts.then_some(scene.history.goodput.len());
         scene.history.goodput.extend(counts.then_some(false));
+        lane.tried_in = scene.history.phase;
         if lane.records.is_empty() || !self.is_idempotent {
             let time = scene.wall_ms();
             let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
@@ -115,11 +123,14 @@ impl Script for Producer {
         if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 15)) {
             return Some(scene.ask_for_producer_id());
         }
-        let first = scene.any_due(routes)?;
+        let phase = scene.history.phase;
+        let untried = routes.values().filter(|it| self.is_untried(it, phase));
+        let first = scene.any_of(untried).or_else(|| scene.any_due(routes))?;
         let mut topics: Vec<TopicProduce> = Vec::new();
         for route in routes.values().filter(|it| it.leader == first.leader) {
             if route.id != first.id
-                && (scene.history.phase != Phase::Chaos || scene.draw.chance(1, 2))
+                && !self.is_untried(route, phase)
+                && (phase != Phase::Chaos || scene.draw.chance(1, 2))
             {
                 continue;
             }

@@ -347,6 +347,7 @@ impl World {
             self.kill(index, until_us);
             let node = &mut self.nodes[index];
             (node.is_restored, node.was_restored, node.has_served) = (true, true, false);
+            node.is_resharding = false;
             return self.monitor.wiped(index, node.directory());
         }
         // The copy of an only voter elects itself before it hears anybody.

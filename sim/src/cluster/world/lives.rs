@@ -31,9 +31,9 @@ impl World {
         self.damage_journal(index);
         let node = &mut self.nodes[index];
         node.has_stopped_cleanly = false;
-        node.is_resharding = false;
-        // Each start raises the count by which a copy is told from its original.
-        if let Some((copy, _)) = node.backup.as_ref().filter(|_| node.is_restored) {
+        // A start raises the count by which a copy is told from its original, unless it reshards.
+        let needs_copy = !std::mem::take(&mut node.is_resharding) && node.is_restored;
+        if let Some((copy, _)) = node.backup.as_ref().filter(|_| needs_copy) {
             node.machine.disk = copy.clone();
             node.disk.heal();
             self.monitor.wiped(index, node.directory());
