@@ -13,7 +13,7 @@ use super::{
 /// The key of the record header that holds an aborted transaction's first offset.
 const FIRST_OFFSET: &[u8] = b"firstOffset";
 /// The size of a marker without that header, which is Kafka's.
-pub(crate) const MARKER_LEN: usize = HEADER_LEN + 17;
+const MARKER_LEN: usize = HEADER_LEN + 17;
 /// The size of a marker with that header.
 pub(crate) const ABORTING_MARKER_LEN: usize = MARKER_LEN + 2 + FIRST_OFFSET.len() + 8;
 /// The batch index stores the distance from a transaction's first offset to its marker in 48 bits.

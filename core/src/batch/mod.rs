@@ -16,7 +16,7 @@ pub(crate) use attributes::{attributes_of, CODEC_ZSTD};
 pub use attributes::{is_compressed, is_transactional, is_zstd};
 pub use build::{build_batch, build_nullable, BatchSpec};
 pub use marker::{into_transactional, AbortedRange, Marker};
-pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN, MARKER_LEN};
+pub(crate) use marker::{ABORTED_OFFSETS_MAX, ABORTING_MARKER_LEN};
 pub use records::{
     check_records, get_varint, narrow, put_varint, take_record, Checked, Compression, Headers,
     RawRecord, RecordRules, Tally, NAMED_MAX,

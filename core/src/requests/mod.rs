@@ -31,7 +31,7 @@ use produce::blocked::BlockedBatches;
 use produce::validation::Validator;
 use query::lookups::{Lookups, SearchJob};
 
-use crate::batch::{MARKER_LEN, NAMED_MAX};
+use crate::batch::{ABORTING_MARKER_LEN, NAMED_MAX};
 use crate::contract::{
     PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
 };
@@ -372,7 +372,9 @@ impl Requests {
 
     /// Records that this broker has appended a marker, so that its commit wakes the fetches that wait for it.
     pub fn marker_appended(&mut self, id: PartitionId) {
-        self.fetch_waiters.marker_appended(id, MARKER_LEN as u64);
+        // This is the largest marker. Too high a count costs a fetch one round, and too low a count its whole wait.
+        self.fetch_waiters
+            .marker_appended(id, ABORTING_MARKER_LEN as u64);
     }
 
     /// Wakes a fetch right after its round if it may already have enough.

@@ -376,6 +376,18 @@ fn only_a_marker_wakes_a_fetch_behind_an_open_transaction() {
 }
 
 #[test]
+fn an_abort_marker_counts_in_full_towards_min_bytes() {
+    let mut broker = leader(TopicConfig::default());
+    let batch = build_batch(BatchSpec::plain(0), &[(None, b"a")]);
+    let both = (batch.len() + crate::batch::ABORTING_MARKER_LEN) as u64;
+    broker.ask(fetch_at(0, 1 << 20), ReadCommitted, Some(both));
+    broker.send(1, 0, b"a");
+    assert_eq!(broker.take_wakes(), 0);
+    broker.end(1, false);
+    assert_eq!(broker.take_wakes(), 1);
+}
+
+#[test]
 fn offsets_and_producers_are_described_with_their_transactions() {
     let mut broker = leader(rolling());
     broker.send(1, 0, b"a");

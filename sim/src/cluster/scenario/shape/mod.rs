@@ -302,11 +302,13 @@ impl Plan {
         let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
         let steps = [
             (0, Kind::Isolate, Target::Controller, 1_500),
+            // One of these two is not the controller, which then fences it.
             (1, Kind::FalseHint, Target::Follower, 0),
-            (699, Kind::FalseHint, Target::Controller, 0),
+            (1, Kind::FalseHint, Target::Leader, 0),
+            (700, Kind::FalseHint, Target::Controller, 0),
             (800, end, Target::Next(Cue::Truncates), 100),
         ];
-        let steps = &steps[..draw.pick(&[3, 3, 4])];
+        let steps = &steps[..draw.pick(&[4, 4, 5])];
         self.insert_steps(at_ms, steps, || draw.below(10_000));
     }
 
