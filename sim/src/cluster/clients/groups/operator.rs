@@ -174,13 +174,10 @@ impl GroupOperator {
             }
         }
         // The last id of a process is a member for a session yet, even if no partition misses it.
-        Ok(now_us
-            > since_us
-                + if deeds.contains(&&Deed::Dies) {
-                    SETTLES_US
-                } else {
-                    0
-                })
+        let has_died = deeds
+            .iter()
+            .any(|it| matches!(it, Deed::Dies | Deed::Restarts));
+        Ok(now_us > since_us + if has_died { SETTLES_US } else { 0 })
     }
 
     fn begin_drill(&mut self, scene: &mut Scene) {
