@@ -20,7 +20,7 @@ pub enum ShardEvent {
         /// The directory.
         dir: String,
     },
-    /// The committed metadata neither lists this partition nor proves its deletion. The shard keeps it and does not
+    /// The committed metadata neither lists this replica nor proves its deletion. The shard keeps it and does not
     /// serve it.
     Quarantined {
         /// The partition's directory.

@@ -5,7 +5,7 @@
 //! | | a log is recovered, created, or moved from another shard | offline |
 //! | any | committed metadata or an election names this broker | leader, in that epoch |
 //! | any | it names another broker | follower |
-//! | offline | the first metadata after a start lacks the partition, but is too old to prove a deletion | quarantined |
+//! | offline | the first metadata after a start lacks the replica, but is too old to prove a deletion | quarantined |
 //!
 //! The high watermark survives every transition, because committed records stay committed. The progress of other
 //! replicas is forgotten when the leader epoch ends.

@@ -114,7 +114,9 @@ pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool 
         // The answer claims only what this replica holds.
         return replica.leader_epoch() < 0 && !replica.is_follower();
     }
-    if replica.leader_epoch() < 0 && what.needs_leader(turn.config.node) {
+    if replica.leader_epoch() < 0
+        && (what.needs_leader(turn.config.node) || replica.is_quarantined())
+    {
         return true;
     }
     !turn.has_lease()

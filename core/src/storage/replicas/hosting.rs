@@ -17,15 +17,20 @@ use crate::turn::Turn;
 ///
 /// This applies if the broker was no replica for a while, or its data directory is an older copy. A compacted log may
 /// then have missed tombstones that the leader has since removed. After an unclean election, the winner may come back
-/// with the directory that it had before.
-fn stale_up_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -> Option<i64> {
+/// with the directory that it had before. A log that `is_ahead` of the image may have other records in the same epochs.
+fn stale_up_to(
+    turn: &Turn,
+    image: &Image,
+    topic: &Topic,
+    state: &PartitionState,
+    is_ahead: bool,
+) -> Option<i64> {
     let me = turn.config.node;
-    let may_differ = topic.effective().compacts
+    let may_differ = is_ahead
+        || topic.effective().compacts
         || (state.loss.is_some() && !planted!(turn, StaleLogKeptAfterDataLoss));
-    let added = state
-        .added_replicas()
-        .contains(&me)
-        .then_some(state.added_at);
+    let added_at = if is_ahead { i64::MAX } else { state.added_at };
+    let added = state.added_replicas().contains(&me).then_some(added_at);
     let replaced = image
         .members()
         .get(&me)
@@ -130,7 +135,13 @@ impl Storage {
             return;
         };
         let me = turn.config.node;
-        let stale_up_to = stale_up_to(turn, image, topic, state);
+        let log = self.replicas.log(&id);
+        let is_ahead = log.is_some_and(|it| it.topic_seen_at() > image.offset());
+        // Metadata that was rolled back may only lack the reassignment to this broker.
+        if is_ahead && !state.replicas.contains(&me) {
+            return self.quarantine(turn, id);
+        }
+        let stale_up_to = stale_up_to(turn, image, topic, state, is_ahead);
         if !self.drop_if_obsolete(turn, id, state, stale_up_to) {
             return;
         }
@@ -301,18 +312,21 @@ impl Storage {
     /// topic, or an image later than the one in which the replica saw its topic. Otherwise the metadata was rolled
     /// back, and the replica is quarantined.
     fn topic_missing(&mut self, turn: &mut Turn, id: PartitionId, first: bool, offset: i64) {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log(&id) else {
             return;
         };
-        if !first
-            || offset > replica.log().topic_seen_at()
-            || planted!(turn, StartDeletesUnknownPartitions)
-        {
+        if !first || offset > log.topic_seen_at() || planted!(turn, StartDeletesUnknownPartitions) {
             return self.drop_replica(turn, id);
         }
-        replica.quarantine();
-        let dir = replica.log().dir().to_string();
-        turn.out.notes.push(ShardEvent::Quarantined { dir });
+        self.quarantine(turn, id);
+    }
+
+    fn quarantine(&mut self, turn: &mut Turn, id: PartitionId) {
+        if let Some(replica) = self.replicas.get_mut(&id).filter(|it| !it.is_quarantined()) {
+            replica.quarantine();
+            let dir = replica.log().dir().to_string();
+            turn.out.notes.push(ShardEvent::Quarantined { dir });
+        }
     }
 
     fn drop_replica(&mut self, turn: &Turn, id: PartitionId) {

@@ -259,7 +259,7 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
              are unavailable: {why}"
         ),
         ShardEvent::Quarantined { dir } => format!(
-            "{dir}: the committed metadata has neither this partition nor a deletion of its topic; its files are \
+            "{dir}: the committed metadata has neither this replica nor its deletion; its files are \
              kept but not served"
         ),
         ShardEvent::SetAside { dir, aside } => set_aside(dir, aside),
