@@ -42,7 +42,8 @@ impl Producer {
         }
     }
 
-    /// A leader notices a broken link only when it has records to replicate, so each partition gets some early.
+    /// Whether this partition has had no request since the minority broke. Such partitions come first, because a leader
+    /// notices a broken link only when it has records to replicate.
     fn is_untried(&self, route: &Route, phase: Phase) -> bool {
         let lane = self.lanes.get(&route.id);
         phase == Phase::Minority && lane.is_none_or(|it| it.tried_in != phase)

@@ -13,15 +13,6 @@ use crate::disk::concerns;
 use crate::draws::Draws;
 use crate::kernel::{self, Host};
 
-/// Whether a broker halts for this cause only after it has accepted its files.
-fn follows_recovery(cause: &HaltCause) -> bool {
-    use HaltCause::*;
-    matches!(
-        cause,
-        ShardCountFixed(_) | Decommissioned(_) | Unregistered(_) | LostInRecovery(_)
-    )
-}
-
 impl World {
     pub fn start(&mut self, index: usize) {
         let node = &mut self.nodes[index];
@@ -147,12 +138,6 @@ impl World {
         let has_failed = matches!(halt, Halt::Fatal(reason) if self.has_failed_on(place, reason));
         if let Halt::Fatal(reason) = halt {
             self.observe_halt(place.node, reason);
-            let node = &self.nodes[place.node];
-            let cause = node.shards[place.shard].halt_cause();
-            if node.damaged_journal.is_some() && !has_failed && !cause.is_some_and(follows_recovery)
-            {
-                return self.refused_journal(place.node, reason);
-            }
         }
         let node = &mut self.nodes[place.node];
         let cause = node.shards[place.shard].halt_cause();
@@ -182,6 +167,9 @@ impl World {
                 "halted-unregistered",
                 200_000,
             ),
+            Halt::Fatal(reason) if node.damaged_journal.is_some() && !has_failed => {
+                return self.refused_journal(place.node, reason);
+            }
             Halt::Fatal(_) => (has_failed, "halted", 200_000),
         };
         let reason = match halt {

@@ -55,9 +55,10 @@ impl World {
         match error {
             ErrorCode::CoordinatorNotAvailable => {
                 shard.last_eviction().is_some_and(|(at, pools)| {
-                    let read = [pools.frames, pools.requests, pools.produces];
+                    let request_pools = [pools.frames, pools.requests, pools.produces];
                     at == node.clock.mono(self.now_us)
-                        && (!pools.parked.has_space() || read.iter().any(Pool::is_nearly_full))
+                        && (!pools.parked.has_space()
+                            || request_pools.iter().any(Pool::is_nearly_full))
                 })
             }
             ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicas => {

@@ -13,10 +13,13 @@ use crate::cluster::clients::PATIENT_US;
 use crate::cluster::history::drills::{Deed, Members, Standing, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
 const SESSION_US: u64 = SHORT_SESSION_MS * 1_000;
 const REBALANCE_US: u64 = 2 * SESSION_US;
+/// A coordinator counts up to this much of its own pause towards a member's timeout.
+const PAUSE_COUNTED_MS: u64 = 500;
 
 #[derive(Clone, Default)]
 struct Process {
@@ -216,7 +219,13 @@ impl GroupMember {
             .as_ref()
             .is_some_and(|it| it.group == self.group && it.deeds.contains_key(&self.slot));
         match process.deed.filter(|_| is_ordered) {
-            Some(Deed::Lingers) => spent_us < member.config.rebalance_ms * 600,
+            Some(Deed::Lingers) => {
+                let reserve_ms = match drills.drill.as_ref().and_then(|it| it.blow) {
+                    Some((Kind::Pause, _)) => PAUSE_COUNTED_MS,
+                    _ => 0,
+                };
+                spent_us < (member.config.rebalance_ms - reserve_ms) * 600
+            }
             // As in Kafka, a coordinator waits for a static member that sends heartbeats.
             Some(Deed::HoldsOn) if member.is_classic() && member.config.instance.is_some() => {
                 spent_us < 2 * REBALANCE_US

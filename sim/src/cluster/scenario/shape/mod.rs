@@ -123,7 +123,7 @@ impl Plan {
         self.chaos_ms = self.chaos_ms.min(8_000);
     }
 
-    /// The kinds of faults that its bursts consist of.
+    /// Draws the kinds of faults for this plan's bursts.
     fn draw_kinds(&self, draw: &mut Choices) -> Vec<Kind> {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
@@ -302,7 +302,7 @@ impl Plan {
         let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
         let steps = [
             (0, Kind::Isolate, Target::Controller, 1_500),
-            // One of these two is not the controller, which then fences it.
+            // The controller appends a record to fence the follower or the leader, whichever is another node.
             (1, Kind::FalseHint, Target::Follower, 0),
             (1, Kind::FalseHint, Target::Leader, 0),
             (700, Kind::FalseHint, Target::Controller, 0),
