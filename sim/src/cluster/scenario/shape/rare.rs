@@ -3,10 +3,25 @@
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target};
 
+/// The time of a fault in ms, its kind, its target, and its length in ms.
+type TimedFault = (u64, Kind, Target, u64);
+
 impl Plan {
-    /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
+    /// Some bugs show only in a cluster of one shape, and without other faults.
     pub(super) fn take_rare_shape(&mut self, draw: &mut Choices) {
-        let steps = match self.seed % 50 {
+        let Some(faults) = self.take_rare_state().or_else(|| self.take_rare_race()) else {
+            return;
+        };
+        let fault = |(at_ms, kind, target, for_ms)| {
+            Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
+        };
+        (self.operator, self.balancer) = (0, 0);
+        self.faults = faults.into_iter().map(fault).collect();
+    }
+
+    /// One seed in 50 brings its cluster into each of these states.
+    fn take_rare_state(&mut self) -> Option<Vec<TimedFault>> {
+        Some(match self.seed % 50 {
             // A leader cannot write its folder, and its journal is too large to fill.
             13 => {
                 (self.journal_kib, self.pace_ms, self.chaos_ms, self.mover) =
@@ -57,13 +72,64 @@ impl Plan {
                 steps.push((5_500, Kind::StalledDisk, Target::Node(0), 6_000));
                 steps
             }
-            _ => return,
+            _ => return None,
+        })
+    }
+
+    /// One seed in 100 tries each of these races every two seconds.
+    fn take_rare_race(&mut self) -> Option<Vec<TimedFault>> {
+        let round = match self.seed % 100 {
+            // A compaction replaces a segment while a fetch reads it.
+            17 => {
+                self.use_one_broker();
+                (self.tombstones, self.journal_kib, self.pace_ms) = (1, 256, 40);
+                (self.mixed_clients, self.sessions, self.small_pools) = (0, 0, 0);
+                (self.members, self.classic_members) = (0, 0);
+                self.use_busy_clients(self.workload.producers, 8);
+                vec![(0, Kind::SlowJobs, Target::Node(0), 2_000)]
+            }
+            // A new controller loads the metadata log before that is repaired.
+            28 => {
+                self.use_three_voters();
+                (self.ballast_bytes, self.journal_kib, self.pace_ms) = (1_500, 256, 100);
+                vec![
+                    (0, Kind::Rot, Target::Controller, 0),
+                    (1, Kind::Blackout, Target::Node(0), 50),
+                ]
+            }
+            // Clients reach a new leader before its high watermark is current (KIP-207).
+            38 => {
+                self.use_three_voters();
+                (self.hints_percent, self.pace_ms) = (100, 40);
+                (self.shards, self.racks) = (3, 0);
+                self.use_busy_clients(6, 6);
+                let cut = |node| (0, Kind::CutBulk, Target::Node(node), 1_000);
+                let hand_over = (50, Kind::HandOver, Target::Leader, 100);
+                vec![cut(0), cut(1), cut(2), hand_over]
+            }
+            _ => return None,
         };
-        let fault = |(at_ms, kind, target, for_ms)| {
-            Fault::new(at_ms, kind, target, for_ms, draw.below(10_000))
-        };
-        (self.operator, self.balancer) = (0, 0);
-        self.faults = steps.into_iter().map(fault).collect();
+        self.chaos_ms = 11_000;
+        let mut faults = Vec::new();
+        for start_ms in (1_500..self.chaos_ms).step_by(2_000) {
+            for &(at_ms, kind, target, for_ms) in &round {
+                faults.push((start_ms + at_ms, kind, target, for_ms));
+            }
+        }
+        Some(faults)
+    }
+
+    fn use_busy_clients(&mut self, producers: u64, consumers: u64) {
+        // Only that language has a line for their numbers.
+        self.is_sim_3 = true;
+        self.workload.producers = producers;
+        self.workload.consumers = consumers;
+        (self.nap_ms, self.latency_us) = (0, 500);
+    }
+
+    fn use_three_voters(&mut self) {
+        (self.brokers, self.observers, self.controllers) = (3, 0, 0);
+        (self.dead, self.mover, self.idle_s) = (0, 0, 0);
     }
 
     fn use_one_broker(&mut self) {
