@@ -88,13 +88,14 @@ impl Plan {
                 self.use_busy_clients(self.workload.producers, 8);
                 vec![(0, Kind::SlowJobs, Target::Node(0), 2_000)]
             }
-            // A new controller loads the metadata log before that is repaired.
+            // A new controller loads the metadata log before that is repaired, and the copies arrive out of order.
             28 => {
                 self.use_three_voters();
                 (self.ballast_bytes, self.journal_kib, self.pace_ms) = (1_500, 256, 100);
                 vec![
                     (0, Kind::Rot, Target::Controller, 0),
                     (1, Kind::Blackout, Target::Node(0), 50),
+                    (1, Kind::Reorder, Target::Controller, 1_000),
                 ]
             }
             // Clients reach a new leader before its high watermark is current (KIP-207).
