@@ -67,10 +67,14 @@ impl World {
                         .iter()
                         .all(|node| it.isr.contains(node) != self.is_frozen(*node)))
         };
+        // A forwarded request whose datagram a fault has lost keeps its memory until it times out.
+        let is_congested =
+            |it: &Shard| self.history.phase != Phase::Chaos && !it.pools().requests.has_space();
         let is_well = |it: &Node| {
             it.serves()
                 && image.unfenced(it.id).is_some()
                 && !it.shards.iter().any(Shard::is_out_of_space)
+                && !it.shards.iter().any(is_congested)
         };
         self.has_controller()
             && image.controller().is_some_and(|it| {
