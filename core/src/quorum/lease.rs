@@ -106,8 +106,10 @@ pub fn attest(turn: &mut Turn, writing: Option<u64>) {
     turn.send_to_shard(turn.config.quorum(), ShardMessage::Attested(writing));
 }
 
-/// Whether this replica answers NOT_LEADER_OR_FOLLOWER: it does not lead, or it has no lease and the answer would tell
-/// where the log ends or starts.
+/// Whether this replica refuses the request with NOT_LEADER_OR_FOLLOWER.
+///
+/// It does if it is quarantined, or if the request needs the leader and it does not lead. Without a lease, it also
+/// refuses every request whose response would reveal where the log starts or ends.
 pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool {
     use PartitionRequest::{Delete, Epoch, Fetch, Offset, Producers};
     if matches!(what, Offset(_)) && !what.needs_leader(turn.config.node) {

@@ -1,9 +1,12 @@
 //! When a change of the metadata deletes a replica's log.
 
 use super::broker::{Broker, ID, PEER};
+use crate::api::PartitionFetch;
 use crate::batch::{build_batch, BatchSpec};
+use crate::contract::PartitionRequest;
 use crate::ids::NodeId;
 use crate::image::{PartitionState, PartitionsRecord, Record, TopicConfig, TopicRecord};
+use crate::quorum::lease;
 
 const ME: NodeId = NodeId(0);
 
@@ -77,4 +80,18 @@ fn a_reassignment_replaces_a_quarantined_log_once_there_is_a_leader() {
         apply(&mut broker, offset, state);
         assert_eq!(broker.log().end(), end);
     }
+}
+
+#[test]
+fn a_quarantined_log_serves_no_fetch_from_a_follower() {
+    let fetch = PartitionRequest::Fetch(PartitionFetch {
+        follower: Some(ME),
+        ..PartitionFetch::default()
+    });
+    let is_refused = |mut broker: Broker| {
+        let replica = broker.storage.replica(ID).expect("it is hosted");
+        lease::forbids(&broker.context.turn(), &fetch, replica)
+    };
+    assert!(!is_refused(only_replica()));
+    assert!(is_refused(rolled_back()));
 }

@@ -68,6 +68,7 @@ impl World {
                         .all(|node| it.isr.contains(node) != self.is_frozen(*node)))
         };
         // A forwarded request whose datagram a fault has lost keeps its memory until it times out.
+        // Only seeds without faults get here during `Phase::Chaos`, and they lose no datagram.
         let is_congested =
             |it: &Shard| self.history.phase != Phase::Chaos && !it.pools().requests.has_space();
         let is_well = |it: &Node| {

@@ -18,7 +18,7 @@ use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
 const SESSION_US: u64 = SHORT_SESSION_MS * 1_000;
 const REBALANCE_US: u64 = 2 * SESSION_US;
-/// A coordinator counts up to this much of its own pause towards a member's timeout.
+/// A coordinator counts up to this much of its own pause towards a member's timeout. See `core/src/ledger/clock.rs`.
 const PAUSE_COUNTED_MS: u64 = 500;
 
 #[derive(Clone, Default)]

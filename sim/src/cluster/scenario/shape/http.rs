@@ -12,7 +12,7 @@ impl Plan {
             timeout_ms: draw.pick(&[400, 1_000, 1_000, 3_000]),
             restart_ms: draw.pick(&[0, 2_000, 5_000]),
         });
-        // Only that language has the line.
+        // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
         // The connections look for work so often that they would nap most of the time.
         self.nap_ms = 0;

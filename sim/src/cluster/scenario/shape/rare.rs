@@ -121,7 +121,7 @@ impl Plan {
     }
 
     fn use_busy_clients(&mut self, producers: u64, consumers: u64) {
-        // Only that language has a line for their numbers.
+        // Only `sim 3` has a line for the numbers of clients.
         self.is_sim_3 = true;
         self.workload.producers = producers;
         self.workload.consumers = consumers;

@@ -23,7 +23,7 @@ impl Plan {
                 false => usual.id_expiration_ms,
             },
         });
-        // Only that language has the line.
+        // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
         (self.workload.producers, self.workload.consumers) = (1, 1);
         // A transaction takes several commits, so the run is shorter and slower than others.
