@@ -95,6 +95,7 @@ impl<'a> Line<'a> {
     pub fn parse(&self, word: &str, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
         let number: Option<u64> = word.parse().ok();
         let number = number.filter(|_| word.bytes().all(|byte| byte.is_ascii_digit()));
+        let word = word.escape_debug();
         let number = number.ok_or_else(|| self.error(format!("{what}: '{word}' is no number")))?;
         if !(low..=high).contains(&number) {
             return Err(self.error(format!("{what} is from {low} to {high}")));
@@ -142,7 +143,7 @@ impl<'a> Line<'a> {
 
     pub fn end(&mut self) -> Result<(), TextError> {
         match self.next() {
-            Some(word) => Err(self.error(format!("'{word}' is left over"))),
+            Some(word) => Err(self.error(format!("'{}' is left over", word.escape_debug()))),
             None => Ok(()),
         }
     }

@@ -60,6 +60,8 @@ fn a_mistake_in_a_scenario_is_named_with_its_column_and_the_choices() {
         ("expect fails lsot", 14, "'lost'?"),
         ("expect verdict holds", 8, "one of holds, fails"),
         ("sim 3", 1, "must be the first line"),
+        ("seed \u{1b}c", 6, "'\\u{1b}c' is no number"),
+        ("seed 1 \u{1b}c", 8, "'\\u{1b}c' is left over"),
     ] {
         let error = read(&format!("{HEAD}{line}")).expect_err(line);
         assert_eq!((error.line, error.column), (4, column), "{line}: {error}");
