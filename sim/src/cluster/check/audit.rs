@@ -1,4 +1,4 @@
-//! At the end every replica's files are read, followers' too, and held against what was committed.
+//! The final audit: reads the files of every replica, followers included, and compares them with the committed logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,8 +47,8 @@ impl World {
         self.keeps_foreign_segments()
     }
 
-    /// What a compaction had made of records that a start has only in its journal cannot be told from what an older journal has
-    /// never heard of, and is rightly set aside.
+    /// Records a compacted segment that a start may set aside, because the start has its records only in the journal.
+    /// The broker cannot distinguish such a segment from one that an older journal never listed.
     pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
         let (dir, base) = (dir_of(from), base_of(from));
         let mut logs = self.nodes[node].replicas().map(|it| it.log());
@@ -57,10 +57,10 @@ impl World {
         }
     }
 
-    /// No file and no connection is left that nobody needs.
+    /// Checks that no node keeps a file, memory or a connection that it does not need.
     pub fn leaks_nothing(&mut self) -> Verdict {
         for node in &self.nodes {
-            // What a power cut has filled with garbage cannot be told from a foreign segment, and is set aside.
+            // A file that a power cut has filled with garbage looks like a foreign segment, and is set aside.
             let is_torn = |path: &str| {
                 path.contains(SET_ASIDE)
                     && node
@@ -112,7 +112,7 @@ impl World {
         Ok(())
     }
 
-    /// Whatever it has been through, a replica knows each producer's last batch above its log start.
+    /// Checks that the replica knows each producer's last batch above its log start, whatever faults it has had.
     fn audit_producers(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let lasts = log
             .producers()
@@ -148,7 +148,7 @@ impl World {
         Ok(())
     }
 
-    /// The base offset of the batch of each producer that a retry may repeat. `known` is what the replica says.
+    /// Returns the base offset of each producer's last batch that a retry may repeat. `known` is the replica's view.
     fn last_batches(&self, log: &Log, known: &BTreeMap<i64, i64>) -> BTreeMap<i64, i64> {
         let batches = self.monitor.commits[&log.id()].batches.range(log.start()..);
         let fold = self.transactions.fold(log.id());
@@ -169,7 +169,7 @@ impl World {
         lasts.into_iter().map(|(id, it)| (id, it.0)).collect()
     }
 
-    /// A log goes by the configs that its topic has now.
+    /// Checks that the log uses its topic's current configs.
     fn audit_config(&self, log: &Log) -> Verdict {
         let config = log.config();
         for (name, value) in [
@@ -192,7 +192,7 @@ impl World {
         Ok(())
     }
 
-    /// After an unclean election, all replicas end up with the same batches.
+    /// Checks that all replicas have the same batches, in a partition that may lose committed records.
     fn audit_forfeited(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let own = stored_bytes(log, disk).concat();
         for node in &self.nodes {
@@ -207,7 +207,7 @@ impl World {
         Ok(())
     }
 
-    /// By its own batches and markers alone, a replica gives each record the fate that the committed log gives it.
+    /// Checks that the replica's own batches and markers commit and abort the same records as the committed log.
     fn audit_fates(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let Some(committed) = self.transactions.fold(log.id()) else {
             return Ok(());
@@ -258,7 +258,7 @@ impl World {
             .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
             .fold(log.cleaned_to(), i64::max);
         for record in &committed {
-            // The offset that compaction must have passed to remove it. Whether a marker may go is for `audit_fates`.
+            // The offset that compaction must have passed to remove the record. `audit_fates` judges removed markers.
             let removed_at = match record.offset {
                 offset if markers.contains(&offset) => Some(i64::MAX),
                 offset if is_aborted(record) => Some(offset),
@@ -266,7 +266,7 @@ impl World {
             };
             let is_replaced = log.config().compacts && removed_at.is_some();
             let is_there = stored.next_if_eq(record).is_some();
-            // Else the tombstones that any replica lets go might be all that says that a value here is deleted.
+            // Otherwise another replica could drop the only tombstone that deletes a value which this replica keeps.
             let is_due = is_replaced && removed_at < Some(cleaned_to);
             require!(
                 !(is_there && is_due),
@@ -307,7 +307,7 @@ impl World {
     }
 }
 
-/// All batches of a log: from its files as far as they hold them, and the others from memory.
+/// Returns all batches of a log: those in its segment files, followed by those that are only in memory.
 pub fn stored_bytes(log: &Log, disk: &SimDisk) -> Vec<Bytes> {
     let mut pieces: Vec<Bytes> = Vec::new();
     for segment in log.segments() {

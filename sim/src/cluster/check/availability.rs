@@ -1,4 +1,4 @@
-//! Since when the cluster is settled, and each of its partitions is available. `soundness.rs` decides both.
+//! The times since which the cluster is settled and each partition is available. `soundness.rs` decides both.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use super::monitor::{min_isr, partitions_of};
 #[derive(Clone, Debug, Default)]
 pub struct Availability {
     pub faults_until_us: u64,
-    /// Every look since then has found the cluster settled.
+    /// The time since which every check has found the cluster settled.
     pub settled_us: Option<u64>,
-    /// Since when each partition is available, and all of them are.
+    /// The time since which each partition is available. `all_us` is the time since which all of them are.
     pub partitions: BTreeMap<PartitionId, u64>,
     pub all_us: Option<u64>,
     /// The metadata offset after the last change of any partition.
@@ -28,7 +28,7 @@ impl Availability {
         self.all_us.is_some_and(|it| it < since_us)
     }
 
-    /// The workload may create, delete or move a partition at any time.
+    /// Marks changed partitions as unavailable. The workload may create, delete or move a partition at any time.
     pub fn note_changes(&mut self, old: &Image, new: &Image) {
         for (id, _) in partitions_of(old).chain(partitions_of(new)) {
             if old.partition(id) != new.partition(id)

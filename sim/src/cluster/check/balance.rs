@@ -1,4 +1,4 @@
-//! The white box of decommissioning and automatic rebalancing. It shares no code with the core's planner.
+//! Checks decommissioning and automatic rebalancing. The checks share no code with the core's planner.
 
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::AUTO_REBALANCE;
@@ -13,7 +13,7 @@ fn replicas_on(image: &Image, node: NodeId) -> usize {
     all.filter(|it| it.1.replicas.contains(&node)).count()
 }
 
-/// Judges the decisions between two images. With `keeps_factors`, no client changes a replication factor.
+/// Judges the controller's decisions between two images. With `keeps_factors`, no client changes a replication factor.
 pub fn check(old: &Image, new: &Image, keeps_factors: bool) -> Verdict {
     for (id, state) in partitions_of(new) {
         let before = old.partition(id);
@@ -55,8 +55,8 @@ pub fn check(old: &Image, new: &Image, keeps_factors: bool) -> Verdict {
     Ok(())
 }
 
-/// Nothing is left to do in a healthy cluster: no node is marked, and with automatic rebalancing the brokers of each rack
-/// hold as many replicas as each other.
+/// Checks that a healthy cluster has finished every decommissioning. With automatic rebalancing, the replica counts of
+/// the brokers in a rack must also differ by at most one.
 pub fn is_reached(image: &Image) -> Verdict {
     let marked = Vec::from_iter(image.decommissioning());
     require!(

@@ -1,4 +1,4 @@
-//! One partition as all its replicas together have shown it: what is committed, who led when, and who holds what.
+//! One partition as observed on all its replicas: the committed batches, each epoch's leader, and each replica's state.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,11 +14,11 @@ use super::versions::Versions;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::report::words::InWords;
 
-/// What is looked at after each turn of a replica.
+/// The role and the offsets of a replica, which the monitor reads after each turn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
     pub life: u64,
-    /// The epoch in which it leads.
+    /// The leader epoch, if the replica leads.
     pub leads: Option<i32>,
     pub follows: bool,
     pub start: i64,
@@ -62,7 +62,7 @@ impl std::fmt::Display for Marks {
     }
 }
 
-/// A replica as it was last seen. What was durable stays so while its broker is down.
+/// The last observed state of a replica. Its synced records stay durable while its broker is down.
 #[derive(Clone, Debug, Default)]
 pub struct Held {
     pub marks: Marks,
@@ -75,35 +75,35 @@ impl Held {
     }
 }
 
-/// What is known of one partition.
+/// The monitor's knowledge of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Commits {
-    /// The highest high watermark.
+    /// The highest high watermark that any replica has had.
     pub end: i64,
-    /// The epoch of the batch before it.
+    /// The leader epoch of the last batch below `end`.
     pub last_epoch: Option<i32>,
     /// The highest log start that a DeleteRecords has acknowledged while there was no ELR.
     pub deleted_to: i64,
-    /// Leaders from this epoch on must hold it.
+    /// Every leader from this epoch on must hold all batches below `end`.
     binds_from: i32,
-    /// Committed batches by base offset, as they were before any compaction.
+    /// The committed batches by base offset, as they were before any compaction.
     pub batches: BTreeMap<i64, (BatchHeader, Bytes)>,
-    /// Batches that some replica has had and that are not committed yet, by base offset and epoch. One that is written through
-    /// may leave its tail in the turn that commits it, and after a start the tail has only its head.
+    /// The uncommitted batches that any replica has had, by base offset and epoch. The tail is not enough: a batch that
+    /// is written through may leave it in the turn that commits the batch, and after a start it has only the header.
     uncommitted: BTreeMap<(i64, i32), (BatchHeader, Bytes)>,
-    /// Node and life by epoch.
+    /// The node and the incarnation of each epoch's leader.
     pub leaders: BTreeMap<i32, (usize, u64)>,
-    /// When the last of them began.
+    /// The time of the last election.
     pub elected_us: u64,
     pub held: BTreeMap<usize, Held>,
-    /// By time: the marks of each node's present replica, and `end`.
+    /// The marks of each node's current replica over time. `ends` has the values of `end` over time.
     pub marks: BTreeMap<usize, Versions<u64, Marks>>,
     pub ends: Versions<u64, i64>,
-    /// When the first replica reached each log end.
+    /// The time at which a replica first reached each log end offset.
     appended: Versions<i64, u64>,
     /// The highest log start that has been judged.
     pub start: i64,
-    /// What wiped folders held: a leader may rightly count progress that was told before.
+    /// The last states of wiped or removed replicas. A leader may still count the progress that they have reported.
     pub wiped: Vec<(usize, Held)>,
 }
 
@@ -115,13 +115,13 @@ impl Commits {
         }
     }
 
-    /// This node's replica is gone.
+    /// Records that this node's replica was wiped or removed.
     pub fn forget(&mut self, node: usize) {
         self.wiped.extend(self.held.remove_entry(&node));
         self.marks.remove(&node);
     }
 
-    /// The record at this offset was not appended before then.
+    /// Returns the earliest time at which the record at this offset can have been appended.
     pub fn appended_us(&self, offset: i64) -> u64 {
         self.appended
             .since(offset + 1)
@@ -129,12 +129,12 @@ impl Commits {
             .map_or(0, |(_, at_us)| *at_us)
     }
 
-    /// How far the log was committed before then.
+    /// Returns the committed end offset just before `at_us`.
     pub fn end_before(&self, at_us: u64) -> i64 {
         self.ends.before(at_us).copied().unwrap_or(0)
     }
 
-    /// The committed batches that hold any of these offsets.
+    /// Returns the committed batches that hold any of these offsets.
     pub fn overlapping(
         &self,
         offsets: Range<i64>,
@@ -156,7 +156,7 @@ impl Commits {
             .map(|(_, batch)| batch)
     }
 
-    /// No replica holds more bytes from this offset on.
+    /// Returns an upper bound on the bytes that a replica holds from this offset on.
     pub fn bytes_from(&self, offset: i64) -> u64 {
         let open = self
             .uncommitted
@@ -168,7 +168,7 @@ impl Commits {
             .sum()
     }
 
-    /// For the metadata log: judges the images before and after each decision from `old` to `new`. Returns the last image.
+    /// Replays the metadata log from `old` to `new`, and judges the images around each batch. Returns the last image.
     pub fn judge_each_decision(
         &self,
         old: &Image,
@@ -188,7 +188,7 @@ impl Commits {
         Ok(image)
     }
 
-    /// A replica has begun to lead. Nobody shares or resumes an epoch.
+    /// Records an election, and checks that no other node or incarnation has led in this epoch.
     pub fn elect(&mut self, epoch: i32, leader: (usize, u64)) -> Verdict {
         let first = *self.leaders.entry(epoch).or_insert(leader);
         require!(
@@ -201,7 +201,7 @@ impl Commits {
         Ok(())
     }
 
-    /// What this replica takes for committed from `from` on is what all others do.
+    /// Records the batches that this replica has committed from `from` on, and checks that other replicas had the same.
     pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
         let (log, last) = (replica.log(), replica.log().epochs().last());
         require!(
@@ -239,13 +239,13 @@ impl Commits {
                 continue;
             }
             let known = self.batches.get(&head.base_offset).map(|it| it.0);
-            // What compaction has left of a batch is compared record by record, in the audit.
+            // The final audit compares the remains of a compacted batch record by record.
             let is_thinned = |it: BatchHeader| {
                 // A batch that keeps all its records is still rewritten for the delete horizon of its tombstones. The
                 // horizon replaces the base timestamp, which stays if a later pass clears the flag.
                 let had_horizon = head.base_timestamp != it.base_timestamp
                     && head.max_timestamp == it.max_timestamp;
-                // Compaction also makes a plain batch of a committed transaction's.
+                // Compaction also clears the transactional flag of a committed batch.
                 let is_plain_now = it.is_transactional() && !head.is_transactional();
                 let is_smaller = head.record_count < it.record_count
                     || ((had_horizon || is_plain_now) && head.record_count == it.record_count);
@@ -271,15 +271,15 @@ impl Commits {
             let head = header_alone(&batch.pieces[0])
                 .map_err(|_| ("diverged", "a batch has a malformed header".into()))?;
             let key = (head.base_offset, head.leader_epoch);
-            // The first that was seen stays: no replica is compared with itself.
+            // The first observed copy is kept, so that no replica is compared with itself.
             let first = || (head, batch.pieces[1].clone());
             self.uncommitted.entry(key).or_insert_with(first);
         }
         Ok(())
     }
 
-    /// This node's high watermark is the highest: so many replicas of the mask `among` must have all below it on their
-    /// disks, beside those in the mask `unadmitted`.
+    /// Advances `end` to this node's high watermark. Checks that `copies` replicas in the bit mask `among` have synced
+    /// all records below it. The current replicas of the nodes in the bit mask `unadmitted` do not count.
     pub fn advance(
         &mut self,
         node: usize,
@@ -306,7 +306,7 @@ impl Commits {
         Ok(())
     }
 
-    /// Those that have had all that is committed on their disks.
+    /// Returns the bit mask of the nodes that have synced all committed records, or had done so before a wipe.
     pub fn holders(&self, unadmitted: u8) -> u8 {
         let all = self
             .held
@@ -317,17 +317,17 @@ impl Commits {
         holders.fold(0, |nodes, (node, _)| nodes | 1 << node)
     }
 
-    /// All that is committed is in this log below `end`. Logs that agree on an offset's epoch agree up to it (Raft's
-    /// log matching).
+    /// Whether this replica holds all committed records below its offset `end`. Logs that agree on an offset's epoch
+    /// agree up to that offset (Raft's log matching).
     fn is_in(&self, held: &Held, end: i64) -> bool {
         let is_known = held.marks.watermark >= self.end;
-        // While a log begins anew at its leader's start, its disk has the old batches or the new start.
+        // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
         let is_all_deleted = held.marks.start >= self.end;
         is_all_deleted
             || (end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch))
     }
 
-    /// Leaders hold all that is committed, and those that are `eligible` to lead hold it durably.
+    /// Checks that leaders hold all committed records, and that the `eligible` replicas have synced them.
     pub fn are_complete(&self, eligible: impl Iterator<Item = usize>) -> Verdict {
         let (end, epoch) = (self.end, self.last_epoch.unwrap_or(-1));
         let committed = || format!("the commit up to offset {end} of epoch {epoch}");

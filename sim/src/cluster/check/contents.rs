@@ -1,4 +1,4 @@
-//! Holds the batches of a response or a file to the committed log. Only compaction may leave anything out.
+//! Compares the batches of a response or a file with the committed log. Only compaction may omit records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::cluster::scenario::workload::TABLE;
 use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
 
-/// Who holds the batches.
+/// The origin of the batches under check.
 #[derive(Clone, Copy)]
 pub enum Source {
     File,
@@ -25,7 +25,7 @@ pub enum Source {
 }
 
 impl World {
-    /// These batches must hold the committed records at these offsets.
+    /// Checks that these batches hold the committed records at these offsets.
     pub fn check_contents(
         &mut self,
         id: PartitionId,
@@ -84,7 +84,7 @@ impl World {
         self.check_removed(id, next..offsets.end, source)
     }
 
-    /// Compaction has removed the records at these offsets.
+    /// Checks that compaction was allowed to remove the records at these offsets.
     fn check_removed(&mut self, id: PartitionId, offsets: Range<i64>, source: Source) -> Verdict {
         if offsets.is_empty() {
             return Ok(());
@@ -135,7 +135,7 @@ impl World {
         Ok(())
     }
 
-    /// Once its writer is silent, `max.compaction.lag.ms` leaves only the last values of the topic with tombstones.
+    /// Checks that `max.compaction.lag.ms` has left one value per key in [`TABLE`], after its producer has stopped.
     pub fn table_is_compacted(&self) -> Verdict {
         let id = self.history.metadata.partition(TABLE, 0);
         for node in self

@@ -1,4 +1,4 @@
-//! The white box of the controller's decisions: it takes nothing from a healthy broker, and forgets no eligible replica.
+//! Checks the controller's decisions. It must not demote a healthy broker, nor forget an eligible leader replica.
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -14,7 +14,7 @@ fn has_any(mask: u8, nodes: &[NodeId]) -> bool {
     nodes.iter().any(|it| mask & 1 << it.0 != 0)
 }
 
-/// In a sound cluster the controller stays, fences no broker and shrinks no ISR. `frozen` has a bit for each broken node.
+/// Checks that a sound cluster keeps its controller, and fences or drops from an ISR only nodes in the mask `frozen`.
 pub fn check_undisturbed(old: &Image, new: &Image, frozen: u8) -> Verdict {
     require!(
         old.controller() == new.controller(),
@@ -42,7 +42,7 @@ pub fn check_undisturbed(old: &Image, new: &Image, frozen: u8) -> Verdict {
     Ok(())
 }
 
-/// The log holds no record that a build of the cluster's feature level cannot read, and a downgrade loses no topic.
+/// Checks that a build of the cluster's feature level can read every record, and that a downgrade loses no topic.
 pub fn check_levels(log: &Commits, old: &Image, new: &Image) -> Verdict {
     let judge = |old: &Image, new: &Image| {
         let level = old.level().max(new.level());
@@ -76,8 +76,8 @@ pub fn check_levels(log: &Commits, old: &Image, new: &Image) -> Verdict {
     log.judge_each_decision(old, new, judge).map(drop)
 }
 
-/// Judges the ELR of each partition that has changed once between two images. `replaced` has a bit for each node that has
-/// lost its directory.
+/// Judges the ELR of each partition that has changed once between two images. `replaced` is the bit mask of the nodes
+/// that have lost their directory.
 pub fn check_eligible(old: &Image, new: &Image, replaced: u8) -> Verdict {
     for (id, state) in partitions_of(new) {
         let is_previous = |it: &&PartitionState| {
@@ -94,7 +94,7 @@ pub fn check_eligible(old: &Image, new: &Image, replaced: u8) -> Verdict {
     Ok(())
 }
 
-/// Below min ISR nothing is committed, so each replica that could lead still can (KIP-966).
+/// Checks that each replica stays eligible to lead, because nothing is committed below min ISR (KIP-966).
 fn keeps_eligible(
     id: PartitionId,
     before: &PartitionState,
@@ -125,7 +125,7 @@ mod tests {
     use crate::cluster::world::{Options, World};
     use crate::cluster::Plan;
 
-    /// The metadata of three healthy brokers, once a partition has all of them in its ISR.
+    /// Returns the metadata of three healthy brokers, and a partition that has all of them in its ISR.
     fn healthy() -> (Image, PartitionId) {
         let plan: Plan = format!("sim 3\ntopic {PLAIN}")
             .parse()
@@ -146,7 +146,7 @@ mod tests {
         next
     }
 
-    /// The rule that this decision breaks, while the nodes of the mask are broken.
+    /// Returns the rule that this decision breaks while the nodes in the bit mask `frozen` are broken.
     fn rule(old: &Image, new: &Image, frozen: u8) -> Option<&'static str> {
         let verdict = check_undisturbed(old, new, frozen).and(check_eligible(old, new, 0));
         verdict.err().map(|it| it.0)

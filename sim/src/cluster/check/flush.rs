@@ -1,4 +1,4 @@
-//! Holds the topic that opts out of syncing to `flush.messages` and `flush.ms`.
+//! Checks that the topic that opts out of syncing obeys `flush.messages` and `flush.ms`.
 
 use seedlog_core::ids::NodeId;
 
@@ -7,7 +7,7 @@ use crate::cluster::scenario::workload::{FLUSH_MS, UNSYNCED};
 use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
 
-/// A flush waits for the journal block before it, and is a block itself.
+/// The time allowed for a flush, which waits for the previous journal block and then writes its own.
 const FLUSH_TAKES_US: u64 = 60_000;
 
 impl World {

@@ -1,4 +1,4 @@
-//! Folds the committed records of `__consumer_offsets` apart from the coordinator's code, and judges each change.
+//! Replays the committed records of `__consumer_offsets` without the coordinator's code, and judges each change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
 use crate::cluster::scenario::workload::OFFSETS_PARTITIONS;
 
-/// No clock is so wrong that an offset seems a week old before this.
+/// The earliest age at which an offset may expire. No clock fault makes a younger offset look a week old.
 const EXPIRES_AFTER_US: u64 = 6 * 86_400_000_000;
 
 /// A topic's name and a partition's index.
@@ -28,7 +28,7 @@ pub struct StoredOffset {
     pub offset: i64,
     pub metadata: Arc<str>,
     pub topic_id: Uuid,
-    /// The log offset of its batch. Of two commits, the one with the higher log offset wins.
+    /// The log offset of the commit's batch. Of two commits, the one with the higher log offset wins.
     stored_at: i64,
     expires_us: u64,
 }
@@ -37,7 +37,7 @@ pub struct StoredOffset {
 pub struct StoredMember {
     topics: Vec<String>,
     pub epoch: i32,
-    /// Each partition with the member epoch from which the member has it.
+    /// The assigned partitions, each with the member epoch in which it was assigned.
     pub assigned: BTreeMap<PartitionId, i32>,
     pub revoking: BTreeMap<PartitionId, i32>,
 }
@@ -46,7 +46,7 @@ pub struct StoredMember {
 pub struct Generation {
     pub number: i32,
     pub assignments: BTreeMap<String, Bytes>,
-    /// The record says that the generation's leader has synced.
+    /// Whether the record says that the generation's leader has sent SyncGroup.
     is_synced: bool,
     topics: Vec<String>,
 }
@@ -65,19 +65,19 @@ pub struct StoredGroup {
 
 #[derive(Clone, Debug, Default)]
 pub struct StoredGroups {
-    /// Each group after each of its batches, by the batch's offset.
+    /// The state of each group after each of its batches, by the batch's base offset.
     pub versions: BTreeMap<Arc<str>, Versions<i64, StoredGroup>>,
-    /// By group: the requests that may yet delete offsets.
+    /// The number of OffsetDelete and DeleteGroups requests that may still take effect, by group.
     pub deletions: BTreeMap<String, u64>,
-    /// By group: the highest generation that a coordinator has reported a rebalance for.
+    /// The highest generation for which a coordinator has reported a rebalance, by group.
     pub rebalances: BTreeMap<String, i32>,
-    /// By group and generation: the assignments that leaders have sent in SyncGroup.
+    /// The assignments that group leaders have sent in SyncGroup, by group and generation.
     pub proposed: BTreeMap<(String, i32), BTreeSet<Bytes>>,
-    /// The offset up to which each partition is folded.
+    /// The offset up to which each partition is replayed.
     ends: BTreeMap<PartitionId, i64>,
 }
 
-/// The records in a batch of `__consumer_offsets` that is no marker.
+/// Decodes the records in a data batch of `__consumer_offsets`.
 pub fn group_records(head: &BatchHeader, body: &Bytes) -> Result<Vec<group::Record>, Violation> {
     let decoded = records_in(head, body)?.into_iter().map(|it| {
         let record = group::Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
@@ -218,7 +218,7 @@ impl StoredGroups {
             .map(|(name, _)| &**name)
     }
 
-    /// Once all members are silent, the log must come to say so. Otherwise the next coordinator takes them back.
+    /// Checks that the log lists no member after all have stopped. Otherwise the next coordinator would restore them.
     pub fn check_empty(&self) -> Verdict {
         let left = self.newest().find(|(_, it)| it.has_members());
         left.map_or(Ok(()), |(name, _)| {
@@ -229,7 +229,7 @@ impl StoredGroups {
         })
     }
 
-    /// Folds what this partition has committed since the last call.
+    /// Replays the batches that this partition has committed since the last call.
     pub fn catch_up(
         &mut self,
         id: PartitionId,
@@ -273,7 +273,7 @@ impl StoredGroups {
         Ok(())
     }
 
-    /// A generation becomes stable only with the assignments that its own leader has sent.
+    /// Checks that a generation becomes stable only with the assignments that its own leader has sent.
     fn check_synced(
         &self,
         name: &str,

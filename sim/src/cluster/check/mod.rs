@@ -1,8 +1,8 @@
-//! The white box. Its rules fall into three classes.
+//! The white box: the checkers that look into the brokers. Their rules fall into three classes.
 //!
-//! 1. Safety is always judged, by the fold of the committed logs. `monitor/` and `commits.rs` learn those logs from the
-//!    replicas. `responses/` holds each response to them, and `restart/` and `audit.rs` hold the files to them.
-//! 2. A retriable error or a timeout is lawful while faults strike. `clients/errors.rs` lists those errors.
+//! 1. Safety is always judged, by replaying ("folding") the committed logs. `monitor/` and `commits.rs` collect those
+//!    logs from the replicas. `responses/` compares each response with them, and `restart/` and `audit.rs` the files.
+//! 2. A retriable error or a timeout is allowed during faults. `clients/errors.rs` lists those errors.
 //! 3. Availability is judged only while the cluster is sound, as `soundness.rs` defines that.
 //!
 //! `rules.rs` states every rule, and `report/excuses.rs` lists every exception.

@@ -1,4 +1,4 @@
-//! The white box checks each promise that a client was given against the brokers' state at that moment.
+//! Checks each [`Promise`] that a response has made against the brokers' state at that moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,17 +12,17 @@ use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::{FIRST_TAG, TAG};
 
-/// What administrators have asked for and were told.
+/// The topic changes that admin clients have sent, and their acknowledgements.
 #[derive(Clone, Debug, Default)]
 pub struct Promises {
-    /// Tags that may yet take effect, once.
+    /// The tags of the changes that may still take effect, each at most once.
     open_tags: BTreeSet<u64>,
-    /// The tag that each topic has.
+    /// The tag of the last change of each topic.
     tags: BTreeMap<Uuid, u64>,
-    /// Topics whose deletion was asked for, and whether it was acknowledged.
+    /// The topics whose deletion was requested, each with whether it was acknowledged.
     deleted: BTreeMap<Uuid, bool>,
     partitions: BTreeMap<&'static str, u32>,
-    /// Where each log ended before the cluster was idle for so long that producers expire.
+    /// The end offset of each log before the last idle period that was long enough to expire producers.
     pub ends_before_expiry: BTreeMap<PartitionId, i64>,
 }
 
@@ -110,7 +110,7 @@ impl Promises {
         }
     }
 
-    /// The metadata has all that was acknowledged, and otherwise only what may have happened.
+    /// Checks that the metadata has every acknowledged topic change, and otherwise only changes that are in doubt.
     fn topics_are_as_told(&mut self, image: &Image) -> Verdict {
         for (id, topic) in image.topics() {
             let Some(tag) = setting(topic, TAG).and_then(|it| it.checked_sub(FIRST_TAG)) else {
@@ -147,7 +147,7 @@ impl Promises {
     }
 }
 
-/// A `target` of `None` is a cancelled reassignment.
+/// Checks that an acknowledged reassignment is in the metadata. A `target` of `None` is a cancellation.
 fn is_reassigned(id: PartitionId, target: Option<Vec<NodeId>>, image: &Image) -> Verdict {
     let Some(state) = image.partition(id) else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Requires a cause for each move of a log start, and that what has expired is deleted.
+//! Checks that each move of a log start has a cause, and that expired records and state are deleted.
 
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Topic;
@@ -13,7 +13,7 @@ use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
 
 const WEEK_MS: u64 = 7 * 86_400_000;
-/// Two wall clocks differ by less than this, after any jump.
+/// An upper bound on the difference between two wall clocks, after any jump.
 const SKEW_MAX_MS: u64 = 46_000_000;
 
 impl World {
@@ -43,7 +43,7 @@ impl World {
             setting(topic, RETENTION_BYTES).is_some_and(|it| commits.bytes_from(start) >= it);
         let is_old = |offset, timestamp| has_expired(topic, commits, offset, timestamp, now_us);
         let have_expired = if topic.effective().compacts {
-            // The records that compaction may remove do not keep their segment.
+            // A record that compaction may remove does not prevent the deletion of its segment.
             let table = self.tables.entry(id).or_default();
             table.catch_up(commits)?;
             let mut records = table.records.range(from..start).map(|(_, it)| it);
@@ -68,7 +68,7 @@ impl World {
         Ok(())
     }
 
-    /// Once the clients are silent, a retention time up to `awaited_ms` empties its topic.
+    /// Checks that each topic with a `retention.ms` of at most `awaited_ms` is empty, after the clients have stopped.
     pub fn old_records_are_deleted(&self, awaited_ms: u64) -> Verdict {
         for (id, _) in self
             .monitor
@@ -87,7 +87,7 @@ impl World {
         Ok(())
     }
 
-    /// A start dates the producers of the batches in its journal anew. This records where those batches begin.
+    /// Records where each log's tail begins. A start resets the expiry of the producers whose batches it replays.
     pub fn note_journal_starts(&mut self) {
         for node in &mut self.nodes {
             let logs = node
@@ -98,7 +98,7 @@ impl World {
         }
     }
 
-    /// Producers expire after a day. Offsets and transactional ids expire after a week.
+    /// Checks that producers have expired after a day, and group offsets and transactional ids after a week.
     pub fn old_state_has_expired(&self) -> Verdict {
         for node in &self.nodes {
             for log in node.replicas().map(Replica::log) {
@@ -140,7 +140,7 @@ impl World {
     }
 }
 
-/// An old timestamp cannot make a batch older than its segment, which may have begun `segment.ms` before it.
+/// Whether a batch is past `retention.ms`. It is never older than its segment, which may predate it by `segment.ms`.
 fn has_expired(topic: &Topic, commits: &Commits, offset: i64, timestamp: i64, now_us: u64) -> bool {
     let age_ms = |offset| (now_us - commits.appended_us(offset)) / 1_000;
     let stored_ms = age_ms(offset);

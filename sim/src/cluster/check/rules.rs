@@ -138,7 +138,7 @@ pub const RULES: &[(&str, &str)] = &[
     ("wrongly-denied", "A broker refuses a request only for a right that its client lacks."),
 ];
 
-/// Released rules that other rules have replaced. A scenario may still name them.
+/// The released names of rules that other rules have replaced. A scenario may still use them.
 pub const REPLACED: &[&str] = &[
     "G2",
     "H1",
@@ -160,7 +160,7 @@ pub const REPLACED: &[&str] = &[
     "unseen",
 ];
 
-/// The name under which people read a rule. JSON and scenario files keep the released ones.
+/// Returns a rule's descriptive name, for reports. JSON and scenario files keep the released names.
 pub fn telling_name(rule: &str) -> &str {
     match rule {
         "G1" => "two-owners",
@@ -172,7 +172,7 @@ pub fn telling_name(rule: &str) -> &str {
     }
 }
 
-/// The sentence that states a rule.
+/// Returns the sentence that states a rule.
 pub fn statement(rule: &str) -> Option<&'static str> {
     RULES.iter().find(|it| it.0 == rule).map(|it| it.1)
 }

@@ -1,7 +1,7 @@
 //! Decides when availability is judged.
 //!
 //! The cluster is sound once no fault lasts and it has settled. Only the next fault or a change of the voters ends
-//! that, so a broker cannot excuse itself. A minority that stays broken and is fenced does not count. In a sound
+//! that, so a broker cannot excuse itself. A minority that stays broken and is fenced is ignored. In a sound
 //! cluster, a partition is available once every broker knows its last change and its leader has loaded it.
 
 use seedlog_core::ids::{NodeId, PartitionId};
@@ -15,11 +15,11 @@ use crate::cluster::history::Phase;
 use crate::cluster::world::node::Node;
 use crate::cluster::world::World;
 
-/// The cluster must stay settled for so long, so that what a fault has delayed can arrive.
+/// The time for which the cluster must stay settled, so that the messages that a fault has delayed can arrive.
 const SETTLED_FOR_US: u64 = 500_000;
 
 impl World {
-    /// A fault lasts until then.
+    /// Marks the cluster as unsound because of a fault that lasts until `until_us`.
     pub fn disturb(&mut self, until_us: u64) {
         self.history.sound_us = None;
         self.availability = Availability {
@@ -47,7 +47,7 @@ impl World {
             self.find_available_partitions();
             if self.history.phase == Phase::Minority {
                 self.findings.count("sound-majority");
-                // Each partition takes another write, which is judged strictly.
+                // Each partition must take another write, which is now judged by the rules of a sound cluster.
                 self.history.done.clear();
             }
         }

@@ -1,4 +1,4 @@
-//! What compaction may keep or remove.
+//! A model of a compacted partition, which decides the records that compaction may remove.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ pub struct Table {
     pub end: i64,
     pub records: BTreeMap<i64, Record>,
     pub offsets_by_key: BTreeMap<Option<Bytes>, Vec<i64>>,
-    /// By node, life and offset: when the last fetch began that returned this record.
+    /// The start time of the last fetch that returned each record, by node, incarnation and offset.
     pub served_us: BTreeMap<(usize, u64, i64), u64>,
 }
 
 impl Table {
-    /// Whether this record is aborted, or a later committed record has its key. `fold` knows the partition's transactions.
+    /// Whether this record is aborted, or a later committed record has its key. `fold` has the log's transactions.
     pub fn is_obsolete(&self, record: &Record, fold: Option<&Fold>) -> bool {
         let fate = |offset| fold.map_or(Some(true), |it| it.fate(offset));
         let same_key = self.offsets_by_key[&record.key].iter().rev();

@@ -1,4 +1,4 @@
-//! The successive values of something, by time or by offset.
+//! The history of a value, by time or by offset.
 
 #[derive(Clone, Debug)]
 pub struct Versions<K, V>(Vec<(K, V)>);
@@ -10,7 +10,7 @@ impl<K, V> Default for Versions<K, V> {
 }
 
 impl<K: Ord, V> Versions<K, V> {
-    /// Keys must not fall.
+    /// Appends a version. Keys must not decrease.
     pub fn push(&mut self, key: K, value: V) {
         self.0.push((key, value));
     }
@@ -19,13 +19,13 @@ impl<K: Ord, V> Versions<K, V> {
         self.0.last().map(|(_, value)| value)
     }
 
-    /// The last value below this key.
+    /// Returns the last value whose key is below `key`.
     pub fn before(&self, key: K) -> Option<&V> {
         let below = self.0.partition_point(|(at, _)| *at < key);
         Some(&self.0[below.checked_sub(1)?].1)
     }
 
-    /// The versions from this key on.
+    /// Returns the versions from this key on.
     pub fn since(&self, key: K) -> &[(K, V)] {
         &self.0[self.0.partition_point(|(at, _)| *at < key)..]
     }

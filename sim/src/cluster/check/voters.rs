@@ -1,4 +1,4 @@
-//! The voters as each node has them on its disk, and what elections and changes must rest on.
+//! Tracks the voter set on each node's disk, and checks that elections and voter changes have a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::commits::Commits;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::report::words::InWords;
 
-/// A bit for each node.
+/// Returns the voters as a bit mask.
 fn mask_of(set: &VoterSet) -> u8 {
     set.nodes.iter().fold(0, |all, it| all | 1 << it.0)
 }
@@ -20,9 +20,9 @@ pub fn are_most(some: u8, voters: u8) -> bool {
 #[derive(Clone, Debug, Default)]
 pub struct Voters {
     pub held: BTreeMap<usize, VoterSet>,
-    /// By epoch and version: the voters, and who has ever held them.
+    /// The bit masks of each set's voters and of the nodes that have ever stored the set, by epoch and version.
     sets: BTreeMap<(i32, i32), (u8, u8)>,
-    /// Epoch, candidate and voter of each vote that was told.
+    /// The epoch, the candidate and the voter of each announced vote.
     pub ballots: BTreeSet<(i32, i32, i32)>,
 }
 
@@ -35,12 +35,12 @@ impl Voters {
         self.sets.values().next_back().map_or(0, |it| it.0)
     }
 
-    /// This holds of every set that some node goes by.
+    /// Whether `holds` is true of the voter set of every node.
     pub fn all(&self, holds: impl Fn(u8) -> bool) -> bool {
         self.held.values().map(mask_of).all(holds)
     }
 
-    /// This node has that set now. True if it has made it, as a leader of this log.
+    /// Records a node's voter set. Returns whether the node has made this change itself, as the leader of `log`.
     pub fn look(&mut self, node: usize, set: &VoterSet, log: &Commits) -> Result<bool, Violation> {
         if self.held.get(&node) == Some(set) {
             return Ok(false);
@@ -69,7 +69,7 @@ impl Voters {
                 "early-change",
                 "n{node} makes {} the voters in epoch {epoch}, before most voters have the last change", set.nodes.words()
             );
-            // A later leader commits by voters of its own.
+            // A later leader commits with its own voter set.
             let is_last = log.leaders.range(epoch + 1..).next().is_none();
             require!(
                 !is_last || are_most(log.holders(0), old),

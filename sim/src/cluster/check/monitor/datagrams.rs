@@ -12,9 +12,9 @@ use crate::cluster::report::findings::{require, Findings, Verdict};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 
-/// A follower is answered with nothing so often in a second at most, where its pause allows for four.
+/// The most empty fetch responses that a follower may get in a second for one partition. Its backoff allows four.
 const VAIN_MAX: u32 = 20;
-/// Its answer names the epoch that it is of.
+/// A former controller may answer DescribeQuorum, because the response names its epoch.
 const DESCRIBE_QUORUM: i16 = DescribeQuorumRequest::API.key;
 
 impl Monitor {

@@ -1,4 +1,4 @@
-//! The white box: it looks into a shard after each of its turns, and overhears every datagram.
+//! The monitor inspects a shard after each of its turns, and sees every datagram between brokers.
 
 mod datagrams;
 
@@ -21,48 +21,48 @@ use crate::cluster::world::node::{replicas_of, Place};
 
 static NO_IMAGE: Image = Image::NONE;
 
-/// What all brokers together have shown so far.
+/// The state that the monitor has observed on all brokers so far.
 #[derive(Clone, Debug, Default)]
 pub struct Monitor {
     pub commits: BTreeMap<PartitionId, Commits>,
-    /// What the last turn has done that a fault may wait for.
+    /// The events of the last turn that can trigger a waiting fault.
     pub cues: Vec<Cue>,
-    /// The replicas whose marks the last turn has changed.
+    /// The partitions whose replica changed its marks in the last turn.
     pub changed: Vec<PartitionId>,
-    /// When the newest image came.
+    /// The time at which the newest image appeared.
     pub changed_us: u64,
     pub voters: Voters,
     pub contradicted: Contradicted,
     pub images: BTreeMap<i64, Image>,
-    /// The name of every topic that there has been.
+    /// The name of every topic that has ever existed.
     pub names: BTreeMap<Uuid, String>,
-    /// Each of those topics as it was last.
+    /// Every topic that has ever existed, with its latest configs.
     pub topics: BTreeMap<Uuid, Topic>,
-    /// By node and name: when a shard last applied the creation of such a topic, and when the deletion.
+    /// The times at which a shard last applied a topic's creation and its deletion, by node and topic name.
     pub created_us: BTreeMap<(usize, String), u64>,
     pub deleted_us: BTreeMap<(usize, String), u64>,
-    /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not folded.
+    /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
     pub forfeited: BTreeSet<PartitionId>,
-    /// The offset of each shard's image, by node, life and shard.
+    /// The offset of each shard's image, by node, incarnation and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
-    /// The folder that each node has now.
+    /// The current directory id of each node.
     directories: Vec<Uuid>,
-    /// The last epoch and vote that each folder has told.
+    /// The last epoch and vote that a node has announced, by directory id.
     pub votes: BTreeMap<Uuid, (i32, NodeId)>,
     incarnations: BTreeMap<NodeId, u64>,
-    /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
+    /// The bit mask of the wiped nodes whose new directory has no committed registration yet.
     pub unadmitted: u8,
-    /// Nodes whose last status said that they may not vote yet: a bit mask. A node learns of its admission after the commit.
+    /// The bit mask of the nodes whose last status said that they may not vote. A node learns of its admission late.
     pub voteless: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,
-    /// Requests that went to a controller whose successor had committed, by sender and token.
+    /// The requests that were forwarded to a controller after its successor's first commit, by sender and token.
     too_late: BTreeSet<(Address, u64)>,
-    /// Answers with nothing in them, by second, follower, session, partition and epoch.
+    /// The number of empty fetch responses, by second, follower, session, partition and epoch.
     vain: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
 }
 
-/// A number that is set on a topic.
+/// Returns a numeric topic config, if the topic sets it.
 pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
     topic
         .configs()
@@ -80,7 +80,7 @@ pub fn has_setting(topic: &Topic, key: &str, value: &str) -> bool {
         .any(|it| it.key == key && it.value == value)
 }
 
-/// The effective `min.insync.replicas`, worked out apart from the core; 0 if there is no such partition.
+/// Computes the effective `min.insync.replicas` without the core's code. Returns 0 if there is no such partition.
 pub fn min_isr(image: &Image, id: PartitionId) -> usize {
     let set = image
         .topic_of(id)
@@ -97,7 +97,7 @@ pub fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &Parti
     })
 }
 
-/// The cues of an election and a commit in this log, and the counters of an election and a truncation.
+/// Returns the cues for an election and a commit in this log, and the counters for an election and a truncation.
 fn cues_and_counters(id: PartitionId) -> (Cue, Cue, &'static str, &'static str) {
     match id {
         METADATA => (
@@ -118,7 +118,7 @@ impl Monitor {
         }
     }
 
-    /// The newest image that any shard has had.
+    /// Returns the newest image that any shard has had.
     pub fn newest(&self) -> &Image {
         self.images.values().next_back().unwrap_or(&NO_IMAGE)
     }
@@ -131,18 +131,18 @@ impl Monitor {
         self.names.get(&id.topic).map_or("", String::as_str)
     }
 
-    /// The metadata offset that every shard of this process has applied.
+    /// Returns the metadata offset that every shard of this incarnation has applied.
     pub fn applied_by(&self, Place { node, life, .. }: Place) -> i64 {
         let shards = self.applied.range((node, life, 0)..(node, life + 1, 0));
         shards.map(|(_, offset)| *offset).min().unwrap_or(-1)
     }
 
-    /// Who has led in the highest epoch.
+    /// Returns the node that has led in the highest epoch.
     pub fn last_leader(&self, id: PartitionId) -> Option<usize> {
         Some(self.commits.get(&id)?.leaders.values().next_back()?.0)
     }
 
-    /// A later process of this broker has spoken.
+    /// Whether this address belongs to an earlier incarnation of its broker.
     pub fn is_past(&self, address: Address) -> bool {
         address.incarnation != 0
             && self.incarnations.get(&address.node) != Some(&address.incarnation)
@@ -158,7 +158,7 @@ impl Monitor {
         }
     }
 
-    /// What a producer was told is committed, and so on as many disks as that takes.
+    /// Checks that the offsets below `end`, which a producer got acknowledged, are committed and so on enough disks.
     pub fn acknowledged(&self, id: PartitionId, end: i64) -> Verdict {
         let committed = self.commits.get(&id).map_or(0, |it| it.end);
 
@@ -170,7 +170,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// A client was told that the records below this offset are deleted.
+    /// Records an acknowledged DeleteRecords, and checks that every eligible replica has synced the new log start.
     pub fn trimmed(&mut self, id: PartitionId, start: i64) -> Verdict {
         let commits = self.commits.entry(id).or_default();
         commits.deleted_to = commits.deleted_to.max(start);
@@ -186,7 +186,7 @@ impl Monitor {
         verdict
     }
 
-    /// The controller may put this replica into the ISR at any moment.
+    /// Whether the controller may still accept this ISR change.
     fn may_be_granted(&self, change: &IsrChange) -> bool {
         let (state, member) = (
             self.newest().partition(change.id),
@@ -228,7 +228,7 @@ impl Monitor {
             if !self.has_changed(place, shard, id, marks) {
                 continue;
             }
-            // A commit of this turn may have come under any image, or either set of voters, of this turn.
+            // A commit in this turn may have used any image and either voter set that the shard had during the turn.
             let images = self.images.range(before..=image.offset());
             let copies = match id {
                 METADATA => ((old & new).count_ones() as usize / 2 + 1, old | new),
@@ -280,12 +280,12 @@ impl Monitor {
         }
     }
 
-    /// Whether a replica is whole, and has changed since the last look.
+    /// Whether a replica is fully recovered, and has changed since it was last inspected.
     fn has_changed(&mut self, place: Place, shard: &Shard, id: PartitionId, marks: Marks) -> bool {
         let held = self.commits.entry(id).or_default().held.get(&place.node);
-        // A shard that has ended does not count as recovered, and its last turn may have committed.
+        // A shard that has stopped does not count as recovered, but its last turn may have committed records.
         let is_whole = shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
-        // While a partition moves to another shard, that shard has a second copy which is not whole yet.
+        // While a partition moves to another shard, that shard has a second copy which is still incomplete.
         let is_moving = shard.image().is_none()
             && held.is_some_and(|it| {
                 it.marks.life == place.life && marks.watermark < it.marks.watermark
@@ -310,7 +310,7 @@ impl Monitor {
         self.contradicted.0 = self.contradicted.0.take().or(fact);
     }
 
-    /// A replica that was reassigned away holds nothing from now on, as if it was wiped.
+    /// Treats each replica that was reassigned away from this shard as wiped.
     fn forget_removed(&mut self, place: Place, shard: &Shard, image: &Image) {
         let config = shard.config();
         for (id, _) in
@@ -326,8 +326,8 @@ impl Monitor {
         }
     }
 
-    /// Images are seen only at the ends of turns, and min ISR may have been another between two. So where a replica has gone since
-    /// this offset, the decisions are judged one by one.
+    /// Judges the decisions since `from` one by one, if any has removed a replica. The monitor sees images only at the
+    /// ends of turns, and min ISR may have had another value between two of them.
     fn judge_moves(&self, from: i64) -> Verdict {
         let (old, new) = (self.images.get(&from).unwrap_or(&NO_IMAGE), self.newest());
         let has_shrunk = |(id, was): (PartitionId, &PartitionState)| {
@@ -347,7 +347,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Once the start of the metadata log has moved, the records from there on must give the whole image.
+    /// Checks, after the start of the metadata log has moved, that the remaining records rebuild the whole image.
     pub fn check_snapshot(&mut self, node: usize) -> Verdict {
         let (log, newest) = (&self.commits[&METADATA], self.newest());
         let start = log.held.get(&node).map_or(0, |it| it.marks.start);
@@ -366,7 +366,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// No reassignment, and no cancel, takes a copy of what is committed unless enough stay in sync.
+    /// Checks that a reassignment, or its cancellation, removes an ISR or ELR member only if the ISR keeps min ISR.
     fn keeps_copies(old: &Image, image: &Image) -> Verdict {
         for (id, state) in partitions_of(image) {
             let before = old
@@ -510,7 +510,7 @@ impl Monitor {
             self.cues.push(commit);
             commits.ends.push(findings.now_us, marks.watermark);
             verdict = verdict.and(commits.advance(node, copies, self.unadmitted));
-            // A majority alone does not keep an earlier epoch's batch from being cut off (Raft, 5.4.2).
+            // A majority alone does not protect an earlier epoch's batch from truncation (Raft, 5.4.2).
             let is_own =
                 id != METADATA || marks.leads.is_none() || marks.leads == commits.last_epoch;
             require!(
@@ -540,7 +540,7 @@ impl Monitor {
             .partition(id)
             .into_iter()
             .flat_map(|it| it.isr.iter().chain(&it.elr));
-        // Until a wiped broker has registered, the metadata speaks of the folder that it had.
+        // Until a wiped broker has registered, the metadata refers to its old directory.
         let is_meant = |node: &&NodeId| self.unadmitted & 1 << node.0 == 0;
         let joins = self.joining.get(&id).filter(|it| self.may_be_granted(it));
         let eligible = members

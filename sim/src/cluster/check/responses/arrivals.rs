@@ -1,4 +1,4 @@
-//! What the judge remembers of requests: the open ones, the deletions, and the fetch sessions.
+//! The judge's record of requests: those in flight, the offsets of DeleteRecords, and the fetch sessions.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,23 @@ pub struct Arrival {
     pub request: Request,
     pub place: Place,
     pub since_us: u64,
-    /// The metadata offset that all shards of the broker had then.
+    /// The metadata offset that all shards of the broker had reached when the request arrived.
     pub broker_offset: i64,
-    /// The metadata offset that the connection's shard had then.
+    /// The metadata offset of the connection's shard when the request arrived.
     pub shard_offset: i64,
-    /// The bytes of a memory pool that it holds.
+    /// The bytes that the request holds in a memory pool.
     pub held: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Responses {
     pub open: BTreeMap<(ConnId, CallId), Arrival>,
-    /// By topic name and index: the highest offset of a DeleteRecords.
+    /// The highest offset that a DeleteRecords has requested, by topic name and partition index.
     pub deletions: BTreeMap<(String, u32), i64>,
     pub sessions: BTreeMap<(Place, i32), Session>,
 }
 
-/// The rows of a request or a response, each with its topic.
+/// Returns the partitions of a request or a response, each with its topic.
 pub fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::Partition)> {
     topics
         .iter()
@@ -72,7 +72,7 @@ pub type Session = Vec<SessionRow>;
 pub struct SessionRow {
     pub topic: TopicRef,
     pub asked: PartitionFetch,
-    /// The last row that the session has returned, without its records. An error must be repeated, so it is not kept.
+    /// The last response for this partition, without records. `None` after an error, which the broker must repeat.
     pub told: Option<PartitionFetched>,
 }
 

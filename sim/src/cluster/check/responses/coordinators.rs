@@ -1,4 +1,4 @@
-//! Holds each response of a group or transaction coordinator to the states that its log has had during the request.
+//! Compares each response of a group or transaction coordinator with the states that its log had during the request.
 
 use seedlog_core::api::*;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -12,7 +12,7 @@ use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::timeline::calls::exchange;
 use crate::cluster::world::World;
 
-/// Whether `fits` holds for a state of the log from its end `from` on.
+/// Whether `fits` holds for the state at the log end offset `from`, or for any later state.
 fn fits_since<T: Default>(
     versions: Option<&Versions<i64, T>>,
     from: i64,

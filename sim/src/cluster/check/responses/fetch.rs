@@ -48,7 +48,7 @@ impl World {
                 .remove(&(arrival.place, request.session_id)),
             _ => Some(Session::new()),
         };
-        // A quota empties a response.
+        // A throttled response is empty.
         let Some(mut session) =
             session.filter(|_| response.error == ErrorCode::None && response.throttle_time_ms == 0)
         else {
@@ -64,7 +64,7 @@ impl World {
                 .map(|(_, it)| it);
             self.findings
                 .count_many("session-incremental", new.is_none().into());
-            // A partition that is left out has not changed, so its last row must still be true.
+            // An omitted partition has not changed, so the last response for it must still be true.
             let Some(told) = new.or(row.told.as_ref()).cloned() else {
                 let (name, index) = (&row.topic.name, row.asked.index);
                 let text = format!("{name}/{index} is missing or out of turn");

@@ -1,4 +1,4 @@
-//! What each response of a group coordinator says about the group's committed state.
+//! Decides whether a group coordinator's response fits a committed state of the group.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -8,7 +8,7 @@ use seedlog_core::metadata::Image;
 use crate::cluster::check::groups::{OffsetKey, StoredGroup, StoredMember};
 use crate::cluster::clients::groups::membership::partition_ids;
 
-/// The group of a request. Simulated clients name one at a time.
+/// Returns the group of a request. Simulated clients name one group at a time.
 pub fn group_of(request: &Request) -> Option<&str> {
     Some(match request {
         Request::JoinGroup(it) => &it.group_id,
@@ -32,9 +32,9 @@ pub fn deletes_offsets_of(request: &Request) -> Option<&str> {
         .filter(|_| matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_)))
 }
 
-/// Whether a coordinator in this state may respond so. `images` are the oldest and the newest that it can have had.
+/// Whether a coordinator in this state may send this response. `images` are the oldest and newest it can have had.
 ///
-/// A classic group stores a generation only once its leader has synced, so the log bounds its responses from below.
+/// A classic group stores a generation only after its leader's SyncGroup, so a response may be ahead of the log.
 pub fn fits(
     group: &StoredGroup,
     request: &Request,
@@ -120,7 +120,7 @@ fn is_current(group: &StoredGroup, member: &str, epoch: i32) -> bool {
     })
 }
 
-/// A consumer may commit with an older epoch for a partition that it had in that epoch (KIP-1251).
+/// Whether the member may commit in this epoch. An older epoch is valid for a partition that it had then (KIP-1251).
 fn may_commit(group: &StoredGroup, member: &str, epoch: i32, topic: Uuid, index: i32) -> bool {
     let id = PartitionId {
         topic,
@@ -204,7 +204,7 @@ fn fits_heartbeat(
     };
     let is_assigned = match &told.assignment {
         Some(it) => partition_ids(&it.topics).iter().eq(member.assigned.keys()),
-        // A request with all fields asks for the assignment.
+        // The response to a full heartbeat must have the assignment.
         None => asked.rebalance_timeout_ms < 0 || told.member_epoch < 0,
     };
     member.epoch == told.member_epoch && is_assigned

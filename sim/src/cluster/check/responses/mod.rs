@@ -1,7 +1,7 @@
-//! Judges each response of any client when it leaves its broker.
+//! Judges each response to any client, at the moment when it leaves its broker.
 //!
-//! Nobody sees the moment at which a broker decides. So a response must fit the committed logs at some moment between
-//! the arrival of its request and now.
+//! The judge cannot see the moment at which a broker decides. So a response must fit the committed logs at some moment
+//! between the arrival of its request and its own departure.
 
 pub mod arrivals;
 mod coordinators;
@@ -121,7 +121,7 @@ impl World {
         Ok(())
     }
 
-    /// A shard that stops cleanly has answered the requests that it had, unless their clients do not read.
+    /// Checks that a shard that stops cleanly has answered its earlier requests, unless their clients do not read.
     pub fn check_all_answered(&self, place: Place) -> Verdict {
         let node = &self.nodes[place.node];
         let asked_us = node.stopping_since.unwrap_or(0);
@@ -206,7 +206,7 @@ impl World {
         Ok(())
     }
 
-    /// Every shard of a broker knows a partition once the shard of the connection has routed a request to it.
+    /// Checks that a Produce gets no unknown-partition error for a partition that the connection's shard knew.
     fn check_known(&self, arrival: &Arrival, response: &Response) -> Verdict {
         let (Response::Produce(told), Some(then)) =
             (response, self.monitor.images.get(&arrival.shard_offset))
@@ -256,7 +256,7 @@ impl World {
         Ok(())
     }
 
-    /// `None` unless the name has meant one partition throughout the request, and the broker has had one replica of it.
+    /// Returns the serving replica's marks, or `None` if the name's topic or the replica was replaced meanwhile.
     fn served(&self, arrival: &Arrival, topic: &TopicRef, index: i32) -> Option<Served> {
         let id = resolve(
             self.monitor.images.get(&arrival.broker_offset)?,

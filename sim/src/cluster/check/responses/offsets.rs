@@ -106,7 +106,7 @@ impl World {
                 .appended_us(offset)
                 .min(arrival.since_us),
         )..=wall_ms(self.now_us);
-        // A leader may no longer know the time of a batch that is sent again.
+        // A leader may no longer know the append time of a retried batch.
         let is_right = if is_stamped {
             (told.log_append_time_ms == stored.max_timestamp
                 || (told.log_append_time_ms == -1 && sent.has_producer()))
@@ -179,7 +179,7 @@ impl World {
         Ok(())
     }
 
-    /// The offset and the timestamp of each committed record among these offsets that is not older than `timestamp`.
+    /// Returns the offset and the timestamp of each committed record in `offsets` that is not older than `timestamp`.
     fn not_older(
         &self,
         id: PartitionId,
@@ -200,7 +200,7 @@ impl World {
         records.filter(move |(offset, time)| offsets.contains(offset) && *time >= timestamp)
     }
 
-    /// The log has held all records below `end` throughout the lookup.
+    /// Checks a lookup by timestamp. All records below `end` were visible throughout the lookup.
     fn check_lookup(
         &self,
         served: Served,

@@ -1,4 +1,4 @@
-//! Counts retriable errors while faults strike, and forbids them in a sound cluster.
+//! Counts retriable errors during faults, and forbids them in a sound cluster.
 
 use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
@@ -16,7 +16,7 @@ use crate::cluster::world::node::Place;
 use crate::cluster::world::World;
 
 impl World {
-    /// `released` is the memory of all requests that this turn answers.
+    /// Judges a response's retriable errors. `released` is the bytes held by all requests that this turn answers.
     pub(super) fn check_retriable(
         &mut self,
         arrival: &Arrival,
@@ -48,7 +48,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether this is the error of a waiting request that a full memory pool has ended in this turn.
+    /// Whether a full memory pool explains that the broker has ended a waiting request with this error in this turn.
     fn is_shed(&self, place: Place, error: ErrorCode, released: u64) -> bool {
         let node = &self.nodes[place.node];
         let shard = &node.shards[place.shard];
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// A retriable error that is not the right answer to its request. `first` is the response's first retriable error.
+    /// Returns a retriable error that the request does not justify. `first` is the response's first retriable error.
     fn needless_error(
         &mut self,
         arrival: &Arrival,
@@ -120,13 +120,13 @@ impl World {
         }
     }
 
-    /// The broker leads this partition, which was available throughout the request.
+    /// Whether the broker leads this partition, and the partition was available throughout the request.
     fn must_serve(&self, arrival: &Arrival, id: PartitionId) -> bool {
         self.availability.has_served(id, arrival.since_us)
             && self.history.metadata.leads(id, arrival.node())
     }
 
-    /// A transaction needs its coordinator, and waits for the markers of the one before it in any partition.
+    /// Whether all partitions were available. A transaction needs its coordinator, and the previous one's markers.
     fn serves_transactions(&self, arrival: &Arrival) -> bool {
         self.availability.all_have_served(arrival.since_us)
             && self

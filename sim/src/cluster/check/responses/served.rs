@@ -7,7 +7,7 @@ use seedlog_core::ids::PartitionId;
 use crate::cluster::check::commits::Marks;
 use crate::cluster::report::findings::{require, Verdict};
 
-/// A replica on the answering broker, as it was before the request and as it is now.
+/// The marks of a replica on the responding broker, before the request and now.
 #[derive(Clone, Copy)]
 pub struct Served {
     pub id: PartitionId,
@@ -16,12 +16,12 @@ pub struct Served {
 }
 
 impl Served {
-    /// The epoch in which the broker has led throughout the request.
+    /// Returns the leader epoch, if the broker has led in it throughout the request.
     pub fn epoch(&self) -> Option<i32> {
         self.now.leads.filter(|_| self.then.leads == self.now.leads)
     }
 
-    /// A request that names another leader epoch must not succeed.
+    /// Checks that a successful request has named the current leader epoch, or none.
     pub fn check_epoch(&self, named: i32) -> Verdict {
         require!(
             named < 0 || self.epoch().is_none_or(|it| it == named),
@@ -43,7 +43,7 @@ impl Served {
         Ok(())
     }
 
-    /// The high watermarks during the request, or the last stable offsets for read_committed.
+    /// Returns the range of high watermarks during the request, or of last stable offsets for read_committed.
     pub fn ends(&self, isolation: i8) -> RangeInclusive<i64> {
         match isolation {
             0 => self.then.watermark..=self.now.watermark,

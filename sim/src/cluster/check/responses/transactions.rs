@@ -1,4 +1,4 @@
-//! What each response of a transaction coordinator says about the id's committed state.
+//! Decides whether a transaction coordinator's response fits a committed state of the transactional id.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -10,7 +10,7 @@ use seedlog_core::transaction::TransactionValue;
 use crate::cluster::check::transactions::is_unfinished;
 use crate::cluster::scenario::workload::OFFSETS_PARTITIONS;
 
-/// The transactional id of a request to its coordinator.
+/// Returns the transactional id of a request to a transaction coordinator.
 pub fn id_of(request: &Request) -> Option<&str> {
     Some(match request {
         Request::InitProducerId(it) => it.transactional_id.as_ref()?,
@@ -32,7 +32,7 @@ fn producer_of(request: &Request) -> Option<(i64, i16)> {
     })
 }
 
-/// Whether a coordinator that has committed this value may respond so.
+/// Whether a coordinator that has committed this value may send this response.
 pub fn fits(
     value: Option<&TransactionValue>,
     request: &Request,

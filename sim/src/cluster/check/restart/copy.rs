@@ -1,4 +1,4 @@
-//! Starts a broker on a copy of a node's disk. It has no peers, and its disk takes no time.
+//! Starts a broker on a copy of a node's disk. The broker has no peers, and its disk operations take no time.
 
 use std::collections::VecDeque;
 
@@ -17,17 +17,17 @@ use crate::disk::SimDisk;
 use crate::draws::Draws;
 use crate::kernel::Host;
 
-/// More inputs than this are a busy loop.
+/// The most inputs that the broker may handle before it is idle. More indicate a busy loop.
 const INPUTS_MAX: usize = 200_000;
 pub const CONN: ConnId = ConnId(1);
 
 pub struct Restarted {
     pub shards: Vec<Shard>,
     pub disk: SimDisk,
-    /// Why it has refused to start.
+    /// The reason why the broker has refused to start.
     pub refusal: Option<String>,
     inputs: VecDeque<(usize, Input)>,
-    /// The metadata that the shards do not get yet, so that their logs stay as they were recovered.
+    /// The metadata updates that are withheld from the shards, so that their logs stay as they were recovered.
     withheld: Option<Vec<(usize, Input)>>,
     response: Option<Response>,
     now: Now,
@@ -35,7 +35,7 @@ pub struct Restarted {
 }
 
 impl World {
-    /// The disk of this node after a power cut at this moment.
+    /// Returns a copy of this node's disk as a power cut at this moment would leave it.
     pub fn disk_after_power_cut(&mut self, node: usize) -> SimDisk {
         let mut draws = Draws::new(self.draws.of("power-cut", node as u64).below(u64::MAX));
         let host = self.host(node);
@@ -51,7 +51,7 @@ impl World {
         self.restart_with(node, self.nodes[node].wanted_shards, disk)
     }
 
-    /// The same with this number of shards.
+    /// Recovers this node's logs from `disk`, with this number of shards.
     pub fn restart_with(&self, node: usize, shards: u16, disk: SimDisk) -> Restarted {
         let node = &self.nodes[node];
         let first = node.config(&self.plan, self.options.bug, shards, &disk);
@@ -97,7 +97,7 @@ impl Restarted {
         self.replicas().find(|it| it.log().id() == id)
     }
 
-    /// Lets the shards act on the metadata, and lets up to five seconds pass until `is_done`.
+    /// Delivers the withheld metadata, and runs for up to five seconds. Returns whether `is_done` has become true.
     pub fn serve(&mut self, is_done: impl Fn(&Restarted) -> bool) -> bool {
         self.inputs
             .extend(self.withheld.take().into_iter().flatten());
@@ -116,7 +116,7 @@ impl Restarted {
         self.run();
     }
 
-    /// The response, unless it waits for time to pass.
+    /// Sends a request. Returns its response, or `None` if the request waits for time to pass.
     pub fn ask(&mut self, request: Request) -> Option<Response> {
         self.calls += 1;
         self.give(Input::Client {

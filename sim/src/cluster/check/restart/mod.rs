@@ -24,13 +24,13 @@ use crate::disk::SimDisk;
 
 pub use copy::Restarted;
 
-/// The power is cut after one in so many disk operations, and more often at the removal of a file or while resharding.
+/// The mean number of disk operations per power cut. Cuts are more frequent at file removals and while resharding.
 const OPERATIONS_PER_CUT: u64 = 1_500;
 const REMOVALS_PER_CUT: u64 = 150;
-/// The same for the topic with tombstones. Its lags can be judged only soon after a compaction has replaced a segment.
+/// The mean number of removals per cut in [`TABLE`], whose lags can be judged only soon after a compaction.
 const COMPACTIONS_PER_CUT: u64 = 30;
 
-/// The last batches of each producer from this offset on: its id and epoch, their sequences and their offsets.
+/// Returns the remembered batches from this offset on, each with its producer id, epoch, sequences and offsets.
 fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
     let all = log
         .producers()
@@ -40,7 +40,7 @@ fn producers_of(log: &Log, from: i64) -> Vec<(i64, i16, (i32, i32, i64, i64))> {
 }
 
 impl World {
-    /// A removal is the last step of most procedures, so it must come after all their syncs.
+    /// Schedules a restart check at random. It favours removals: they end most procedures, and must follow all syncs.
     pub fn plan_restart(&mut self, node: usize, request: &DiskRequest) {
         let one_in = match request {
             _ if self.nodes[node].is_resharding => REMOVALS_PER_CUT,
@@ -48,7 +48,7 @@ impl World {
             DiskRequest::Unlink { .. } => REMOVALS_PER_CUT,
             _ => OPERATIONS_PER_CUT,
         };
-        // A run of one broker is cheap, and has no other copy.
+        // A run with one broker is cheap, and its records have no other replica.
         let times = if self.plan.brokers == 1 { 8 } else { 1 };
         if self.draws.of("restart", 0).chance(times, one_in) {
             self.after(0, Event::Restart(node));
@@ -113,7 +113,7 @@ impl World {
             else {
                 continue;
             };
-            // While a log begins anew at its leader's start, its disk has the old batches or the new start.
+            // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
             let owed = marks.watermark.min(marks.durable);
             require!(
                 owed <= marks.start || log.is_some_and(|it| it.end() >= owed),
@@ -144,7 +144,7 @@ impl World {
         Ok(())
     }
 
-    /// The files of this log hold the committed records below `end`, and a valid index entry for each batch.
+    /// Checks that this log's files hold the committed records below `end`, and a valid index entry for each batch.
     pub fn check_files(&mut self, log: &Log, disk: &SimDisk, end: i64) -> Verdict {
         let id = log.id();
         let batches = records::batches(stored_bytes(log, disk).concat().into())
@@ -169,7 +169,7 @@ impl World {
         self.check_contents(id, log.start()..end, &batches, Source::File)
     }
 
-    /// A start derives the same epochs, producers and open transactions as the running broker has for the same log.
+    /// Checks that a start rebuilds the same epochs, producers and open transactions as the running broker has.
     fn compare_derived(&mut self, node: usize, log: &Log) -> Verdict {
         let id = log.id();
         let is_same = |it: &&Log| {

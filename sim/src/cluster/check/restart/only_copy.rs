@@ -1,4 +1,4 @@
-//! Damages copies of the disk of a node at rest. No peer can help, so the broker must refuse exactly what is damaged.
+//! Damages copies of an idle node's disk. No peer can help, so the broker must refuse exactly the damaged data.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -46,7 +46,7 @@ impl World {
         verdict.map_err(|(rule, text)| (rule, format!("on a copy of n{node}: {text}")))
     }
 
-    /// A start refuses and leaves the file alone, or it still has everything.
+    /// Checks that a start on a damaged journal either refuses and leaves the file unchanged, or loses nothing.
     fn check_damaged_journal(&mut self, node: usize, draw: &mut Choices) -> Verdict {
         let (mut disk, kind) = (self.nodes[node].disk.clone(), draw.pick(Ending::ALL));
         let file = disk.damage_journal(kind, true, draw);
@@ -80,7 +80,7 @@ impl World {
         Ok(())
     }
 
-    /// A start whose read fails refuses or goes on, and the next one finds everything.
+    /// Checks that a start with a failed read does no harm, whether it refuses or not: the next start loses nothing.
     fn check_unreadable_journal(&mut self, node: usize, draw: &mut Choices) -> Verdict {
         let mut disk = self.nodes[node].disk.clone();
         disk.arm(FaultKind::BootReadError, draw.below(100));
@@ -89,7 +89,7 @@ impl World {
         self.compare(node, &self.restart_on(node, disk))
     }
 
-    /// Either copy of the local store is enough to start on, and no checkpoint log is trusted with a wrong bit.
+    /// Checks that a start survives a flipped bit in one copy of the local store, and refuses one in a checkpoint log.
     fn check_start_files(&mut self, node: usize, draw: &mut Choices) -> Verdict {
         let (byte, bit) = (draw.below(PAGE), 1 << draw.below(8));
         let refusal = |file: &str, page: u64| {
@@ -127,7 +127,7 @@ impl World {
         Ok(())
     }
 
-    /// A metadata journal from before there were topics deletes nothing.
+    /// Checks that a start deletes no segment when its metadata journal is older than the topics.
     fn check_old_metadata(&mut self, node: usize) -> Verdict {
         let Some(bytes) = self.nodes[node].first_journal.clone() else {
             return Ok(());
@@ -169,7 +169,7 @@ impl World {
         }
     }
 
-    /// A fetch fails for the damaged offsets, and returns the committed batches for all others.
+    /// Checks that a fetch fails only for the damaged offsets, and returns the committed batches for all others.
     fn check_damaged_range(&mut self, node: usize, draw: &mut Choices) -> Verdict {
         let log = self.nodes[node]
             .topic_replicas()
@@ -231,7 +231,7 @@ impl World {
             let batches = records::batches(told.records.concat().into()).unwrap_or_default();
             self.check_contents(id, offset..end.max(offset + 1), &batches, Source::File)?;
         }
-        // A fetch does not need every field of an index entry, but a lookup by time believes them.
+        // A fetch does not need every field of an index entry, but a lookup by timestamp trusts them.
         let log = restarted.replica(id).map(Replica::log);
         let wrong = log
             .filter(|_| harm == Harm::FlipRow)

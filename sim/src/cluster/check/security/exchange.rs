@@ -12,20 +12,20 @@ use crate::cluster::report::timeline::calls::exchange;
 /// The state of the cluster when a client sends a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
-    /// By the broker's clocks.
+    /// The time on the broker's clocks.
     pub now: Now,
     pub at_us: u64,
-    /// The metadata offset of the connection's shard, and the lowest of the broker's shards.
+    /// The metadata offset of the connection's shard. `broker_offset` is the lowest among the broker's shards.
     pub offset: i64,
     pub broker_offset: i64,
-    /// The high watermark of the metadata log. The controller has at least that.
+    /// The high watermark of the metadata log. The controller has reached at least this offset.
     pub committed: i64,
 }
 
-/// The turn in which a shard answers.
+/// The turn in which a shard responds.
 #[derive(Clone, Debug)]
 pub struct Turn {
-    /// By the broker's clocks.
+    /// The time on the broker's clocks.
     pub now: Now,
     /// The shard's metadata offsets from the start of the turn to its end.
     pub offsets: Offsets,
@@ -38,17 +38,17 @@ pub struct Exchange<'a> {
     pub response: &'a Response,
     pub sent: Sent,
     pub turn: &'a Turn,
-    /// The connection's events for the audit log since the request was sent.
+    /// The connection's audit events since the request was sent.
     pub audits: &'a [AuditEvent],
 }
 
 impl Exchange<'_> {
-    /// The offsets that the connection's shard had during the request.
+    /// Returns the metadata offsets that the connection's shard had during the request.
     pub fn at_gateway(&self) -> Offsets {
         self.sent.offset..=*self.turn.offsets.end()
     }
 
-    /// The offsets by which a controller can have decided the request.
+    /// Returns the metadata offsets at which a controller can have decided the request.
     pub fn at_controller(&self) -> Offsets {
         self.sent.committed..=self.model.end()
     }
@@ -59,7 +59,7 @@ impl Exchange<'_> {
         errors
     }
 
-    /// The response's first error for a missing right.
+    /// Returns the response's first authorization error.
     pub fn refusal(&self) -> Option<ErrorCode> {
         use ErrorCode::*;
         self.errors().into_iter().find(|it| {

@@ -1,4 +1,4 @@
-//! Follows the judged connections, and runs the checks on each of their responses.
+//! Tracks the judged connections, and runs the checks on each of their responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,9 +28,9 @@ pub struct Settled<'a> {
     pub place: Place,
     pub now: Now,
     pub offset: i64,
-    /// Its broker can still have a lease.
+    /// Whether the broker's lease can still be valid.
     pub may_have_lease: bool,
-    /// When the last pause of any shard of its broker ends.
+    /// The time at which the last pause of any of the broker's shards ends.
     pub paused_until_us: u64,
     pub out: &'a Effects,
 }
@@ -38,10 +38,10 @@ pub struct Settled<'a> {
 #[derive(Clone, Debug)]
 struct Connection {
     peer: Peer,
-    /// Its client has one request open at a time.
+    /// The request in flight. The client sends one at a time.
     open: Option<(Request, Sent)>,
     audits: Vec<AuditEvent>,
-    /// `None` on the listener without SASL.
+    /// The SASL state, or `None` on the listener without SASL.
     logins: Option<Logins>,
     visibility: Visibility,
     throttle: Throttle,
@@ -53,9 +53,9 @@ pub struct Judge {
     connections: BTreeMap<ConnId, Connection>,
     /// Each shard's metadata offset after its last turn.
     offsets: BTreeMap<Place, i64>,
-    /// By node and life.
+    /// The quota charges, by node and incarnation.
     charges: BTreeMap<(usize, u64), Charges>,
-    /// The lowest offset that a coordinator of each member can have had, by the member's address.
+    /// The lowest metadata offset that a group member's coordinator can have had, by the member's address.
     joined: BTreeMap<[u8; 4], i64>,
     /// The record values and the config values of the requests that were denied.
     denied: BTreeSet<Bytes>,
@@ -87,7 +87,7 @@ impl Judge {
         }
     }
 
-    /// Bytes reach a client.
+    /// Checks the bytes that reach a client for hidden names.
     pub fn receive(&mut self, conn: ConnId, bytes: &[u8]) -> Verdict {
         let connection = self.connections.get_mut(&conn);
         connection.map_or(Ok(()), |it| it.visibility.receive(bytes))
@@ -143,7 +143,7 @@ impl Judge {
         Ok(())
     }
 
-    /// Under `enforce`, a broker that may have missed a revocation serves no fetch of any client.
+    /// Checks that under `enforce` a broker without a lease serves no fetch, because it may have missed a revocation.
     fn check_lease(&self, shard: &Settled, turn: &Turn, response: &Response) -> Verdict {
         let Response::Fetch(told) = response else {
             return Ok(());
@@ -172,7 +172,7 @@ impl Judge {
         let Some(connection) = self.connections.get_mut(&conn) else {
             return Ok(());
         };
-        // A request that its client has left may end without a response.
+        // A request that its client has abandoned may end without a response.
         let open = connection.open.take();
         let Some((request, sent)) = open.filter(|_| *response != Response::Nothing) else {
             return Ok(());
@@ -219,7 +219,7 @@ impl Judge {
         })
     }
 
-    /// Whether a connection's logins explain that this shard closes it.
+    /// Whether a connection's logins justify that this shard closes it.
     pub fn explains(&self, place: Place, conn: ConnId, why: CloseReason, now: Instant) -> bool {
         let logins = self
             .connections
@@ -229,7 +229,7 @@ impl Judge {
         logins.is_some_and(|it| it.explains(why, &self.model, now, offset))
     }
 
-    /// No record and no config of a denied request is committed.
+    /// Checks that no record and no config of a denied request is committed.
     pub fn check_denials_held(&self, monitor: &Monitor) -> Verdict {
         let mut committed = Vec::from_iter(self.model.tags.iter().cloned().map(Bytes::from));
         for (id, log) in &monitor.commits {
@@ -251,7 +251,7 @@ impl Judge {
     }
 }
 
-/// The record value or the config value that this request would store.
+/// Returns the record value or the config value that this request would store.
 fn value_of(request: &Request) -> Option<Bytes> {
     match request {
         Request::Produce(it) => {

@@ -1,4 +1,4 @@
-//! Judges the SASL logins of one connection, and that it is served only during a session.
+//! Judges the SASL logins of one connection, and checks that the broker serves it only during a session.
 
 use seedlog_core::api::{Response, SaslAuthenticateResponse};
 use seedlog_core::contract::{AuditEvent, CloseReason};
@@ -14,21 +14,21 @@ use crate::wire::token;
 
 /// The default of `sasl.oauthbearer.clock.skew.seconds`.
 const SKEW_MS: i64 = 30_000;
-/// No fault sets a clock so far, so a token with this much time left must be accepted.
+/// No fault moves a clock this far, so the broker must accept a token with this much lifetime left.
 const CLOCK_JUMP_MAX_MS: i64 = 10 * 86_400_000;
 
 #[derive(Clone, Debug)]
 struct Session {
     user: String,
     ends_at: Instant,
-    /// The offsets during the login, if that was with a password.
+    /// The metadata offsets during the login, if the login used a password.
     password_offsets: Option<Offsets>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Logins {
     opened_at: Instant,
-    /// The shard's offset when the last login began.
+    /// The shard's metadata offset when the last login began.
     began_offset: i64,
     session: Option<Session>,
     has_failed: bool,
@@ -48,7 +48,7 @@ impl Logins {
         self.session.is_some()
     }
 
-    /// `login` is the last one that the client has begun on the connection.
+    /// Judges one response. `login` is the last login that the client has begun on the connection.
     pub fn check(
         &mut self,
         exchange: &Exchange,
@@ -72,7 +72,7 @@ impl Logins {
         }
     }
 
-    /// Whether the login keeps to the connection's user, and names no other.
+    /// Whether the login's user equals its authorization id and the current session's user, where those exist.
     fn is_own(&self, login: &ClientLogin) -> bool {
         let (id, session) = (login.authorization_id.iter(), self.session.iter());
         id.chain(session.map(|it| &it.user))
@@ -143,7 +143,7 @@ impl Logins {
         Ok(())
     }
 
-    /// A request is served only if it was sent before the session ended, and before the user was deleted.
+    /// Checks that a served request was sent before the session ended, and before its user was deleted.
     fn check_served(&self, exchange: &Exchange) -> Verdict {
         let is_valid = self.session.as_ref().is_some_and(|session| {
             let since = session.password_offsets.as_ref();
@@ -156,7 +156,7 @@ impl Logins {
         Ok(())
     }
 
-    /// Whether the logins explain that a shard with this clock and this offset closes the connection.
+    /// Whether the logins justify that a shard with this clock and this metadata offset closes the connection.
     pub fn explains(&self, why: CloseReason, model: &Model, now: Instant, offset: i64) -> bool {
         match (why, &self.session) {
             (CloseReason::LoginFailed, _) => self.has_failed,

@@ -1,7 +1,7 @@
 //! The judge of a plan with `security`. It sees each request of the tenants and of the security admin, and the turn
-//! that answers it.
+//! that produces the response.
 //!
-//! - `model.rs`, `needs.rs`: who has which right at each metadata offset, and which rights each API needs
+//! - `model.rs`, `needs.rs`: each client's rights at each metadata offset, and the rights that each API needs
 //! - `exchange.rs`: one request with its response
 //! - `verdicts.rs`, `visibility.rs`, `logins.rs`, `quotas.rs`: the checks of an exchange
 //! - `judge.rs`: the state of those checks for each connection

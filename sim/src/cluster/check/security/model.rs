@@ -1,6 +1,6 @@
 //! The users, ACLs and quotas at each metadata offset, as flat lists.
 //!
-//! The model folds the committed records itself and matches naively. It shares no code with the broker's authorizer.
+//! The model replays the committed records itself and matches naively. It shares no code with the broker's authorizer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -19,7 +19,7 @@ use crate::cluster::history::records_in;
 use crate::cluster::history::tenancy::{is_tenant_topic, Peer, TAG};
 use crate::cluster::report::findings::Verdict;
 
-/// Metadata offsets, one of which a broker had when it decided.
+/// A range of metadata offsets. The broker was at one of them when it decided a request.
 pub type Offsets = RangeInclusive<i64>;
 
 /// An operation on a resource.
@@ -30,7 +30,7 @@ pub enum Right {
     WriteAnyTopic,
 }
 
-/// The clients that share a quota for one direction, and its bytes a second.
+/// A quota for produce or fetch: the clients that share it, and its rate in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Quota {
     pub is_for_produce: bool,
@@ -39,7 +39,7 @@ pub struct Quota {
     pub rate: u64,
 }
 
-/// The state of security at one offset.
+/// The authorizer's mode, the ACLs, the users and the quotas at one metadata offset.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Policy {
     pub mode: AuthorizerMode,
@@ -65,14 +65,14 @@ fn is_prefixed(acl: &AclBinding) -> bool {
 }
 
 impl Policy {
-    /// Whether the ACLs give this right. The mode plays no part, except that `off` has no ACLs to lack.
+    /// Whether the ACLs grant this right. The mode is ignored, except that `off` grants every right.
     pub fn gives(&self, peer: &Peer, right: &Right) -> bool {
         let principal = format!("User:{}", peer.user());
         if self.mode == AuthorizerMode::Off || self.super_users.contains(&principal) {
             return true;
         }
         let Right::On(operation, resource, name) = right else {
-            // An ACL opens some name if it opens its own, or one that only its prefix or wildcard matches.
+            // Each ACL gives one name to try: its own, or one that only its prefix or wildcard matches.
             return self.acls.iter().any(|acl| {
                 let is_open = is_prefixed(acl) || acl.resource_name == "*";
                 let name = acl.resource_name.clone() + if is_open { "~" } else { "" };
@@ -104,9 +104,9 @@ impl Policy {
         self.mode != AuthorizerMode::Enforce || self.gives(peer, right)
     }
 
-    /// The quota of the most specific entity that has one for this direction.
+    /// Returns the quota of the most specific entity that has one for this direction.
     pub fn quota(&self, peer: &Peer, is_for_produce: bool) -> Option<Quota> {
-        // A named part of an entity goes before a default part, and that before an absent one.
+        // A named part of an entity takes precedence over a default part, and a default part over an absent one.
         let rank = |record: &QuotaRecord, kind: &str, own: &str| {
             let part = record.entity.iter().find(|it| it.entity_type == kind);
             match part.map(|it| it.entity_name.as_deref()) {
@@ -129,7 +129,7 @@ impl Policy {
         })
     }
 
-    /// A snapshot repeats the records that hold, which changes nothing.
+    /// Applies a record. Applying it again changes nothing, because a snapshot repeats the records that are in effect.
     fn apply(&mut self, record: Record) {
         match record {
             Record::Acl(acl) if !self.acls.contains(&acl) => self.acls.push(acl),
@@ -149,14 +149,14 @@ impl Policy {
     }
 }
 
-/// Every policy that the cluster has had, and what else the judge needs of the metadata log.
+/// Every policy that the cluster has had, and the topics and tags from the metadata log.
 #[derive(Clone, Debug)]
 pub struct Model {
-    /// The offset up to which the log is folded.
+    /// The offset up to which the log is replayed.
     end: i64,
     /// Each policy, by the first offset at which an image has it.
     policies: BTreeMap<i64, Arc<Policy>>,
-    /// The name of each topic that there has been, and the first offset at which an image has it.
+    /// The name of every topic that has ever existed, and the first offset at which an image has it.
     pub topics: BTreeMap<Uuid, (String, i64)>,
     /// Every value that [`TAG`] has had in a topic of the tenants.
     pub tags: BTreeSet<String>,
@@ -174,12 +174,12 @@ impl Default for Model {
 }
 
 impl Model {
-    /// The high watermark of the metadata log.
+    /// Returns the high watermark of the metadata log.
     pub fn end(&self) -> i64 {
         self.end
     }
 
-    /// Folds the batches that were committed since the last call.
+    /// Replays the batches that were committed since the last call.
     pub fn catch_up(&mut self, log: &Commits) -> Verdict {
         for (_, (head, body)) in log.batches.range(self.end..log.end.max(self.end)) {
             let mut policy = self.at(self.end).clone();
@@ -207,7 +207,7 @@ impl Model {
         earlier.expect("the first policy precedes every offset").1
     }
 
-    /// The policies at these offsets.
+    /// Returns the policies at these offsets.
     pub fn during(&self, offsets: &Offsets) -> impl Iterator<Item = &Policy> {
         let (first, last) = (*offsets.start(), *offsets.end());
         let later = self.policies.range(first + 1..);
@@ -215,12 +215,12 @@ impl Model {
         [self.at(first)].into_iter().chain(later)
     }
 
-    /// Whether one of these offsets permits this right.
+    /// Whether the policy at any of these offsets permits this right.
     pub fn ever_permits(&self, offsets: &Offsets, peer: &Peer, right: &Right) -> bool {
         self.during(offsets).any(|it| it.permits(peer, right))
     }
 
-    /// Whether all of them do.
+    /// Whether the policies at all these offsets permit this right.
     pub fn always_permits(&self, offsets: &Offsets, peer: &Peer, right: &Right) -> bool {
         self.during(offsets).all(|it| it.permits(peer, right))
     }

@@ -1,6 +1,6 @@
-//! The rights that each API needs: the table of `docs/security.md`, stated apart from the broker's `access/`.
+//! The rights that each API needs: the table of `docs/security.md`, written independently of the broker's `access/`.
 //!
-//! It covers the requests of the simulated clients, which name one topic or group each.
+//! The table covers the requests of the simulated clients, which name one topic or group each.
 
 use seedlog_core::api::AclOperation::{self, *};
 use seedlog_core::api::AclResourceType::{Cluster, Group, Topic, TransactionalId};
@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::model::{Model, Right};
 
-/// A request needs one of these rights. Without any, it gets the error for the last.
+/// Alternative rights, one of which a request needs. A client with none of them gets the error for the last.
 pub type Need = Vec<Right>;
 
 pub fn topic(operation: AclOperation, name: &str) -> Right {
@@ -37,7 +37,7 @@ pub fn error_for(need: &Need) -> ErrorCode {
     }
 }
 
-/// The name of a topic that is given by name or by id.
+/// Returns the name of a topic that is given by name or by id.
 pub fn name_of<'a>(model: &'a Model, topic: &'a TopicRef) -> &'a str {
     let known = model.topics.get(&topic.id);
     known.map_or(&topic.name, |it| &it.0)
@@ -50,7 +50,7 @@ fn of_configs(operation: AclOperation, resource_type: i8, name: &str) -> Right {
     }
 }
 
-/// What a request needs, in the order in which a broker checks it.
+/// Returns the rights that a request needs, in the order in which a broker checks them.
 #[rustfmt::skip]
 pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
     let on = |operation, it: &TopicRef| topic(operation, name_of(model, it));
@@ -116,7 +116,7 @@ pub fn needs(model: &Model, request: &Request) -> Vec<Need> {
     }
 }
 
-/// Whether this response has an error that goes before the refusal for the request's last need.
+/// Whether this response has an error that takes precedence over the authorization error for the request's last need.
 pub fn hides_last_need(response: &Response) -> bool {
     match response {
         Response::DeleteTopics(it) => it.topics[0].error == ErrorCode::UnknownTopicOrPartition,

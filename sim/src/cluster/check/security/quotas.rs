@@ -1,7 +1,7 @@
-//! Holds the bytes that a broker serves to the rate and the burst of each quota.
+//! Checks that the bytes that a broker serves stay within the rate and the burst of each quota.
 //!
 //! A broker charges a request after it has admitted it, and its shards learn of each other's use late. So the judge
-//! computes the least pause that a connection is owed, and requires that the next response does not come sooner.
+//! computes the shortest pause that a connection must get, and requires that the next response does not come sooner.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use super::exchange::Exchange;
 use super::model::Quota;
 use crate::cluster::report::findings::{require, Findings, Verdict};
 
-/// What `docs/security.md` promises of a burst.
+/// The burst that `docs/security.md` promises, as a time at the quota's rate.
 const BURST_MS: u64 = 1_000;
-/// By so much a shard's copy of a bucket may differ from the owner's.
+/// The most by which a shard's copy of a token bucket may differ from the bucket on the shard that owns it.
 const TOLERANCE_MS: u64 = 50;
-/// A shard's report reaches the bucket's owner within this time, unless a fault holds it up.
+/// The time within which a shard's usage report reaches the bucket's owner, unless a fault delays it.
 const REPORT_MS: u64 = 5;
 
-/// The bytes of one request. The broker has charged them between these two times.
+/// The bytes of one request. The broker has charged them between `sent_at` and `answered_at`.
 #[derive(Clone, Copy, Debug)]
 pub struct Charge {
     sent_at: Instant,
@@ -29,31 +29,31 @@ pub struct Charge {
 
 /// The charges to each bucket of one broker, in the order in which their requests were sent.
 pub type Charges = BTreeMap<Quota, Vec<Charge>>;
-/// When each bucket is full again, at the earliest.
+/// The earliest time at which each bucket is full again.
 type Buckets = BTreeMap<Quota, Instant>;
 
 /// The quotas of one connection.
 #[derive(Clone, Debug, Default)]
 pub struct Throttle {
-    /// The buckets as this connection alone has used them.
+    /// The buckets as they would be if only this connection had used them.
     own: Buckets,
-    /// The broker's buckets after its last request. Its shard hears of them in answer to that request.
+    /// The broker's buckets after the connection's last request. Its shard gets them in reply to its usage report.
     heard: Buckets,
-    /// The world's time of that request.
+    /// The simulated time at which that request was sent.
     heard_us: u64,
-    /// The broker answers no further request before then.
+    /// The earliest time at which the broker may answer another request.
     paused_until: Instant,
     has_met_quota: bool,
 }
 
 impl Charge {
-    /// When a bucket is full again that was going to be full at `full_at` without this charge.
+    /// Returns the time at which a bucket is full again, if without this charge it would be full at `full_at`.
     fn delays(&self, full_at: Instant, quota: Quota) -> Instant {
         let full_at = full_at.max(self.sent_at);
         full_at.plus_millis(self.bytes * 1_000 / quota.rate)
     }
 
-    /// Adds this charge to the broker's. Returns when the bucket is full again by those that its owner had before.
+    /// Adds this charge to the broker's. Returns when the bucket is full again, counting it and all reported earlier.
     fn add_to(self, charges: &mut Vec<Charge>, quota: Quota) -> Instant {
         let is_reported = |it: &&Charge| it.answered_at.plus_millis(REPORT_MS) <= self.sent_at;
         let known = charges.iter().filter(is_reported).chain([&self]);
@@ -65,8 +65,8 @@ impl Charge {
 }
 
 impl Throttle {
-    /// `shared` holds the use of all the broker's connections. `has_run_since` tells whether no fault can have held
-    /// up the messages between its shards since a time of the world.
+    /// Judges one response. `shared` holds the charges of all the broker's connections. `has_run_since` returns whether
+    /// no fault can have delayed the messages between the broker's shards since a simulated time.
     pub fn check(
         &mut self,
         exchange: &Exchange,
@@ -126,7 +126,7 @@ impl Throttle {
     }
 }
 
-/// The bytes that count towards a quota, and the response's `throttle_time_ms`. `None` for an API without quotas.
+/// Returns the bytes that count towards a quota and the response's `throttle_time_ms`, for an API with quotas.
 fn charged(exchange: &Exchange) -> Option<(usize, i32)> {
     match (exchange.request, exchange.response) {
         (Request::Produce(asked), Response::Produce(told)) => {

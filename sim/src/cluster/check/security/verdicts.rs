@@ -1,4 +1,4 @@
-//! Holds each response and its audit events to the rights that the model gives the client.
+//! Checks each response and its audit events against the rights that the model gives the client.
 
 use seedlog_core::api::AclOperation::{Describe, Read};
 use seedlog_core::api::{FetchRequest, FetchResponse, Request, Response};
@@ -45,7 +45,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    /// The error for the first need that this policy does not meet.
+    /// Returns the error for the first need that this policy does not meet.
     fn expected(&self, policy: &Policy, needs: &[Need]) -> Option<ErrorCode> {
         let is_met = |need: &&Need| need.iter().any(|it| policy.permits(self.peer, it));
         needs.iter().find(|it| !is_met(it)).map(error_for)
@@ -67,7 +67,7 @@ impl Exchange<'_> {
             );
             return Ok(());
         }
-        // A broker that does not know an id cannot know the rights on it.
+        // A broker that does not know a topic id cannot know the rights on that topic.
         if errors.contains(&ErrorCode::UnknownTopicId) {
             return Ok(());
         }
@@ -86,7 +86,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    /// A consumer group's description is refused if a member has a topic that the client may not describe.
+    /// Whether a ConsumerGroupDescribe may be refused because a member has a topic that the client may not describe.
     fn may_have_hidden_assignment(&self) -> bool {
         let is_visible = |name| {
             let right = topic(Describe, name);
@@ -98,7 +98,7 @@ impl Exchange<'_> {
             && !TOPICS.into_iter().chain([PASSING]).all(is_visible)
     }
 
-    /// A partition is served only by the ACLs of the turn that answers, however long the fetch was parked.
+    /// Checks each served partition against the ACLs of the responding turn, however long the fetch has waited.
     fn check_fetch(
         &self,
         asked: &FetchRequest,
@@ -126,7 +126,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    /// The audit log gets a missing right, also in the mode `log`, and no right that the client has.
+    /// Checks that the audit log has a denial exactly if the client lacks a right, also in the mode `log`.
     fn check_audit(&self, needs: &[Need], findings: &mut Findings) -> Verdict {
         let names_all = !matches!(self.request, Request::Fetch(it) if it.session_epoch > 0);
         if !names_all || self.errors().contains(&ErrorCode::UnknownTopicId) {
@@ -154,7 +154,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    /// An acknowledged change of ACLs is committed, and DescribeAcls lists what is committed.
+    /// Checks that an acknowledged change of ACLs is committed, and that DescribeAcls lists the committed ACLs.
     fn check_acls(&self) -> Verdict {
         let mut committed = self.model.during(&self.at_controller());
         let holds = match (self.request, self.response) {

@@ -1,4 +1,4 @@
-//! What one connection learns of the topics and groups that its client may not describe.
+//! Checks that a connection learns nothing of the topics and groups that its client may not describe.
 
 use seedlog_core::api::AclOperation::Describe;
 use seedlog_core::api::{AclResourceType, Request, Response};
@@ -11,10 +11,10 @@ use crate::cluster::report::findings::{require, Findings, Verdict};
 
 #[derive(Clone, Debug, Default)]
 pub struct Visibility {
-    /// The names that the last response must not contain, and its bytes so far.
+    /// The names that the last response must not contain. `received` has the bytes of that response so far.
     hidden: Vec<&'static str>,
     received: Vec<u8>,
-    /// The last request and its refusal in words, if it named [`HIDDEN`], and the offset from which that holds.
+    /// The API, the refusal as text and the metadata offset of the last request, if that request named [`HIDDEN`].
     twin: Option<(String, String, i64)>,
 }
 
@@ -28,7 +28,7 @@ impl Visibility {
         self.check_twin(exchange, asked, findings)
     }
 
-    /// Bytes of the last response reach the client.
+    /// Takes more bytes of the last response, and checks that they contain no hidden name.
     pub fn receive(&mut self, bytes: &[u8]) -> Verdict {
         self.received.extend_from_slice(bytes);
         let text = String::from_utf8_lossy(&self.received);
@@ -42,7 +42,7 @@ impl Visibility {
         Ok(())
     }
 
-    /// The refusals for a hidden topic and an absent one differ only in the name.
+    /// Checks that the refusals for a hidden topic and for an absent one differ only in the name.
     fn check_twin(
         &mut self,
         exchange: &Exchange,
@@ -53,7 +53,7 @@ impl Visibility {
         let mut response = exchange.response.clone();
         match &mut response {
             _ if exchange.refusal().is_none() => return Ok(()),
-            // These have the coordinator's state beside the refusal.
+            // These responses carry the coordinator's state beside the refusal.
             Response::OffsetFetch(_) | Response::OffsetDelete(_) => return Ok(()),
             Response::Produce(it) => it.throttle_time_ms = 0,
             Response::Fetch(it) => it.throttle_time_ms = 0,
@@ -79,7 +79,7 @@ impl Visibility {
 fn hidden_names(exchange: &Exchange) -> Vec<&'static str> {
     let is_on_cluster = |it: &Right| matches!(it, Right::On(_, AclResourceType::Cluster, _));
     let needs = needs(exchange.model, exchange.request);
-    // A right on the cluster shows all names, and a session's response repeats those that the client gave it.
+    // A right on the cluster reveals all names, and a fetch session repeats the names that its client has sent.
     if needs.iter().any(|it| it.iter().all(is_on_cluster))
         || matches!(exchange.request, Request::Fetch(it) if it.session_epoch > 0)
     {
@@ -94,7 +94,7 @@ fn hidden_names(exchange: &Exchange) -> Vec<&'static str> {
     topics.chain(groups).collect()
 }
 
-/// The list of all topics leaves out none that the client may describe.
+/// Checks that a Metadata response for all topics omits none that the client may describe.
 fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
     let (Request::Metadata(asked), Response::Metadata(told)) =
         (exchange.request, exchange.response)
@@ -118,7 +118,7 @@ fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
     Ok(())
 }
 
-/// A regular expression gets a member only topics that it was allowed to describe at some time since it joined.
+/// Checks that a regex subscription gets only topics that the member could describe at some time since it joined.
 pub fn check_assignment(exchange: &Exchange, joined: i64, findings: &mut Findings) -> Verdict {
     let Response::ConsumerGroupHeartbeat(told) = exchange.response else {
         return Ok(());

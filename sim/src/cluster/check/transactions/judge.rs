@@ -1,4 +1,4 @@
-//! The rules of transactions that need a look into the brokers.
+//! Checks the rules of transactions that need the brokers' internal state.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +24,7 @@ use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;
 use crate::cluster::world::node::Place;
 
-/// A replica as it was last seen.
+/// The offsets of a replica when it was last inspected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Seen {
     start: i64,
@@ -46,17 +46,17 @@ impl fmt::Display for Seen {
 pub struct Judge {
     folds: BTreeMap<PartitionId, Fold>,
     pub ledgers: Ledgers,
-    /// What markers have ended, until the black box takes it: what and where, and whether it is committed.
+    /// The writes that markers have ended, each with its place and whether it is committed. `tell_fates` drains them.
     marked: Vec<((Written, PartitionId, i64), bool)>,
-    /// By producer id: the epoch that an InitProducerId has returned last.
+    /// The highest epoch that InitProducerId has returned, by producer id.
     least_epochs: BTreeMap<i64, i16>,
-    /// By node, life and partition.
+    /// The last offsets of each replica, by node, incarnation and partition.
     replicas: BTreeMap<(usize, u64, PartitionId), Seen>,
-    /// The log end at which a coordinator's state was last compared, by the same key.
+    /// The leader epoch and the log end offset at which a coordinator's state was last compared, by the same key.
     compared: BTreeMap<(usize, u64, PartitionId), (i32, i64)>,
 }
 
-/// What a batch of a transaction holds, with the offsets.
+/// Returns the records or group offsets that a transactional batch writes, each with its log offset.
 fn writes_in(
     (head, body): &(BatchHeader, Bytes),
     is_of_groups: bool,
@@ -83,7 +83,7 @@ fn writes_in(
 }
 
 impl Judge {
-    /// The fold of this partition's committed batches.
+    /// Returns the transactions in this partition's committed batches.
     pub fn fold(&self, id: PartitionId) -> Option<&Fold> {
         self.folds.get(&id)
     }
@@ -115,14 +115,14 @@ impl Judge {
         Ok(())
     }
 
-    /// Tells the black box what the markers have decided.
+    /// Passes the markers' outcomes to the clients' history, which checks them.
     pub fn tell_fates(&mut self, outcomes: &mut Outcomes, findings: &mut Findings) -> Verdict {
         let mut marked = self.marked.drain(..);
         marked
             .try_for_each(|(what, fate)| outcomes.observe(what, (fate, Witness::Marker), findings))
     }
 
-    /// Folds what this partition has committed since the last call.
+    /// Replays the batches that this partition has committed since the last call.
     pub fn catch_up(&mut self, id: PartitionId, monitor: &mut Monitor) -> Verdict {
         let (fold, commits) = (self.folds.entry(id).or_default(), monitor.commits.get(&id));
         let Some(commits) = commits.filter(|it| it.end > fold.end) else {
@@ -147,7 +147,7 @@ impl Judge {
                 head.producer_id,
                 least.unwrap_or(&0)
             );
-            // The writer of that topic judges its own transactions.
+            // The producer of the topic with unclean elections judges its own transactions.
             for base in fold
                 .take(head, marker)
                 .into_iter()
@@ -169,7 +169,7 @@ impl Judge {
         Ok(())
     }
 
-    /// The open transactions of the partitions that exist: the partition, the producer id and the first offset.
+    /// Returns the partition, the producer id and the first offset of each open transaction in an existing partition.
     fn open<'a>(
         &'a self,
         monitor: &'a Monitor,
@@ -185,7 +185,7 @@ impl Judge {
         })
     }
 
-    /// Each transaction that is open in a partition has a coordinator that will end it there.
+    /// Checks that each transaction that is open in a partition has a coordinator that will end it there.
     fn none_hangs(&self, monitor: &Monitor) -> Verdict {
         for (id, producer, first) in self.open(monitor) {
             let mut unfinished = self.ledgers.unfinished().map(|it| it.1);
@@ -200,7 +200,7 @@ impl Judge {
         Ok(())
     }
 
-    /// No transaction is left, in a partition or at a coordinator.
+    /// Checks that no transaction is left unfinished, in a partition or at a coordinator.
     pub fn all_have_ended(&self, monitor: &Monitor) -> Verdict {
         if let Some((id, producer, first)) = self.open(monitor).next() {
             let text = format!("{id:?}: no marker ends offset {first} of producer {producer}");
@@ -228,7 +228,7 @@ impl Judge {
         if before == Some(seen) || seen.watermark > fold.end {
             return Ok(());
         }
-        // A replica that was moved away and back begins anew.
+        // A replica that was moved away and back starts with an empty log.
         let before = before.filter(|it| it.watermark <= seen.watermark);
         require!(
             before.is_none_or(|it| it.stable <= seen.stable),
@@ -243,7 +243,7 @@ impl Judge {
             "{id:?} on n{node} starts at {}, and a transaction is open from {decided}",
             seen.start
         );
-        // A follower cannot know of a transaction whose batches are deleted or compacted. Those are all decided.
+        // A follower cannot know of a transaction whose batches are deleted or compacted. All those have ended.
         let most = match compacts {
             true => decided.min(seen.watermark),
             false if exact < seen.start => fold.stable_from(seen.start, seen.watermark),
@@ -280,7 +280,7 @@ impl Judge {
         Ok(())
     }
 
-    /// A client was told this last stable offset.
+    /// Checks that no transaction is open below a last stable offset that a client has received.
     pub fn check_stable(&self, id: PartitionId, offset: i64) -> Verdict {
         let decided = self.folds.get(&id).map_or(0, |it| it.stable_at(it.end));
         require!(
@@ -291,7 +291,7 @@ impl Judge {
         Ok(())
     }
 
-    /// InitProducerId has returned this epoch, so no batch of an older one may be committed from now on.
+    /// Records that InitProducerId has returned this epoch, so no batch of an older one may be committed from now on.
     pub fn fence(&mut self, producer: i64, epoch: i16) {
         let least = self.least_epochs.entry(producer).or_default();
         *least = epoch.max(*least);

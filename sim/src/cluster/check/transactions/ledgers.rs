@@ -23,11 +23,11 @@ pub struct Ledgers {
     transactions: BTreeMap<PartitionId, Transactions>,
     /// The value of each transactional id after each of its records, by the offset of that record.
     pub versions: BTreeMap<String, Versions<i64, Option<TransactionValue>>>,
-    /// The groups of each partition as of an offset, below which no transaction is open.
+    /// The groups of each partition, replayed up to an offset below which no transaction is open.
     groups: BTreeMap<PartitionId, (i64, Groups)>,
 }
 
-/// Its coordinator has yet to end it, or to finish ending it.
+/// Whether the transaction is ongoing or prepared.
 pub fn is_unfinished(value: &TransactionValue) -> bool {
     use TransactionState::*;
     matches!(value.state, Ongoing | PrepareCommit | PrepareAbort)
@@ -53,7 +53,7 @@ fn replay<'a>(
 }
 
 impl Ledgers {
-    /// Takes the next batch of `__transaction_state`. Returns the cue that its last record gives.
+    /// Applies the next batch of `__transaction_state`. Returns the fault cue for its last record.
     pub fn take(
         &mut self,
         id: PartitionId,
@@ -90,13 +90,13 @@ impl Ledgers {
             .map(|(id, _)| id)
     }
 
-    /// Each transaction that is not complete, with its id.
+    /// Returns each ongoing or prepared transaction, with its transactional id.
     pub fn unfinished(&self) -> impl Iterator<Item = (&str, &TransactionValue)> {
         let all = self.transactions.values().flat_map(Transactions::all);
         all.filter(|it| is_unfinished(it.1))
     }
 
-    /// Compares what this shard coordinates in a partition, whose log ends with the last committed batch.
+    /// Compares this shard's coordinator of a partition with the replay. Its log must end at the last committed batch.
     ///
     /// Returns whether there was anything to compare.
     pub fn compare(

@@ -1,7 +1,7 @@
-//! The white box of transactions. It folds the committed batches of every partition, and holds the brokers to that.
+//! The white box of transactions. It replays every partition's committed batches, and compares the brokers with that.
 //!
-//! - `partition.rs`: one log's transactions, its last stable offset, and the fate of each batch
-//! - `ledgers.rs`: what the records of `__transaction_state` and `__consumer_offsets` come to
+//! - `partition.rs`: one log's transactions, its last stable offset, and the outcome of each batch
+//! - `ledgers.rs`: the state that the records of `__transaction_state` and `__consumer_offsets` produce
 //! - `judge.rs`: the rules
 
 mod judge;

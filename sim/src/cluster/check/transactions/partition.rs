@@ -1,4 +1,4 @@
-//! The transactions of one log, folded from its batches apart from the broker's code.
+//! The transactions of one log, computed from its batches without the broker's code.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,7 +23,7 @@ pub struct Fold {
     pub end: i64,
     /// The base offsets of the batches of each open transaction, by producer id.
     pub open: BTreeMap<i64, Vec<i64>>,
-    /// Each transactional batch by its last offset: its base offset, and its marker once that has come.
+    /// The base offset of each transactional batch and its marker, if there is one yet, by the batch's last offset.
     batches: BTreeMap<i64, (i64, Option<End>)>,
     /// The last stable offset for each high watermark at which a transaction is open.
     held: BTreeMap<i64, i64>,
@@ -32,7 +32,7 @@ pub struct Fold {
 }
 
 impl Fold {
-    /// Takes the next batch. `marker` says whether it is a commit marker. Returns the batches that it ends.
+    /// Applies the next batch. `marker` is `Some(is_commit)` for a marker. Returns the ended batches' base offsets.
     pub fn take(&mut self, head: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
         let (offset, mut ended) = (head.base_offset, Vec::new());
         if let Some(is_commit) = marker {
@@ -62,19 +62,19 @@ impl Fold {
         ended
     }
 
-    /// The last stable offset of a log that has all batches below this high watermark.
+    /// Returns the last stable offset of a log that has all batches below this high watermark.
     pub fn stable_at(&self, watermark: i64) -> i64 {
         self.held.get(&watermark).copied().unwrap_or(watermark)
     }
 
-    /// The same for a log that knows nothing of the batches below `start`.
+    /// Returns the last stable offset of a log that knows nothing of the batches below `start`.
     pub fn stable_from(&self, start: i64, watermark: i64) -> i64 {
         let mut batches = self.batches.range(start.min(watermark)..watermark);
         let first = batches.find(|(_, (_, end))| end.is_none_or(|it| it.offset >= watermark));
         first.map_or(watermark, |(_, (base, _))| start.max(*base))
     }
 
-    /// A fetch of these offsets lists what Kafka lists. A follower may not know a transaction from before its log start.
+    /// Checks that a fetch lists the same aborted transactions as Kafka. A follower may miss those below its log start.
     pub fn check_aborted(
         &self,
         id: PartitionId,
@@ -99,7 +99,7 @@ impl Fold {
         Ok(())
     }
 
-    /// The marker that has ended the transaction of this batch.
+    /// Returns the marker that has ended the transaction of this batch.
     pub fn marker_of(&self, head: &BatchHeader) -> Option<End> {
         self.batches.get(&head.last_offset())?.1
     }
