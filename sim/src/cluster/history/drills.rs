@@ -1,6 +1,6 @@
-//! What the members of the standard groups own, and the drills that they go through after the faults.
+//! The partitions that the members of the standard groups own, and the drills that they go through after the faults.
 //!
-//! Amid faults, the next rebalance mends what the last one has left wrong. In a drill one or two members change, and
+//! During faults, the next rebalance hides the mistakes of the last one. In a drill one or two members change, and
 //! nothing else does. The group must become stable by itself, and no other member may be evicted.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,51 +16,51 @@ use crate::cluster::scenario::plan::Kind;
 pub const MEMBER_GROUPS: [&str; 2] = ["g0", "g1"];
 pub const SLOTS: usize = 3;
 
-/// What a member does in a drill.
+/// A member's action in a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {
     Joins,
     Leaves,
     Dies,
     Restarts,
-    /// It stands still for longer than its session.
+    /// The member pauses, mostly for longer than its session timeout.
     Freezes,
     Resubscribes,
-    /// It takes most of its rebalance timeout to join again or to give a partition up.
+    /// The member takes most of its rebalance timeout to rejoin or to revoke a partition.
     Lingers,
-    /// It sends heartbeats, and neither joins again nor gives a partition up.
+    /// The member sends heartbeats, but neither rejoins nor revokes a partition.
     HoldsOn,
-    /// It joins, and then sends heartbeats and no SyncGroup (KAFKA-12890).
+    /// The member joins, and then sends heartbeats but no SyncGroup (KAFKA-12890).
     SkipsSync,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Drill {
     pub group: &'static str,
-    /// By slot: what members are yet to do, and what they have begun.
+    /// The actions that members have yet to begin, by slot. `deeds` has those that they have begun.
     pub orders: BTreeMap<usize, Deed>,
     pub deeds: BTreeMap<usize, Deed>,
-    /// The fault that strikes the coordinator, after so many more responses to members.
+    /// The fault for the coordinator, and the number of responses to members that are left before it is injected.
     pub blow: Option<(Kind, u64)>,
 }
 
-/// What a member had when it sent a request that the coordinator has accepted.
+/// A member's state when it sent a heartbeat that the coordinator has accepted.
 #[derive(Clone, Debug, Default)]
 pub struct Standing {
     pub sent_us: u64,
     pub topics: Vec<String>,
-    /// Each partition with the time from which the member has it.
+    /// The owned partitions, each with the time since which the member owns it.
     pub owned: BTreeMap<PartitionId, u64>,
-    /// It has to give partitions up, or to join again.
+    /// Whether the member has to revoke partitions or to rejoin.
     pub is_asked: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Members {
     pub standings: BTreeMap<usize, Standing>,
-    /// The slots without a process.
+    /// The slots without a running member.
     pub absent: BTreeSet<usize>,
-    /// By partition and slot: the last interval in which that member has owned it.
+    /// The last interval in which each member has owned each partition, by partition and slot.
     owners: BTreeMap<(PartitionId, usize), Range<u64>>,
 }
 
@@ -68,7 +68,7 @@ pub struct Members {
 pub struct Drills {
     pub groups: BTreeMap<&'static str, Members>,
     pub drill: Option<Drill>,
-    /// When a drill has last changed something.
+    /// The time of a drill's last change.
     pub changed_us: u64,
     pub are_over: bool,
 }
@@ -90,7 +90,7 @@ impl Members {
         Ok(())
     }
 
-    /// Why the group is not stable, by what its members have sent since then.
+    /// Returns why the group is not stable, judging by the requests that its members have sent since `since_us`.
     pub fn unstable(&self, metadata: &Metadata, since_us: u64) -> Option<String> {
         let (mut wanted, mut owned) = (BTreeSet::new(), BTreeSet::new());
         for slot in (0..SLOTS).filter(|it| !self.absent.contains(it)) {
@@ -125,7 +125,7 @@ impl Members {
 }
 
 impl Drills {
-    /// The fault that is due, and the group whose coordinator it strikes.
+    /// Takes the fault that is due, and returns it with the group whose coordinator it targets.
     pub fn take_blow(&mut self) -> Option<(&'static str, Kind)> {
         let drill = self.drill.as_mut()?;
         drill

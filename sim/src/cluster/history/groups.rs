@@ -1,4 +1,4 @@
-//! The black box of consumer groups: who owns each partition, and what the members have committed.
+//! The clients' view of consumer groups: the owner of each partition, and the committed offsets.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,24 @@ use seedlog_core::ids::PartitionId;
 
 use crate::cluster::report::findings::{require, Verdict};
 
-/// One partition in one group.
+/// The owner and the offsets of one partition in one group.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    /// The member that was assigned it last and has not revoked it, and when that member stops using it at the latest.
+    /// The last assigned member, unless it has revoked the partition, and the time by which it stops consuming.
     owner: Option<(usize, u64)>,
-    /// The highest offset whose commit was sent, and the highest whose commit was acknowledged or read.
+    /// The highest offset whose commit was sent. `committed` is the highest whose commit was acknowledged or read.
     pub sent: i64,
     pub committed: i64,
 }
 
-/// What the members of one group know together.
+/// The combined knowledge of one group's members.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     pub partitions: BTreeMap<PartitionId, Progress>,
 }
 
 impl Group {
-    /// One of `ids` that another member than `member` still owns, with that member.
+    /// Returns a partition in `ids` that a member other than `member` still owns, and that owner.
     pub fn contested(
         &self,
         member: usize,
@@ -54,7 +54,7 @@ impl Group {
         }
     }
 
-    /// The coordinator has returned this committed offset; -1 stands for none.
+    /// Checks and records a committed offset that the coordinator has returned. -1 stands for none.
     pub fn fetched(&mut self, id: PartitionId, offset: i64) -> Verdict {
         let progress = self.partitions.entry(id).or_default();
         let (least, most) = (progress.committed, progress.sent);

@@ -1,4 +1,4 @@
-//! Judges the batches that the HTTP API's producer sends, and the answers that it gives.
+//! Judges the batches that the HTTP API's producer sends, and its responses to HTTP clients.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::cluster::report::findings::{require, Findings, Verdict};
 use crate::cluster::report::words::InWords;
 
 impl History {
-    /// Lets the producer act, and judges what it does.
+    /// Polls the producer, and judges its actions.
     pub fn poll_proxy(&mut self, findings: &mut Findings) -> Verdict {
         let now_us = findings.now_us;
         for action in self.proxy.poll(now_us) {

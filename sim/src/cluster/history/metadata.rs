@@ -1,4 +1,4 @@
-//! The topics and leaders of the committed metadata, by which the black box tells a current response from a stale one.
+//! The topics and leaders of the committed metadata. The clients' checks use them to recognise stale responses.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,25 @@ use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use crate::cluster::scenario::workload::{OFFSETS_PARTITIONS, TRANSACTION_PARTITIONS};
 
-/// Two leases on the slowest clock: a former controller grants leases while its own lasts.
+/// The length of two leases on the slowest clock. A former controller grants leases while its own lasts.
 pub const LEASE_US: u64 = 3_070_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Partition {
-    /// -1 if it has none, or is deleted.
+    /// The leader, or -1 if the partition has none or is deleted.
     pub leader: NodeId,
     pub leader_epoch: i32,
-    /// A bit for each replica.
+    /// The bit mask of the replicas.
     pub replicas: u8,
-    /// A bit for each node that has had to delete its replica: after a move, or after an unclean election.
+    /// The bit mask of the nodes that have had to delete their replica, after a reassignment or an unclean election.
     pub former_replicas: u8,
-    /// Until when it had eligible leader replicas outside its ISR.
+    /// The time until which the partition had eligible leader replicas outside its ISR.
     pub elr_until_us: u64,
-    /// When its leader epoch began.
+    /// The time at which the leader epoch began.
     pub elected_us: u64,
-    /// The metadata offset of its last unclean election.
+    /// The metadata offset of the last unclean election.
     pub lost_at: Option<i64>,
-    /// When the last epoch of each former leader ended.
+    /// The time at which each former leader's last epoch ended.
     pub replaced_us: BTreeMap<NodeId, u64>,
 }
 
@@ -39,7 +39,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The topic of this name exists, and has this partition.
+    /// Whether a topic of this name exists, and has this partition.
     pub fn has_partition(&self, name: &str, index: u32) -> bool {
         let id = self
             .topics
@@ -52,23 +52,23 @@ impl Metadata {
         self.partitions.get(&id).is_some_and(|it| it.leader == node)
     }
 
-    /// This node has led this partition in one epoch since then.
+    /// Whether this node has led this partition in one epoch since `since_us`.
     pub fn has_led(&self, id: PartitionId, node: NodeId, since_us: u64) -> bool {
         self.leads(id, node) && self.partitions[&id].elected_us < since_us
     }
 
-    /// The partition of this name. Its topic's id is zero if there is no such topic.
+    /// Returns a partition's id. The topic id is zero if there is no such topic.
     pub fn partition(&self, topic: &str, index: u32) -> PartitionId {
         let topic = self.topics.get(topic).copied().unwrap_or_default();
         PartitionId { topic, index }
     }
 
-    /// The partition that holds this group.
+    /// Returns the partition of `__consumer_offsets` that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
         self.partition(OFFSETS_TOPIC, partition_of(group, OFFSETS_PARTITIONS))
     }
 
-    /// The partition that holds this transactional id.
+    /// Returns the partition of `__transaction_state` that holds this transactional id.
     pub fn coordinator_of(&self, id: &str) -> PartitionId {
         self.partition(TRANSACTIONS_TOPIC, partition_of(id, TRANSACTION_PARTITIONS))
     }
@@ -80,14 +80,14 @@ impl Metadata {
             .map_or("", |(name, _)| name)
     }
 
-    /// The partitions of the topic of this name.
+    /// Returns the partitions of the topic of this name.
     pub fn partitions_of(&self, name: &str) -> Vec<PartitionId> {
         let ids = (0..).map(|index| self.partition(name, index));
         ids.take_while(|it| self.partitions.contains_key(it))
             .collect()
     }
 
-    /// At some time since then, this node may have held the lease of a leader epoch that had ended.
+    /// Whether this node may have held the lease of an ended leader epoch at some time since `since_us`.
     pub fn may_be_deposed(&self, id: PartitionId, node: NodeId, since_us: u64) -> bool {
         let replaced_us = self
             .partitions
@@ -96,7 +96,7 @@ impl Metadata {
         replaced_us.is_some_and(|it| it + LEASE_US >= since_us)
     }
 
-    /// The same for any node.
+    /// Whether [`Self::may_be_deposed`] is true of any node.
     pub fn may_have_former_leader(&self, id: PartitionId, since_us: u64) -> bool {
         let former = self
             .partitions

@@ -1,4 +1,4 @@
-//! The black box: what clients have sent, and what they were told.
+//! The black box: the checkers that see only the clients' requests and responses.
 
 pub mod drills;
 pub mod groups;
@@ -35,17 +35,17 @@ use super::report::findings::{require, Verdict, Violation};
 use super::Records;
 use crate::cluster::report::words::InWords;
 
-/// The two keys of [`History::record`] whose bytes are those of an abort marker's and a commit marker's key.
+/// The two values of `key` for which [`History::record`] uses the key of an abort marker and of a commit marker.
 pub const MARKER_KEYS: [u8; 2] = [254, 255];
 
 const SOUND_LOAD_US: u64 = 2_000_000;
 
-/// What a response implies of the brokers' state. Only the white box can check it at once.
+/// A claim that a response makes about the brokers' state. Only the white box can check it at once.
 #[derive(Clone, Debug)]
 pub enum Promise {
     /// The partition is committed up to this offset.
     Committed(PartitionId, i64),
-    /// This batch was committed below this offset, from where it may be deleted.
+    /// This batch was committed below the offset `below`, so a replica may have deleted it.
     Deleted {
         id: PartitionId,
         producer: i64,
@@ -63,18 +63,18 @@ pub enum Promise {
         offsets: Range<i64>,
         listed: Vec<AbortedTransaction>,
     },
-    /// No batch of this producer id is committed any more with an epoch below this one.
+    /// No further batch of this producer id is committed with an epoch below this one.
     Fenced(i64, i16),
     Topic(TopicChange),
     /// The partition is moving to these replicas, or with `None` is not moving.
     Reassigned(PartitionId, Option<Vec<NodeId>>),
-    /// Whether this node is a voter.
+    /// The node is a voter, or with `false` is not.
     Voter(NodeId, bool),
     /// The cluster has this feature level.
     Level(i16),
 }
 
-/// A step of the admin client. Each of its creations and changes of configs has a number of its own, its tag.
+/// A step of the admin client. Each topic creation and each config change has a unique number, its tag.
 #[derive(Clone, Copy, Debug)]
 pub enum TopicChange {
     Sent(u64),
@@ -86,44 +86,44 @@ pub enum TopicChange {
     Deleted(Uuid),
 }
 
-/// A record that was sent. Its value begins with its index among all.
+/// A record that was sent. Its value begins with its number, which is its index in `History::sent`.
 #[derive(Clone, Debug)]
 struct Sent {
     id: PartitionId,
     record: Record,
-    /// The end of what had been acknowledged or read when it was first sent.
+    /// The end offset of the records that were acknowledged or read before this record was first sent.
     not_before: i64,
     offset: Option<i64>,
     is_refused: bool,
     is_acknowledged: bool,
-    /// A reader got it in [`Phase::Reading`].
+    /// Whether a reader got the record in [`Phase::Reading`].
     is_read_back: bool,
-    /// Its producer, if that keeps an order among the records that it has under way.
+    /// The record's producer, if that producer keeps its records in flight in order.
     producer: Option<i64>,
 }
 
-/// What clients know of a partition.
+/// The clients' knowledge of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
-    /// Records that were acknowledged or read.
+    /// The numbers of the records that were acknowledged or read, by offset.
     numbers: BTreeMap<i64, usize>,
-    /// Those that a reader of a compacted topic did not get.
+    /// The offsets that a reader of a compacted topic passed without getting a record.
     skipped: BTreeSet<i64>,
     /// The offsets of the markers that were read.
     markers: BTreeSet<i64>,
-    /// The highest last stable offset that was told.
+    /// The highest last stable offset in any response.
     pub stable: i64,
-    /// Offsets by producer and record.
+    /// The offsets of ordered records, by producer and record number.
     ordered: BTreeMap<(i64, usize), i64>,
-    /// The highest log start that was asked for or that retention has reached, and the highest that was acknowledged.
+    /// The highest log start that was requested or that retention has reached, and the highest that was acknowledged.
     pub start_asked: i64,
     pub start_acked: i64,
-    /// The highest log start at which a replica has begun anew. As in Kafka, it knows no producer's batches below that.
+    /// The highest log start at which a replica has restarted its log. As in Kafka, it knows no producer's batch below.
     pub restarted_at: i64,
 }
 
 impl Known {
-    /// This producer's records stand as it has sent them, but for second copies of what is deleted.
+    /// Records an offset. Returns whether the producer's records are in send order, except for deleted duplicates.
     fn keeps_order(&mut self, key: (i64, usize), offset: i64) -> bool {
         let before = self
             .ordered
@@ -147,18 +147,18 @@ impl Known {
     }
 }
 
-/// What all clients know together.
+/// The combined knowledge of all clients.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub phase: Phase,
     pub phase_since_us: u64,
-    /// Partitions that have done what this phase asks of them.
+    /// The partitions that have finished the work of this phase.
     pub done: BTreeSet<PartitionId>,
-    /// The minority that stays broken in this phase: a bit mask.
+    /// The bit mask of the minority that stays broken in this phase.
     pub frozen: u8,
-    /// Those for which UnregisterBroker was sent.
+    /// The nodes for which UnregisterBroker was sent.
     pub unregistered: BTreeSet<NodeId>,
-    /// Those of them whose decommissioning was asked for. The controller then changes the voters by itself.
+    /// The nodes whose decommissioning was requested. The controller then changes the voters by itself.
     pub decommissioned: BTreeSet<NodeId>,
     /// The declared consumer groups, by name.
     pub groups: BTreeMap<String, Group>,
@@ -167,29 +167,29 @@ pub struct History {
     pub tenancy: Tenancy,
     pub metadata: Metadata,
     pub drills: Drills,
-    /// Since when the cluster is sound, if it is.
+    /// The time since which the cluster is sound, if it is.
     pub sound_us: Option<u64>,
-    /// This is a copy of the world, which leaves out the slow checks.
+    /// Whether this is a copy of the world, which skips the slow checks.
     pub is_fork: bool,
-    /// It is the copy in which the quorum was recovered.
+    /// Whether this is the copy of the world in which the quorum was recovered.
     pub is_recovered: bool,
-    /// Records that were sent with acks=0 to a sound cluster.
+    /// The records that were sent with acks=0 to a sound cluster.
     pub unacknowledged: Vec<Record>,
     /// The producer ids and epochs whose transactions an operator has tried to abort by hand.
     pub aborted_by_hand: BTreeSet<(i64, i16)>,
-    /// When the idle phase ends, once it has begun.
+    /// The end time of the idle phase, once it has begun.
     pub idle_until_us: u64,
     pub logs: BTreeMap<PartitionId, Known>,
-    /// Those that the white box has not seen yet.
+    /// The promises that the white box has not checked yet.
     pub promises: Vec<Promise>,
-    /// For each write to the first topic since the faults have ended: was it acknowledged?
+    /// Whether each write to the first topic was acknowledged, for the writes since the faults ended.
     pub goodput: Vec<bool>,
     pub contradicted: Contradicted,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
 }
 
-/// The records in the body of a batch, which may be compressed.
+/// Decodes the records in the body of a batch, which may be compressed.
 pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
     let body = plain(head.attributes, body, 1 << 20);
     let body = body.map_err(|_| {
@@ -201,7 +201,7 @@ pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Viola
     records::read(head, body).map_err(|it| ("garbled", it.0.to_string()))
 }
 
-/// Whole batches, each with its records.
+/// Decodes whole batches with their records, and checks their CRCs and their order.
 pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, Violation> {
     let garbled = |why: &str| ("garbled", why.to_string());
     let (mut found, mut next) = (Vec::new(), 0);
@@ -218,14 +218,14 @@ pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, V
     Ok(found)
 }
 
-/// The records of whole batches, markers included, and the offset after the last batch.
+/// Returns the records of whole batches, markers included, and the offset after the last batch.
 pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
     let batches = batches_of(pieces)?;
     let next = batches.last().map_or(0, |it| it.0.next_offset());
     Ok((batches.into_iter().flat_map(|it| it.1).collect(), next))
 }
 
-/// Whether this control batch commits. Some clients fail on one without a record, so compaction must leave none.
+/// Whether this control batch is a commit marker. An empty one is a violation, because some clients fail on it.
 pub fn is_commit_marker(head: &BatchHeader, records: &[Record]) -> Result<bool, Violation> {
     match Vec::from_iter(records.iter().map(|it| it.key.as_deref()))[..] {
         [Some([0, 0, 0, kind @ (0 | 1)])] if head.is_transactional() => Ok(*kind == 1),
@@ -233,7 +233,7 @@ pub fn is_commit_marker(head: &BatchHeader, records: &[Record]) -> Result<bool, 
     }
 }
 
-/// What stands for this record among the writes of transactions.
+/// Returns this record's key in [`Outcomes::writes`].
 pub fn written(record: &Record) -> Written {
     Written::Record(number_of(record).unwrap_or(usize::MAX))
 }
@@ -252,7 +252,7 @@ impl History {
         }
     }
 
-    /// The mixed clients work while faults strike, and for a while in the sound cluster.
+    /// Whether the mixed clients are active. They work during the faults, and for a while in the sound cluster.
     pub fn has_mixed_load(&self, now_us: u64) -> bool {
         self.phase == Phase::Chaos
             || (self.phase == Phase::Writing
@@ -264,7 +264,7 @@ impl History {
         self.sound_us.is_some_and(|it| it < since_us)
     }
 
-    /// What clients can still count on after a recovery: the records that were sent, and the producer ids that are taken.
+    /// Returns the history that is still valid after a quorum recovery: the sent records and the used producer ids.
     pub fn after_recovery(&self, now_us: u64) -> History {
         let unplaced = |it: &Sent| Sent {
             not_before: 0,
@@ -293,7 +293,7 @@ impl History {
         }
     }
 
-    /// Once all is read: without a fault, acks=0 has lost nothing.
+    /// Checks, after the last reads, that a sound cluster has lost no record that was sent with acks=0.
     pub fn has_unacknowledged(&self) -> Verdict {
         for number in self
             .unacknowledged
@@ -315,13 +315,13 @@ impl History {
         self.logs.entry(id).or_default()
     }
 
-    /// The timestamp of the record that was acknowledged or read at this offset.
+    /// Returns the timestamp of the record that was acknowledged or read at this offset.
     pub fn timestamp_at(&self, id: PartitionId, offset: i64) -> Option<i64> {
         let number = self.logs.get(&id)?.numbers.get(&offset)?;
         Some(self.sent[*number].record.timestamp)
     }
 
-    /// A record like no other, which is about to be sent.
+    /// Creates a unique record, and registers it as sent.
     pub fn record(&mut self, id: PartitionId, key: u8, size: usize, timestamp: i64) -> Record {
         let mut record = crate::wire::records::record(self.sent.len() as u64, timestamp, size);
         record.key = Some(match MARKER_KEYS.iter().position(|it| *it == key) {
@@ -342,7 +342,7 @@ impl History {
         record
     }
 
-    /// This record is to stand behind all that its producer has sent before.
+    /// Requires that this record is stored after all that its producer has sent before.
     pub fn sent_by(&mut self, producer: i64, record: &Record) {
         self.sent[number_of(record).expect("it was made here")].producer = Some(producer);
     }
@@ -356,7 +356,7 @@ impl History {
         Ok(())
     }
 
-    /// A broker has said that it did not append this record, and it is not sent again.
+    /// Records that a broker has refused this record and that no client retries it. The record must not be in the log.
     pub fn refused(&mut self, record: &Record) -> Verdict {
         let sent = &mut self.sent[number_of(record).expect("it was made here")];
         sent.is_refused = true;
@@ -370,14 +370,14 @@ impl History {
         Ok(())
     }
 
-    /// A broker has acknowledged this record at its offset.
+    /// Checks and records the acknowledgement of this record at its offset.
     pub fn acknowledged(&mut self, id: PartitionId, record: &Record) -> Verdict {
         self.stands(id, record)?;
         self.sent[number_of(record).expect("it was made here")].is_acknowledged = true;
         Ok(())
     }
 
-    /// What has become of the acknowledged records. A partition that no longer `exists` was deleted with its records.
+    /// Counts the acknowledged records by outcome. A partition that no longer `exists` was deleted with its records.
     pub fn records(&self, exists: impl Fn(PartitionId) -> bool) -> Records {
         let mut last_of_key = BTreeMap::new();
         for (number, sent) in self.sent.iter().enumerate() {
@@ -411,19 +411,19 @@ impl History {
         records
     }
 
-    /// The record of this number is in no transaction, or in one that is known to have committed.
+    /// Whether the record of this number is outside any transaction, or in one that is known to have committed.
     fn is_committed(&self, number: usize) -> bool {
         self.outcomes.fate(Written::Record(number)) == Some(true)
     }
 
-    /// A broker has told this last stable offset.
+    /// Records a last stable offset from a response.
     pub fn told_stable(&mut self, id: PartitionId, offset: i64) {
         let log = self.log(id);
         log.stable = log.stable.max(offset);
         self.promises.push(Promise::Stable(id, offset));
     }
 
-    /// A broker has said that this record stands at its offset.
+    /// Checks a response's claim that this record is at its offset against all earlier observations, and records it.
     pub fn stands(&mut self, id: PartitionId, record: &Record) -> Verdict {
         let (offset, number) = (record.offset, number_of(record).unwrap_or(usize::MAX));
         let unplaced = Record {
@@ -487,7 +487,7 @@ impl History {
         Ok(())
     }
 
-    /// A fetch from this offset has brought these batches. Returns where the next begins.
+    /// Checks the batches that a fetch from this offset has returned. Returns the offset of the next fetch.
     pub fn read(
         &mut self,
         id: PartitionId,
@@ -515,7 +515,7 @@ impl History {
             .map(|()| end.max(from))
     }
 
-    /// A reader has passed these offsets, and got these records.
+    /// Checks the records that a reader got while it passed these offsets.
     pub fn polled(
         &mut self,
         id: PartitionId,
@@ -524,7 +524,7 @@ impl History {
         compacts: bool,
     ) -> Verdict {
         let from = passed.start;
-        // No run has so many records, and a history from outside may name any offset.
+        // The range is capped: no run has this many records, and an external history may name any offset.
         let mut skipped: BTreeSet<i64> = passed.take(1 << 20).collect();
         for record in records.iter().filter(|it| it.offset >= from) {
             self.stands(id, record)?;
@@ -545,7 +545,7 @@ impl History {
         Ok(())
     }
 
-    /// Once all is read: compaction has taken no key's last committed record.
+    /// Checks, after the last reads, that compaction has removed no key's last committed record.
     pub fn keeps_last_values(&self) -> Verdict {
         for (id, log) in &self.logs {
             let keys = log

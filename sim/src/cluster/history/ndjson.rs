@@ -1,4 +1,4 @@
-//! What real clients have seen, as one JSON object a line in the order of time, put before the black box.
+//! Applies the history checker to the observations of real clients, given as one JSON object a line in time order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use super::History;
 use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
 use crate::cluster::report::words::InWords;
 
-/// A value names one record of its partition.
+/// One line of a history. A value identifies one record of its partition.
 #[derive(Debug, serde::Deserialize)]
 #[serde(tag = "op", rename_all = "lowercase", deny_unknown_fields)]
 enum Line {
-    /// Written before the record leaves. Those of one `producer` must keep their order.
+    /// A record is about to be sent. The records of one `producer` must keep their order.
     Send {
         partition: u32,
         value: u64,
@@ -24,9 +24,9 @@ enum Line {
         value: u64,
         offset: u32,
     },
-    /// It is certain not to be appended.
+    /// The record was certainly not appended.
     Fail { partition: u32, value: u64 },
-    /// `by` is a reader or a group, and `from` the position that it had.
+    /// The reader or group `by` got the record while its position was `from`.
     Read {
         partition: u32,
         value: u64,
@@ -34,7 +34,7 @@ enum Line {
         from: u32,
         by: String,
     },
-    /// It has read all that there is.
+    /// The reader or group `by` has read the whole partition.
     End { partition: u32, by: String },
 }
 
@@ -43,7 +43,7 @@ struct Judge {
     history: History,
     sent: BTreeMap<(u32, u64), Record>,
     read: BTreeMap<(u32, String), BTreeSet<i64>>,
-    /// Partitions with acknowledgements that no reader's end has followed.
+    /// The partitions with an acknowledgement that no `End` line has followed yet.
     open: BTreeSet<u32>,
     findings: Findings,
 }
@@ -156,7 +156,7 @@ impl Judge {
     }
 }
 
-/// Judge the history of a topic from which nothing is deleted.
+/// Judges the history of a topic from which nothing is deleted.
 pub fn judge_history(text: &str) -> Findings {
     let mut judge = Judge::default();
     judge.findings.violation = judge.take_all(text).err();

@@ -1,6 +1,6 @@
-//! The black box of transactions: what each one has written, and whether it has committed.
+//! The clients' view of transactions: the writes of each one, and whether it has committed.
 //!
-//! An EndTxn's response, a reader and a marker each tell the outcome of a transaction. All of them must agree.
+//! An EndTxn response, a reader and a marker each show the outcome of a transaction. All of them must agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use seedlog_core::ids::PartitionId;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Findings, Verdict};
 
-/// Something that a transaction has written.
+/// A record or a group offset that a transaction has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Written {
     /// The record of this number.
@@ -18,7 +18,7 @@ pub enum Written {
     Offset(usize),
 }
 
-/// Who tells an outcome.
+/// The source of evidence for a transaction's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Witness {
     /// The coordinator, in its response to EndTxn.
@@ -39,36 +39,36 @@ impl Witness {
     }
 }
 
-/// A record that a copier has read: the copier's group, and the record's place.
+/// A record that a copier has read: the copier's group, and the record's partition and offset.
 pub type Input = (&'static str, PartitionId, i64);
 
 #[derive(Clone, Debug, Default)]
 pub struct Transaction {
-    /// Its transactional id.
+    /// The transactional id.
     pub id: String,
-    /// The partition of its coordinator.
+    /// The coordinator's partition of `__transaction_state`.
     pub home: PartitionId,
     pub is_commit_sent: bool,
-    /// It is open, and an EndTxn of an earlier transaction in the same epoch is held.
+    /// Whether this transaction is still open, and began after an EndTxn of the same epoch was held.
     pub follows_held_end: bool,
-    /// Its coordinator has also loaded meanwhile. It has then forgotten the connections, and may take that EndTxn.
+    /// Whether the coordinator has also reloaded since. It then knows no connections, and may accept the held EndTxn.
     pub is_exposed: bool,
-    /// A copier's offset, which is the input after the last that it has read.
+    /// The offset that a copier commits in this transaction, which follows the last input that it has read.
     pub consumed_to: Option<Input>,
     outcome: Option<(bool, Witness)>,
-    /// The first of its records whose fate a witness has told.
+    /// The partition and offset of the first write whose outcome a witness has shown.
     first_told: Option<(PartitionId, i64)>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Write {
     transaction: usize,
-    /// Its request is held. Without an acknowledgement of a retry, it may join a later transaction of its epoch.
+    /// Whether the request is held. Unless a retry is acknowledged, it may join a later transaction of its epoch.
     pub is_held: bool,
     pub is_acknowledged: bool,
-    /// The record that it is a copy of.
+    /// The input record, if this write is a copier's copy.
     pub input: Option<Input>,
-    /// Whether a reader or a marker has shown it to be committed.
+    /// Whether the write is committed, once a reader or a marker has shown its outcome.
     fate: Option<bool>,
 }
 
@@ -76,21 +76,21 @@ pub struct Write {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Inits {
     pub sent: u64,
-    /// Those without a response, which may fence a producer at any time.
+    /// The number of requests without a response, which may fence a producer at any time.
     pub open: u64,
 }
 
-/// What all transactional clients know together.
+/// The combined knowledge of all transactional clients.
 #[derive(Clone, Debug, Default)]
 pub struct Outcomes {
     pub transactions: Vec<Transaction>,
     pub writes: BTreeMap<Written, Write>,
     pub inits: BTreeMap<String, Inits>,
-    /// The producer that has each producer id and epoch, by the number of its process.
+    /// The number of the client process that got each producer id and epoch.
     owners: BTreeMap<(i64, i16), u64>,
     /// The transactional id of each producer id.
     pub ids: BTreeMap<i64, String>,
-    /// The ids whose coordinator has reported a timeout since it gave out their last epoch.
+    /// The transactional ids whose coordinator has reported a timeout since it gave out their last epoch.
     pub timed_out: BTreeSet<String>,
     /// The records whose transactions a failed check is about, the earlier observation first.
     pub disputed: Vec<(PartitionId, i64)>,
@@ -126,7 +126,7 @@ impl Outcomes {
         write
     }
 
-    /// A coordinator has given this producer id and epoch to the process `owner`.
+    /// Records that `owner` got this producer id and epoch. Checks that it is their only owner, and can be fenced.
     pub fn issued(&mut self, pair: (i64, i16), owner: u64, epoch_max: u64) -> Verdict {
         let (producer, epoch) = pair;
         require!(
@@ -142,14 +142,14 @@ impl Outcomes {
         Ok(())
     }
 
-    /// This partition has a new leader, which loads its transactions anew.
+    /// Records that this coordinator partition has a new leader, which reloads its transactions.
     pub fn note_load(&mut self, home: PartitionId) {
         for it in self.transactions.iter_mut().filter(|it| it.home == home) {
             it.is_exposed |= it.follows_held_end;
         }
     }
 
-    /// A witness tells the outcome of a transaction. `what` names the evidence.
+    /// Checks a witness's outcome of a transaction against the known one. `what` describes the evidence.
     pub fn decide(
         &mut self,
         number: usize,
@@ -181,7 +181,7 @@ impl Outcomes {
         Err((rule_of(is_commit, witness), text))
     }
 
-    /// A witness tells the fate of what stands at this offset. Records outside transactions are always committed.
+    /// Checks a witness's outcome of the write at this offset. Records outside transactions are always committed.
     pub fn observe(
         &mut self,
         (written, id, offset): (Written, PartitionId, i64),
@@ -208,7 +208,7 @@ impl Outcomes {
         if findings.excuses(Excuse::LateWrite, write.is_held && !write.is_acknowledged) {
             return Ok(());
         }
-        // A TxnOffsetCommit that was given up may come after the commit. The next InitProducerId then aborts it.
+        // An abandoned TxnOffsetCommit may arrive after the commit. The next InitProducerId then aborts it.
         if matches!(written, Written::Offset(_)) && !write.is_acknowledged && !is_commit {
             return Ok(());
         }
@@ -221,7 +221,7 @@ impl Outcomes {
         Ok(())
     }
 
-    /// Whether this is committed, if anybody has told.
+    /// Whether this write is committed, or `None` if no witness has shown its outcome.
     pub fn fate(&self, written: Written) -> Option<bool> {
         let Some(write) = self.writes.get(&written) else {
             return Some(true);
@@ -232,7 +232,7 @@ impl Outcomes {
         write.fate.or(outcome.map(|it| it.0))
     }
 
-    /// Each input that may have a committed copy, with the number of its copies that are known to be committed.
+    /// Returns each input that may have a committed copy, with the number of its copies that are known to be committed.
     pub fn copies(&self) -> BTreeMap<Input, u64> {
         let mut copies = BTreeMap::new();
         for (written, write) in &self.writes {
@@ -245,7 +245,7 @@ impl Outcomes {
         copies
     }
 
-    /// The highest offset that a committed transaction has consumed, by group and partition.
+    /// Returns the highest offset that a committed transaction has consumed, by group and partition.
     pub fn consumed(&self) -> BTreeMap<(&'static str, PartitionId), i64> {
         let all = self.transactions.iter();
         let committed = all.filter(|it| it.outcome.is_some_and(|it| it.0));
@@ -257,7 +257,7 @@ impl Outcomes {
         ends
     }
 
-    /// An offset that was acknowledged and committed, and that no marker has ended.
+    /// Returns a committed transaction with an acknowledged group offset that no marker has ended.
     pub fn unmarked_offset(&self) -> Option<usize> {
         self.writes.iter().find_map(|(written, write)| {
             let is_missing = write.fate.is_none() && self.fate(*written) == Some(true);
@@ -278,7 +278,7 @@ fn rule_of(is_commit: bool, witness: Witness) -> &'static str {
 mod tests {
     use super::*;
 
-    /// The rule that breaks if one transaction's two records are seen like this, after `doctor` has run.
+    /// Returns the rule that breaks if one transaction's two records are `seen` like this, after `doctor` has run.
     fn rule(seen: [(bool, Witness); 2], doctor: impl Fn(&mut Outcomes)) -> Option<&'static str> {
         let (mut outcomes, id) = (Outcomes::default(), PartitionId::default());
         let number = outcomes.begin("a", id);

@@ -2,21 +2,21 @@
 
 use crate::cluster::report::words::InWords;
 
-/// A run passes through these in their order.
+/// A phase of a run. A run passes through the phases in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// Faults strike.
+    /// Faults are injected.
     #[default]
     Chaos,
-    /// All is mended, but some brokers stay broken.
+    /// The faults have ended, but a minority of the brokers stays broken.
     Minority,
-    /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
+    /// All brokers are back. Clients send nothing, so that no request helps the cluster to converge.
     Healed,
     /// Nothing happens for the plan's `idle_s`. Another `Healed` follows.
     Idle,
-    /// Every partition is written to.
+    /// Clients write to every partition.
     Writing,
-    /// Everything is read from its start.
+    /// Clients read every partition from its start.
     Reading,
     Resting,
     /// The plan's `expiry_days` pass without power, and then old state must expire.

@@ -1,5 +1,5 @@
-//! The HTTP API's producer in a plan `with http`, and what a broker keeps around it: the leaders that it knows, and the
-//! calls that it waits for.
+//! The HTTP API's producer in a plan `with http`, and the state that a broker keeps around it: the known leaders and
+//! the requests in flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,10 +15,10 @@ use seedlog_net::records::{self, Record};
 
 /// A timestamp in the year 2286. No broker accepts it, whatever its clock says.
 pub const INVALID_TIMESTAMP: i64 = 10_000_000_000_000;
-/// A Produce that no connection has taken for so long is not sent.
+/// The longest time that a Produce waits for a free connection. After that it fails without being sent.
 const QUEUED_US: u64 = 250_000;
 
-/// The identity of an HTTP client. Each two share a user, and differ only in their addresses.
+/// Returns the identity of an HTTP client. Each pair of clients shares a user, and differs only in the address.
 pub fn identity_of(client: u8) -> Identity {
     Identity {
         principal: Principal::user(&format!("web-{}", client / 2)).expect("it is a name"),
@@ -26,7 +26,7 @@ pub fn identity_of(client: u8) -> Identity {
     }
 }
 
-/// The batch in one of the producer's requests.
+/// Returns the batch in one of the producer's requests.
 pub fn batch_of(request: &Request) -> Bytes {
     let Request::Produce(request) = request else {
         return Bytes::new();
@@ -39,7 +39,7 @@ fn instant(now_us: u64) -> Instant {
     Instant(now_us * 1_000)
 }
 
-/// What a client posts. The key of each record names that client.
+/// A request that an HTTP client posts. The key of each record names that client.
 #[derive(Clone, Debug)]
 pub struct HttpRequest {
     pub client: u8,
@@ -47,7 +47,7 @@ pub struct HttpRequest {
     pub records: Vec<(PartitionId, Record)>,
     /// The client's own producer id, epoch and sequence.
     pub producer: Option<records::Producer>,
-    /// Another request may have the same records, so a failure of this one says nothing about them.
+    /// Whether another request may have the same records. A failure of this one then says nothing about them.
     pub is_repeated: bool,
 }
 
@@ -68,7 +68,7 @@ enum Awaited {
 pub struct ProxyCall {
     pub number: u64,
     pub request: Request,
-    /// For a Produce: its partition, and the leader of that.
+    /// The partition and its leader, for a Produce.
     pub route: Option<(PartitionId, NodeId)>,
 }
 
@@ -77,20 +77,20 @@ pub struct Proxy {
     timeout_ms: u64,
     knobs: Knobs,
     producer: Producer,
-    /// By topic and index: each partition that had a leader in the last Metadata response.
+    /// The partitions that had a leader in the last Metadata response, by topic name and index.
     pub leaders: BTreeMap<(String, i32), (PartitionId, NodeId)>,
-    /// The actions that no connection has taken, each with its time.
+    /// The actions that wait for a free connection, each with the time at which it was queued.
     queued: VecDeque<(u64, Action)>,
-    /// By the number of the call. The response to any other call is dropped.
+    /// The requests in flight, by number. The response to any other request is dropped.
     awaited: BTreeMap<u64, Awaited>,
     calls: u64,
-    /// The requests without an answer, each with the time by which it must have one.
+    /// The HTTP requests without a response, each with its deadline.
     pub waiting: BTreeMap<Ticket, (u64, HttpRequest)>,
-    /// The newest batch of this process.
+    /// The newest Produce attempt since the last restart.
     pub last_attempt: Option<Attempt>,
     /// The newest acknowledged batch with a client's own sequence.
     pub last_sequenced: Option<(PartitionId, records::Producer)>,
-    /// Each client with the partitions that have acknowledged one of its records in the phase `Writing`.
+    /// The pairs of a client and a partition that has acknowledged one of its records in the phase `Writing`.
     pub served: BTreeSet<(u8, PartitionId)>,
 }
 
@@ -117,7 +117,7 @@ impl Proxy {
         }
     }
 
-    /// A new process begins. The old one's requests get no answer, and what it has sent may still arrive.
+    /// Restarts the producer. Pending HTTP requests get no response, and batches in flight may still arrive.
     pub fn restart(&mut self) {
         *self = Proxy {
             calls: self.calls,
@@ -143,7 +143,7 @@ impl Proxy {
         self.waiting.insert(ticket, (deadline_us, request));
     }
 
-    /// Gives up each Produce that is overdue or whose leader has changed, and returns the producer's next actions.
+    /// Abandons each Produce that is overdue or whose leader has changed, and returns the producer's next actions.
     pub fn poll(&mut self, now_us: u64) -> Vec<Action> {
         for (number, awaited) in self.awaited.clone() {
             if let Awaited::Produce {
@@ -165,7 +165,7 @@ impl Proxy {
         self.queued.push_back((now_us, action));
     }
 
-    /// The next request for a connection that is free. A Produce is given up at `until_us` at the latest.
+    /// Returns the next request for a free connection. A Produce is abandoned at `until_us` at the latest.
     pub fn begin_call(&mut self, now_us: u64, until_us: u64) -> Option<ProxyCall> {
         let (awaited, request, route) = loop {
             let (queued_us, action) = self.queued.pop_front()?;
@@ -201,18 +201,18 @@ impl Proxy {
         })
     }
 
-    /// The producer has neither given this call up, nor restarted since.
+    /// Whether the producer still waits for this request: it has neither abandoned the request nor restarted.
     pub fn awaits(&self, number: u64) -> bool {
         self.awaited.contains_key(&number)
     }
 
-    /// How many batches for this partition the producer waits for.
+    /// Returns the number of batches in flight for this partition.
     pub fn in_flight(&self, partition: PartitionId) -> usize {
         let is_for = |it: &&Awaited| matches!(it, Awaited::Produce { id, .. } if *id == partition);
         self.awaited.values().filter(is_for).count()
     }
 
-    /// Tells the producer what has become of a call, if it still waits for that.
+    /// Passes the result of a request to the producer, if the producer still waits for it.
     pub fn end_call(&mut self, now_us: u64, number: u64, response: Result<Response, ErrorCode>) {
         let now = instant(now_us);
         match (self.awaited.remove(&number), response) {

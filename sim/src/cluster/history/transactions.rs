@@ -1,4 +1,4 @@
-//! What a read_committed consumer makes of a response, and what the copiers must have achieved.
+//! Judges the responses that a read_committed consumer gets, and checks that the copiers copy exactly once.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
 use crate::cluster::scenario::workload::Workload;
 
-/// Each record of a response that is no marker, and whether a consumer delivers it.
+/// Returns each data record of a response, and whether a consumer delivers it.
 ///
-/// Like Kafka's clients, this goes by the response alone. A producer's batches are dropped from the first offset of an
+/// Like Kafka's clients, this uses only the response. A producer's batches are dropped from the first offset of an
 /// aborted transaction up to the producer's next abort marker.
 pub fn delivered(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
     let mut listed = Vec::from_iter(told.aborted.iter().flatten());
@@ -75,7 +75,7 @@ impl History {
         Ok(delivered)
     }
 
-    /// Once all is read: each committed input below a copier group's offset has one committed copy, and no other has any.
+    /// Checks that no input has two committed copies, and that each committed input below its group's offset has one.
     pub fn is_copied_once(&self, workload: &Workload) -> Verdict {
         let copies = self.outcomes.copies();
         for ((group, id, offset), count) in &copies {
