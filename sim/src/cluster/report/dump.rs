@@ -1,4 +1,4 @@
-//! The state of a cluster, for whoever has to find out what went wrong.
+//! Prints the state of every node and replica, for debugging a failure.
 
 use seedlog_core::metadata::{Image, METADATA};
 

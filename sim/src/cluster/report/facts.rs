@@ -1,4 +1,4 @@
-//! Observations that a later one can contradict. A failure names one, and the timeline finds the event that made it.
+//! Observations that a later one can contradict. A failure names one, and the timeline finds the event behind it.
 
 use std::ops::Range;
 
@@ -6,19 +6,19 @@ use seedlog_core::ids::PartitionId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
-    /// A client was told that these offsets hold records.
+    /// A response has said that these offsets hold records.
     Records(PartitionId, Range<i64>),
     /// A replica's high watermark has passed these offsets.
     Committed(PartitionId, Range<i64>),
     /// A replica has become the leader in this epoch.
     Leader(PartitionId, i32),
-    /// A client was told that the log start has moved.
+    /// A response has said that the log start has moved.
     LogStart(PartitionId),
-    /// A client was told that this group's offset is committed.
+    /// A response has said that this group's offset is committed.
     GroupOffset(String, PartitionId),
     /// A member of this group was assigned the partition.
     Assignment(String, PartitionId),
-    /// This node has told its vote.
+    /// This node has announced its vote.
     Vote(usize),
 }
 
@@ -38,7 +38,7 @@ impl Fact {
         }
     }
 
-    /// A later observation of the same kind replaces this one.
+    /// Whether a later observation of the same kind replaces this one.
     pub fn is_replaceable(&self) -> bool {
         !matches!(
             self,

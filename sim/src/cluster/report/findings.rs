@@ -1,4 +1,4 @@
-//! What a run tells.
+//! The result of a run: its verdict, its counters and its trace.
 
 use std::collections::BTreeMap;
 use std::fmt::{Arguments, Write as _};
@@ -13,13 +13,13 @@ pub const TRACE_KINDS: [&str; 12] = [
     "client", "disk",
 ];
 
-/// A rule that is broken, and how.
+/// The name of a broken rule, and a description of the violation.
 pub type Violation = (&'static str, String);
 
-/// What a checker says.
+/// The result of a check.
 pub type Verdict = Result<(), Violation>;
 
-/// Return the violation of this rule unless the condition holds.
+/// Returns a violation of this rule from the calling function, unless the condition holds.
 macro_rules! require {
     ($holds:expr, $rule:literal, $($text:tt)*) => {
         let holds: bool = $holds;
@@ -30,29 +30,29 @@ macro_rules! require {
 }
 pub(crate) use require;
 
-/// The outcome of a run. It ends with the first rule that is broken.
+/// The outcome of a run. A run ends at the first broken rule.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// That rule, and how.
+    /// The broken rule, and a description of the violation.
     pub violation: Option<Violation>,
-    /// Of every input and effect, and when it was.
+    /// The hash of every input and effect, with its time.
     pub hash: u64,
-    /// How far the run has come.
+    /// The simulated time that the run has reached, in microseconds.
     pub now_us: u64,
-    /// How often each thing of interest has happened.
+    /// The number of times that each counted event has happened.
     pub counters: BTreeMap<&'static str, u64>,
-    /// A line for each event, if that was asked for.
+    /// A line for each event, if a trace was requested.
     pub trace: Option<String>,
     /// The state of every replica when the rule was broken.
     pub dump: String,
-    /// What has become of the acknowledged records.
+    /// The counts of the acknowledged records, by outcome.
     pub records: Records,
-    /// Each fault that did not strike as its line says, and why.
+    /// Each fault that was not injected as planned, with the reason.
     pub not_as_planned: Vec<String>,
 }
 
 impl Findings {
-    /// The rule that is broken.
+    /// Returns the name of the broken rule.
     pub fn rule(&self) -> Option<&'static str> {
         self.violation.as_ref().map(|(rule, _)| *rule)
     }
@@ -67,7 +67,7 @@ impl Findings {
         }
     }
 
-    /// Puts the name of each topic where a partition is named by its id, or by the four letters that [`readable`] leaves.
+    /// Replaces the topic id in each partition name, or the four letters that [`readable`] leaves, with its name.
     pub(crate) fn name_topics(&mut self, names: &BTreeMap<Uuid, String>) {
         let violation = self.violation.iter_mut().map(|it| &mut it.1);
         for text in violation.chain(&mut self.trace).chain([&mut self.dump]) {
@@ -93,7 +93,7 @@ impl Findings {
     }
 }
 
-/// Debug output without its payloads, and with short names of brokers and partitions.
+/// Removes the payloads from debug output, and shortens the names of brokers and partitions.
 pub fn readable(mut text: &str) -> String {
     let mut kept = String::new();
     while let Some(at) = text.find("b\"\\") {

@@ -1,4 +1,4 @@
-//! Seeds in which little has happened are no evidence.
+//! The minimum counts (floors) of a campaign. Seeds in which little has happened prove nothing.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use seedlog_core::api::*;
 use crate::cluster::check::security::COUNTERS;
 use crate::cluster::scenario::plan::{Cue, Kind, FEATURE_COUNTERS};
 
-/// What forty seeds must come to at least: a third of what they do, or less.
+/// The minimum counts for forty seeds. Each is at most a third of the usual count.
 const FLOORS: &[(&str, u64)] = &[
     ("abuse-refused", 50),
     ("acknowledged", 6_000),
@@ -83,7 +83,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("written-through", 1_000),
 ];
 
-/// What few seeds have. Each must happen once in 200 seeds, and so must each feature and each pair of features.
+/// The rare events. Each must happen once in 200 seeds, and so must each feature and each pair of features.
 const RARE: [&str; 5] = [
     "aborted-by-hand",
     "days-passed",
@@ -91,7 +91,7 @@ const RARE: [&str; 5] = [
     "quorum-recovered",
     "sound-majority",
 ];
-/// While faults strike, at most one response in so many may have a retriable error.
+/// During faults, at most one response in this many may have a retriable error.
 const RETRIABLE_ONE_IN: u64 = 5;
 
 /// The floors of forty seeds with `security`.
@@ -113,7 +113,7 @@ const SECURITY_FLOORS: &[(&str, u64)] = &[
     ("throttled", 150),
     ("topic-left-out", 80),
 ];
-/// The same for forty seeds with transactions.
+/// The floors of forty seeds with transactions.
 const TRANSACTION_FLOORS: &[(&str, u64)] = &[
     ("aborted-dropped", 200),
     ("copied", 60),
@@ -135,9 +135,9 @@ const TRANSACTION_FLOORS: &[(&str, u64)] = &[
     ("transaction-fenced", 25),
     ("transaction-timed-out", 20),
 ];
-/// What few of those seeds have. It must happen once in 120 of them.
+/// The rare events of transactions. Each must happen once in 120 seeds with transactions.
 const RARE_IN_TRANSACTIONS: [&str; 2] = ["late-end-refused", "void-grant"];
-/// The same for eight seeds with the HTTP API's producer.
+/// The floors of eight seeds with the HTTP API's producer.
 const HTTP_FLOORS: &[(&str, u64)] = &[
     ("http-acknowledged", 1_500),
     ("http-concurrent", 300),
@@ -159,7 +159,7 @@ const OPEN_APIS: [i16; 5] = [
     SaslHandshakeRequest::API.key,
 ];
 
-/// Besides those, each API is both allowed and denied.
+/// Returns `SECURITY_FLOORS`, and floors that require each API to be allowed and, if it needs a right, denied.
 fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
     let apis = COUNTERS.iter().flat_map(|(key, [allowed, denied])| {
         [Some(allowed), (!OPEN_APIS.contains(key)).then_some(denied)]
@@ -168,7 +168,7 @@ fn security_floors() -> impl Iterator<Item = (&'static str, u64)> {
     apis.chain(SECURITY_FLOORS.iter().copied())
 }
 
-/// What so many seeds have counted less often than they must.
+/// Returns a line for each counter that is below its floor for this number of seeds.
 pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     let count = |name| counters.get(name).copied().unwrap_or(0);
     let rare = RARE
@@ -196,7 +196,7 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     short
 }
 
-/// What the seeds with transactions among them have counted less often than they must.
+/// Returns a line for each counter that is below its floor for the seeds with transactions.
 fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-transactions").copied().unwrap_or(0);
     let floors = TRANSACTION_FLOORS.iter();
@@ -205,7 +205,7 @@ fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     short_of(floors.chain(rare), counters)
 }
 
-/// The same for the seeds with the HTTP API's producer.
+/// Returns a line for each counter that is below its floor for the seeds with the HTTP API's producer.
 fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-http").copied().unwrap_or(0);
     let floors = HTTP_FLOORS.iter();

@@ -1,4 +1,4 @@
-//! What a run reports: its verdict and counters, the floors of a campaign, and the explanation of a failure.
+//! The reports of a run: its verdict and counters, the floors of a campaign, and the explanation of a failure.
 
 mod dump;
 pub mod excuses;

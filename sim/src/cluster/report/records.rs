@@ -1,17 +1,17 @@
-//! Counts what has become of the acknowledged records of a run.
+//! Counts the acknowledged records of a run by outcome.
 
-/// What has become of the records that were acknowledged to clients.
+/// The counts of the records that were acknowledged to clients, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Records {
-    /// All of them.
+    /// The number of all acknowledged records.
     pub acknowledged: u64,
-    /// The last reader got them.
+    /// The records that the final read returned.
     pub read_back: u64,
-    /// Retention, compaction or a client has removed them.
+    /// The records that retention, compaction or a client has removed.
     pub deleted: u64,
-    /// They are gone, or cannot be read.
+    /// The records that are missing or unreadable.
     pub lost: u64,
-    /// Of the lost ones, those that a lone broker cannot keep: their segment was damaged, or their topic opted out of syncing.
+    /// The lost records that a single broker cannot keep, because of a damaged segment or `flush.messages`.
     pub excused: u64,
 }
 

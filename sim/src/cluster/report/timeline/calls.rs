@@ -26,7 +26,7 @@ fn group_of(request: &Request) -> Option<&str> {
     }
 }
 
-/// The topic that an admin request changes.
+/// Returns the topic that an admin request changes.
 fn admin_topic(request: &Request) -> Option<&str> {
     match request {
         Request::CreateTopics(it) => it.topics.first().map(|it| &it.name[..]),
@@ -81,7 +81,7 @@ impl<'a> Words<'a> {
         self.event.subjects.push(name);
     }
 
-    /// Tells of a partition's error. Returns true if there is none.
+    /// Adds a phrase for a partition's error. Returns true if there is no error.
     fn succeeded(&mut self, id: PartitionId, error: ErrorCode) -> bool {
         if error != ErrorCode::None {
             self.about(id, error.name().into());
@@ -276,7 +276,7 @@ impl<'a> Words<'a> {
     }
 }
 
-/// The event of sending `request`, without its time and its ends.
+/// Returns the event of sending `request`, without its time, sender and receiver.
 pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
     let mut words = Words::new(request, names);
     match request {
@@ -313,7 +313,7 @@ pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
     words.finish(request)
 }
 
-/// The event of answering `request` with `response`, without its time and its ends.
+/// Returns the event of sending `response` to `request`, without its time, sender and receiver.
 pub fn told(request: &Request, response: &Response, names: &BTreeMap<Uuid, String>) -> Event {
     let mut words = Words::new(request, names);
     match (request, response) {
@@ -332,7 +332,7 @@ pub fn told(request: &Request, response: &Response, names: &BTreeMap<Uuid, Strin
     words.finish(request)
 }
 
-/// A request and its response, as a timeline shows them.
+/// Describes a request and its response as a timeline shows them.
 pub fn exchange(request: &Request, response: &Response) -> String {
     let names = BTreeMap::new();
     format!(

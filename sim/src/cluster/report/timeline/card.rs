@@ -4,11 +4,11 @@ use super::event::seconds;
 use super::explanation::Explanation;
 use crate::cluster::check::rules::{statement, telling_name};
 
-/// A checker may print a whole image or response.
+/// The most characters of a violation on a card. A checker may print a whole image or response.
 const SEEN_CHARS_MAX: usize = 600;
 
 impl Explanation {
-    /// The card of a run that has broken a rule.
+    /// Returns the failure card, or `None` if the run has broken no rule.
     pub fn card(&self) -> Option<String> {
         let (rule, seen) = self.findings.violation.as_ref()?;
         let mut lines = vec![format!("FAIL {}  seed {}", telling_name(rule), self.seed)];

@@ -4,10 +4,10 @@ use super::event::{seconds, Event, Kind, Lane};
 use super::explanation::Explanation;
 use crate::cluster::check::commits::Marks;
 
-/// So many routine events are told before a failure.
+/// The number of events before a failure that are shown even if they are routine.
 const LAST_EVENTS: usize = 12;
 
-/// What a column shows of a node.
+/// The state of a node that its column shows.
 #[derive(Clone, Copy, Default)]
 struct Cell {
     is_up: bool,
@@ -28,7 +28,7 @@ impl Cell {
 }
 
 impl Explanation {
-    /// For each event, whether the account tells it.
+    /// Returns for each event whether the output shows it.
     fn selection(&self, log: &str) -> Vec<bool> {
         let is_near = |it: &Event| it.concerns(&self.subject) || it.concerns(log);
         let is_news = |it: &Event| {
@@ -38,7 +38,7 @@ impl Explanation {
         let mut told = Vec::from_iter(self.events.iter().map(is_news));
         if self.findings.violation.is_some() {
             let all = self.events.iter().enumerate().rev();
-            // A response says what its request was about.
+            // Requests are omitted, because each response repeats the subject of its request.
             let is_request = |it: &Event| matches!(it.lane, Lane::Client(_));
             let near =
                 all.filter(|(_, it)| is_near(it) && it.kind != Kind::Heartbeat && !is_request(it));
@@ -65,7 +65,7 @@ impl Explanation {
         ]
     }
 
-    /// The account of the partition or group in focus. It leaves out routine events, except the last before a failure.
+    /// Returns the events of the partition or group in focus. Omits routine events, except the last before a failure.
     pub fn columns(&self) -> String {
         let log = Explanation::log_of(&self.subject);
         let replicas = self
@@ -83,7 +83,7 @@ impl Explanation {
         });
         let width = widths.fold("down".len(), usize::max) + 2;
         let (mut lines, mut cells) = (self.heading(&log, width), vec![Cell::default(); self.nodes]);
-        // A client that retries gets the same error many times. It is told again only after other news.
+        // A client that retries gets the same error many times. The error is shown again only after another event.
         let mut told_calls = Vec::new();
         for ((at, event), is_told) in self.events.iter().enumerate().zip(self.selection(&log)) {
             if let Lane::Node(node) = event.lane {

@@ -10,12 +10,12 @@ use crate::cluster::world::World;
 #[derive(Clone, Debug)]
 pub struct Disputed {
     pub text: String,
-    /// The commit of its marker.
+    /// The fact that the record's marker is committed, if it has a marker.
     pub marker: Option<Fact>,
 }
 
 impl Disputed {
-    /// `None` unless the committed log has a transactional record at this offset.
+    /// Describes the record at this offset. Returns `None` unless the committed log has a transactional record there.
     pub fn at(world: &World, id: PartitionId, offset: i64) -> Option<Disputed> {
         let batches = &world.monitor.commits.get(&id)?.batches;
         let (_, (head, _)) = batches.range(..=offset).next_back()?;

@@ -10,10 +10,10 @@ use seedlog_core::metadata::METADATA;
 use crate::cluster::check::commits::Marks;
 use crate::cluster::report::facts::Fact;
 
-/// What a timeline and a trace call the metadata log.
+/// The name of the metadata log in a timeline and a trace.
 pub const METADATA_NAME: &str = "meta/0";
 
-/// Who acts.
+/// The actor of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
     /// The simulator, or the cluster as a whole.
@@ -39,11 +39,11 @@ pub enum Kind {
     Heartbeat,
 }
 
-/// The far end of a message.
+/// The receiver of a message, and the time of arrival.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     pub lane: Lane,
-    /// `None` if the network has lost the message.
+    /// The time of arrival, or `None` if the network has lost the message.
     pub at_us: Option<u64>,
 }
 
@@ -54,12 +54,12 @@ pub struct Event {
     pub kind: Kind,
     /// A phrase whose subject is the lane's name.
     pub text: String,
-    /// The partitions and groups that it concerns. An event without any concerns all of them.
+    /// The partitions and groups that the event concerns. An event without any concerns all of them.
     pub subjects: Vec<String>,
-    /// It is work as usual, which a short account leaves out.
+    /// Whether the event is routine work, which the column view omits.
     pub is_routine: bool,
     pub to: Option<Arrival>,
-    /// When a fault ends.
+    /// The end time of a fault.
     pub until_us: Option<u64>,
     /// The new state of this node's replica of the first subject.
     pub replica: Option<Marks>,
@@ -72,7 +72,7 @@ impl Event {
     }
 }
 
-/// The events so far, and what the observer needs to tell the next change.
+/// The events so far, and the last observed state, from which the next changes are detected.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     pub events: Vec<Event>,
@@ -80,11 +80,11 @@ pub struct Timeline {
     pub(super) replicas: BTreeMap<(usize, PartitionId), Marks>,
     /// Each node's last epoch and vote.
     pub(super) votes: BTreeMap<usize, (i32, i32)>,
-    /// Requests without a response so far, each with the node that it went to.
+    /// The requests in flight, each with the node that it was sent to.
     pub(super) calls: BTreeMap<(ConnId, CallId), (usize, Request)>,
 }
 
-/// A partition as `topic/index`, given the name of every topic that there has been.
+/// Formats a partition as `topic/index`. `names` has every topic that has ever existed.
 pub fn name_of(id: PartitionId, names: &BTreeMap<Uuid, String>) -> String {
     match names.get(&id.topic) {
         _ if id == METADATA => METADATA_NAME.into(),
@@ -93,7 +93,7 @@ pub fn name_of(id: PartitionId, names: &BTreeMap<Uuid, String>) -> String {
     }
 }
 
-/// A time of a run in seconds, such as `2.031457`.
+/// Formats a simulated time in seconds, such as `2.031457`.
 pub fn seconds(us: u64) -> String {
     format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
 }

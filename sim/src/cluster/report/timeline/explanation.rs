@@ -1,4 +1,4 @@
-//! Runs a plan with a timeline, and finds what its failure is about.
+//! Runs a plan with a timeline, and finds the partition or group that its failure concerns.
 
 use std::collections::BTreeSet;
 
@@ -17,18 +17,18 @@ use crate::cluster::world::{Options, World};
 /// A run with all its events in words.
 #[derive(Clone, Debug)]
 pub struct Explanation {
-    /// The same as from [`run`](crate::cluster::run).
+    /// The findings, which equal those of [`run`](crate::cluster::run).
     pub findings: Findings,
     pub(super) seed: u64,
     pub(super) nodes: usize,
     pub(super) clients: Vec<String>,
-    /// In the order of time.
+    /// The events in time order.
     pub(super) events: Vec<Event>,
-    /// The event that made the observation which the failure contradicts.
+    /// The index of the event whose observation the failure contradicts.
     pub(super) earlier: Option<usize>,
     /// The transactional records that the failure is about.
     pub(super) disputed: Vec<Disputed>,
-    /// The partition or group to tell about.
+    /// The partition or group in focus.
     pub(super) subject: String,
 }
 
@@ -53,7 +53,7 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
     let marker = disputed
         .first()
         .and_then(|it| origin(&events, it.marker.as_ref()?));
-    // A marker that fails the check is no earlier observation.
+    // A marker that has itself failed the check is not an earlier observation.
     let marker = marker.filter(|it| events[*it].at_us < world.findings.now_us);
     let earlier = marker.or_else(|| origin(&events, fact.as_ref()?));
     let mut explanation = Explanation {
@@ -76,7 +76,7 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
     explanation
 }
 
-/// The first partition that a fault names, or else that of the first topic.
+/// Returns the first partition that a fault names, or else partition 0 of the first topic.
 fn first_partition(plan: &Plan) -> String {
     let named = plan.faults.iter().find_map(|it| match it.target {
         Target::LeaderOf { topic, index } | Target::FollowerOf { topic, index } => {
@@ -88,13 +88,13 @@ fn first_partition(plan: &Plan) -> String {
     format!("{}/{index}", plan.workload.topic_names()[topic])
 }
 
-/// The event that established `fact`: the first, or the last before the failure if later ones replace it.
+/// Finds the event that established `fact`: the first, or the last before the failure if the fact is replaceable.
 fn origin(events: &[Event], fact: &Fact) -> Option<usize> {
     let establishes = |event: &Event| event.facts.iter().any(|it| it.includes(fact));
     if !fact.is_replaceable() {
         return events.iter().position(establishes);
     }
-    // The response or the vote that failed the check is an event too.
+    // The response or the vote that failed the check is an event too, and is skipped.
     let is_itself_one = matches!(fact, Fact::Assignment(..) | Fact::Vote(_));
     let mut all = (0..events.len())
         .rev()
@@ -103,13 +103,13 @@ fn origin(events: &[Event], fact: &Fact) -> Option<usize> {
 }
 
 impl Explanation {
-    /// Every partition and group of the run.
+    /// Returns every partition and group of the run.
     pub(super) fn subjects(&self) -> BTreeSet<&str> {
         let all = self.events.iter().flat_map(|it| &it.subjects);
         all.map(|it| &it[..]).collect()
     }
 
-    /// The first partition or group that the failure names. A failure that names none is about the metadata.
+    /// Returns the first partition or group that the failure names, or else the metadata log.
     fn subject_of_failure(&self) -> Option<String> {
         let (_, text) = self.findings.violation.as_ref()?;
         let subjects = self.subjects();
@@ -122,7 +122,7 @@ impl Explanation {
         Some(named.unwrap_or(METADATA_NAME).into())
     }
 
-    /// Tells about this partition, such as `orders/0`, or group from now on.
+    /// Sets the focus to a group, or to a partition such as `orders/0`.
     pub fn focus(&mut self, subject: &str) -> Result<(), String> {
         let subjects = self.subjects();
         if !subjects.contains(subject) {
@@ -135,7 +135,7 @@ impl Explanation {
         Ok(())
     }
 
-    /// The log whose replicas show the state of `subject`. For a group, its leader is the coordinator.
+    /// Returns the log whose replicas show the state of `subject`. For a group, that log's leader is the coordinator.
     pub(super) fn log_of(subject: &str) -> String {
         match subject.contains('/') {
             true => subject.into(),
@@ -154,7 +154,7 @@ impl Explanation {
         }
     }
 
-    /// An event as a sentence that names who acts.
+    /// Formats an event as a sentence that names its actor.
     pub(super) fn sentence(&self, event: &Event) -> String {
         let (who, text) = (self.lane_name(event.lane), &event.text);
         match (event.to, event.until_us) {
@@ -171,7 +171,7 @@ impl Explanation {
         }
     }
 
-    /// Every event on a line of its own.
+    /// Returns one line for each event.
     pub fn lines(&self) -> impl Iterator<Item = String> + '_ {
         let all = self.events.iter();
         all.map(|it| format!("{} {}", seconds(it.at_us), self.sentence(it)))

@@ -47,7 +47,7 @@ fn pull(it: &Pull) -> Phrases {
     positions.chain(progress).collect()
 }
 
-/// A batch may travel as several pieces.
+/// Counts the batches in these pieces. One batch may span several pieces.
 fn batch_count(pieces: &[Bytes]) -> usize {
     records::batches(pieces.concat().into()).map_or(0, |it| it.len())
 }
@@ -131,7 +131,7 @@ fn phrases(message: &PeerMessage) -> Phrases {
     }
 }
 
-/// The event of sending `message`, without its time and its ends.
+/// Returns the event of sending `message`, without its time, sender and receiver.
 pub fn sent(message: &PeerMessage, names: &BTreeMap<Uuid, String>) -> Event {
     let mut by_partition = BTreeMap::<String, Vec<String>>::new();
     for (id, phrase) in phrases(message) {

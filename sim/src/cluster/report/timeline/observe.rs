@@ -1,4 +1,4 @@
-//! Records a world's events in its timeline. Each method does nothing in a run that keeps none.
+//! Records a world's events in its timeline. Each method does nothing in a run without a timeline.
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
@@ -16,7 +16,7 @@ use crate::cluster::world::node::{replicas_of, Place};
 use crate::cluster::world::World;
 use crate::kernel::trace::words::noted;
 
-/// The time that a client's request or response is under way.
+/// The transit time that a timeline shows for a client's request or response.
 const CALL_US: u64 = 50;
 
 fn nodes(all: &[NodeId]) -> String {
@@ -39,7 +39,7 @@ fn partition_text(name: &str, it: &PartitionState) -> String {
     format!("{name} has {leader} in epoch {}{lists}", it.leader_epoch)
 }
 
-/// What a replica has done between two turns, and whether that is routine.
+/// Describes a replica's change between two turns, and returns whether the change is routine.
 fn replica_text(name: &str, old: Option<Marks>, new: Marks) -> (String, bool) {
     let Some(old) = old else {
         let role = new.leads.map_or(String::new(), |epoch| {
@@ -92,7 +92,7 @@ fn replica_text(name: &str, old: Option<Marks>, new: Marks) -> (String, bool) {
     }
 }
 
-/// What a shard reports to its operator, and whether that is routine.
+/// Describes an event that a shard reports to its operator, and returns whether the event is routine.
 fn note_text(note: &Note, shard: usize) -> (String, bool) {
     match note {
         Note::Ready if shard == 0 => ("serves clients".into(), false),
@@ -291,7 +291,7 @@ impl World {
         });
     }
 
-    /// A response reaches `client`, or the client gives up all calls of this connection.
+    /// Records that a response reaches `client`. Without `answer`, the client abandons this connection's requests.
     pub fn observe_response(
         &mut self,
         client: usize,
@@ -410,7 +410,7 @@ impl World {
     }
 }
 
-/// The changes of controller and of fencing between two images. They concern every partition.
+/// Describes the changes of controller and of fencing between two images. They concern every partition.
 fn broker_changes(old: &Image, new: &Image) -> Vec<(String, Option<String>)> {
     let mut texts = Vec::new();
     if let Some(it) = new.controller().filter(|it| old.controller() != Some(it)) {

@@ -9,7 +9,7 @@ const PAGE: &str = include_str!("page.html");
 const DATA_MARK: &str = "RUN_AS_JSON";
 
 impl Explanation {
-    /// A lane's row: the cluster, then the nodes, then the clients.
+    /// Returns a lane's row on the page: the cluster comes first, then the nodes, then the clients.
     fn row(&self, lane: Lane) -> usize {
         match lane {
             Lane::World => 0,
@@ -18,7 +18,7 @@ impl Explanation {
         }
     }
 
-    /// An array instead of an object, because a page may hold 100,000 of them. `page.html` names the elements.
+    /// Encodes an event as an array, not an object, because a page may hold 100,000. `page.html` names the elements.
     fn event_json(&self, event: &Event) -> Value {
         let to = event.to.map(|it| (self.row(it.lane), it.at_us));
         let until_us = event.until_us.map(|it| it.min(self.findings.now_us));
@@ -37,7 +37,7 @@ impl Explanation {
         ])
     }
 
-    /// The page. It opens at the failure, or shows the whole run if there is none.
+    /// Returns the HTML page. It opens at the failure, or shows the whole run if there is none.
     pub fn html(&self) -> String {
         let nodes = (0..self.nodes).map(Lane::Node);
         let lanes = [Lane::World]

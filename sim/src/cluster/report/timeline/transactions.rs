@@ -10,7 +10,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 
 use crate::cluster::scenario::workload::TRANSACTION_PARTITIONS;
 
-/// The transactional id of a request for a transaction coordinator.
+/// Returns the transactional id that a request names.
 fn id_of(request: &Request) -> Option<&str> {
     Some(match request {
         Request::FindCoordinator(it) if it.key_type != 0 => it.keys.first()?,
@@ -34,7 +34,7 @@ fn added(request: &Request) -> Vec<String> {
     names.collect()
 }
 
-/// The coordinator's partition, and those that the request adds.
+/// Returns the coordinator's partition, and the partitions that the request adds.
 pub fn subjects(request: &Request) -> Vec<String> {
     let index = id_of(request).map(|it| partition_of(it, TRANSACTION_PARTITIONS));
     let home = index.map(|index| format!("{TRANSACTIONS_TOPIC}/{index}"));
@@ -68,7 +68,7 @@ pub fn asked(request: &Request) -> Option<String> {
     })
 }
 
-/// The error of a response, and what it says if it has none.
+/// Returns the error of a response, and the text to show if there is no error.
 pub fn told(response: &Response) -> Option<(ErrorCode, String)> {
     let producer = |id: i64, epoch: i16| match id {
         ..0 => "done".into(),
@@ -89,7 +89,7 @@ pub fn told(response: &Response) -> Option<(ErrorCode, String)> {
     })
 }
 
-/// What a fetched partition says of transactions. It is empty if none is open or aborted.
+/// Describes a fetched partition's last stable offset and aborted transactions. Empty if none is open or aborted.
 pub fn isolation(told: &PartitionFetched) -> String {
     let stable = told.last_stable_offset;
     let is_held = (0..told.high_watermark).contains(&stable);
@@ -106,7 +106,7 @@ fn marker(it: &PartitionMarker) -> String {
     format!("the {outcome} marker of producer {producer} in epoch {epoch}")
 }
 
-/// Phrases about partitions, each without the partition's name.
+/// Returns phrases about the partitions of a message, each without the partition's name.
 pub fn sent(message: &PeerMessage) -> Vec<(PartitionId, String)> {
     match message {
         PeerMessage::Enlist(it) => {
@@ -144,7 +144,7 @@ pub fn sent(message: &PeerMessage) -> Vec<(PartitionId, String)> {
     }
 }
 
-/// What a shard reports, and whether that is routine.
+/// Describes an event that a shard reports, and returns whether the event is routine.
 pub fn noted(event: &TransactionEvent) -> (String, bool) {
     use TransactionEvent::*;
     match event {
