@@ -1,7 +1,7 @@
-//! The atlas: which bytes of which replicas are damaged, and how much more the cluster is bound to survive.
+//! Tracks the damaged bytes of each replica, and limits damage to the amount that the cluster must survive.
 //!
-//! The budget is one for damaged, wiped and lagging copies together: every damaged range keeps one good, durable copy.
-//! That allows all that a budget of f does, and more.
+//! Damaged, wiped and lagging copies share one budget: every damaged range keeps one good, durable copy. That allows
+//! all that a budget of f faulty nodes allows, and more.
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::METADATA;
@@ -10,7 +10,7 @@ use super::wounds::{has_recovered, log_of, overlap, Harm, Wound};
 use crate::cluster::world::World;
 
 impl World {
-    /// Those that a replica of this log would ask.
+    /// Returns the nodes from which a replica of this log would request a good copy.
     pub fn holders(&self, id: PartitionId) -> Vec<NodeId> {
         match id {
             METADATA => (0..self.plan.brokers as i32).map(NodeId).collect(),
@@ -22,8 +22,8 @@ impl World {
         }
     }
 
-    /// The node is being added as a replica, and may still have its log from before it was removed. It discards that
-    /// log once it reads the metadata, so that the log is no copy to count on.
+    /// Whether the node is being added as a replica, and may still have its log from before it was removed. The node
+    /// discards that log once it reads the metadata, so the log does not count as a copy.
     fn may_discard(&self, node: usize, id: PartitionId) -> bool {
         let node = &self.nodes[node];
         self.monitor.newest().partition(id).is_some_and(|state| {
@@ -54,7 +54,7 @@ impl World {
             .any(|it| Some(it) != without && is_good(it))
     }
 
-    /// Every damaged range has a good copy, also `without` this node's folder.
+    /// Whether every damaged range has a good copy, even if the node `without` loses its directory.
     pub fn is_within_budget(&self, without: Option<usize>) -> bool {
         let mut wounds = self
             .damage
@@ -64,7 +64,7 @@ impl World {
         wounds.all(|it| self.has_good_copy(it, without))
     }
 
-    /// Inflict it, if the budget allows that.
+    /// Applies the damage, unless it exceeds the budget or overlaps other damage. Returns whether it was applied.
     pub fn inflict(&mut self, mut wound: Wound) -> bool {
         let mut own = self
             .damage
@@ -93,8 +93,8 @@ impl World {
         true
     }
 
-    /// Forget the wounds that no start would find again, and undo those that nobody is bound to repair: below the log
-    /// start, where the audit would stumble over them, and where an operator has taken the good copy away.
+    /// Forgets the damage that no start would find again. Undoes the damage that no broker has to repair: below the log
+    /// start, where it would fail the final audit, and where a reassignment has removed the good copy.
     pub fn review_wounds(&mut self) {
         for index in (0..self.damage.wounds.len()).rev() {
             let wound = &self.damage.wounds[index];

@@ -1,8 +1,8 @@
-//! Faults that damage segments, as far as the atlas (`atlas.rs`) allows, and what brokers must do about them.
+//! Faults that damage segments within the budget of `atlas.rs`, and the checks of the brokers' reaction.
 //!
-//! Rot is repaired within milliseconds once it is found. What a broker owes while it cannot repair shows only in a
-//! siege: a fault that lasts, and the chaos with it, until that is done. Beyond the budget it owes a loud refusal, under
-//! all rules of safety; then one copy comes back, and as nothing may have been given up, all must be whole again.
+//! A broker repairs bit rot within milliseconds of finding it. A [`Siege`] tests a broker that cannot repair: the fault
+//! and the chaos phase last until the broker has reacted. Beyond the budget, a broker must report the damage and keep
+//! all safety rules. Then one copy is restored, and all replicas must recover, because none may have discarded data.
 
 use seedlog_core::contract::Note;
 use seedlog_core::disk::DiskRequest;
@@ -22,7 +22,7 @@ use crate::disk::faults::FaultKind;
 use crate::disk::is_compacted;
 
 const SIEGE_WITHIN_US: u64 = 30_000_000;
-/// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
+/// The fewest bytes that the scrubber charges for a read, less a tenth for clock drift.
 const READ_BYTES_MIN: u64 = 29_000;
 
 impl World {
@@ -37,12 +37,12 @@ impl World {
             SyncError,
             CompactedError,
         ]);
-        // Lower values would aim the others at journals.
+        // For the other kinds, a value below 2 would aim the error at a journal.
         let value = draw.between(if kind == CompactedError { 0 } else { 2 }, 3);
         self.nodes[node].disk.arm(kind, value);
     }
 
-    /// Damage a node's log somewhere between these offsets. False if that cannot be, or is beyond the budget.
+    /// Damages a node's log between these offsets. Returns false if that is impossible or exceeds the budget.
     pub fn wound(
         &mut self,
         node: usize,
@@ -71,10 +71,10 @@ impl World {
         let logs = logs
             .map(|it| it.log())
             .filter(|it| it.start() < it.tail_start());
-        // The atlas does not know which copies an unclean election leaves.
+        // The budget cannot know which copies an unclean election leaves.
         let unclean = self.monitor.newest().named(UNCLEAN).map(|it| it.0);
         let logs = logs.filter(|it| Some(it.id().topic) != unclean);
-        // The metadata log has segments only now and then.
+        // The metadata log rarely has segments, so it gets ten times the weight.
         let logs =
             logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 10 } else { 1 }));
         let logs =
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// A siege gets in the way of an operation. True if that fails at once.
+    /// Applies the current siege to a disk operation. Returns whether the operation fails at once.
     pub fn besiege(&mut self, node: usize, request: &DiskRequest) -> bool {
         match (self.damage.siege, request) {
             (Some(Siege::Full(of)), _) if of == node => {
@@ -140,10 +140,10 @@ impl World {
         }
     }
 
-    /// It leads, and a replica without a wound could.
+    /// Whether the node leads this log although an undamaged replica could take over.
     fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
         let others = match self.monitor.newest().partition(id) {
-            // One that cannot store the news of its successor leads nobody.
+            // A node that cannot store the metadata which names its successor has no followers any more.
             Some(state) if state.leader.0 as usize != node => return false,
             Some(state) => state.isr.clone(),
             None => self
@@ -205,7 +205,7 @@ impl World {
                     "n{node} cannot write {id:?}"
                 );
             }
-            // With the folders that are not admitted, that is more than a quorum outlives: nothing can be decided.
+            // The full node and the unadmitted ones leave no majority of voters, so no new leader can be chosen.
             Siege::Full(node)
                 if !are_most(
                     !(self.monitor.unadmitted | 1 << node),
@@ -233,7 +233,7 @@ impl World {
         Ok(())
     }
 
-    /// True if the chaos goes on for a siege alone.
+    /// Whether a siege prolongs the chaos phase. Ends the siege once the brokers have reacted.
     pub fn is_besieged(&mut self) -> Result<bool, Violation> {
         self.review_wounds();
         if self.damage.siege.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
@@ -252,7 +252,7 @@ impl World {
         Ok(false)
     }
 
-    /// No replica is damaged, or takes itself to be.
+    /// Checks that no replica is damaged, or considers itself damaged.
     pub fn is_whole(&self) -> Verdict {
         require!(
             self.damage.wounds.is_empty(),
@@ -276,7 +276,7 @@ impl World {
         Ok(())
     }
 
-    /// True if damage accounts for this note.
+    /// Records a broker's event about damage. Returns whether an injected fault explains the event.
     pub fn note_damage(&mut self, place: Place, note: &Note) -> Result<bool, Violation> {
         let key = (place.node, place.life, place.shard);
         match note {
@@ -312,7 +312,7 @@ impl World {
             _ => {}
         }
         Ok(match note {
-            // No other file: a second repair would hide a first one that has gone wrong.
+            // Only this very file may be faulty. Otherwise a second repair would hide a first one that has gone wrong.
             Note::FaultyRange { file } => {
                 self.damage
                     .struck

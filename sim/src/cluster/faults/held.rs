@@ -1,5 +1,5 @@
 //! The fault `hold-request`: the network holds a transactional request, while its client gives up and reconnects. The
-//! request arrives on its old connection some calls later, mostly in another transaction (KAFKA-17754).
+//! request arrives on its old connection a few requests later, mostly in another transaction (KAFKA-17754).
 
 use seedlog_core::api::Request;
 use seedlog_core::ids::ConnId;
@@ -8,17 +8,17 @@ use crate::cluster::world::connections::client_of;
 use crate::cluster::world::{Event, HeldRequest, World};
 use crate::kernel::{self, LinkEvent, Sockets};
 
-/// A held request arrives with one of so many next calls of its client.
+/// The most further requests that a client sends before its held request arrives.
 const CALLS_MAX: u64 = 14;
 
 impl World {
-    /// Decides whether the request that a client is about to send is held. All that follows it on its connection is too.
+    /// Decides whether the network holds this request, and with it all later bytes of the connection.
     pub fn holds(&mut self, client: usize, conn: ConnId, request: &Request) -> bool {
         let Some(connection) = self.connections.get(&conn) else {
             return false;
         };
         let node = connection.node;
-        // The coordinator orders connections by when it has accepted them, which a response proves.
+        // The coordinator orders connections by the time it accepted them. Only a response proves that it has.
         if self.now_us >= self.nodes[node].holds_requests_until
             || !connection.has_response
             || !self.clients[client].may_be_held()
@@ -45,7 +45,7 @@ impl World {
         true
     }
 
-    /// Schedules the arrival of the held requests that are due with this client's last call.
+    /// Schedules the arrival of the held requests that are due with this client's latest request.
     pub fn release_due(&mut self, client: usize) {
         let call = self.clients[client].call.number;
         let is_due =
@@ -63,7 +63,7 @@ impl World {
         }
     }
 
-    /// The held bytes go on. The end of the connection, which the client has closed, follows them a while later.
+    /// Delivers the held bytes. If the client has closed the connection, the broker sees that a while later.
     pub fn release(&mut self, conn: ConnId) {
         let Some(HeldRequest { node, bytes, .. }) = self.held.remove(&conn) else {
             return;

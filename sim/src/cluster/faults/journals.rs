@@ -1,7 +1,7 @@
-//! A node whose journal, checkpoint log or local store is damaged, or does not list one of its segments.
+//! Faults that damage a node's journal, checkpoint log or local store, or add a segment that its journal does not list.
 //!
-//! With damage, it must refuse to start and leave the file alone, or else still have all that it had. After a refusal the
-//! operator gives it an empty folder, and its peers fill that.
+//! A damaged node must refuse to start and leave the file unchanged, or else have lost nothing. After a refusal the
+//! operator gives the node an empty directory, which it fills from its peers.
 
 use crate::choices::Choices;
 use crate::cluster::report::findings::{require, Verdict};
@@ -11,7 +11,7 @@ use crate::kernel::foreign::{is_kept, Placement};
 use crate::kernel::paths::dir_of;
 
 impl World {
-    /// Does the damage that waits for this node's next start, if the cluster can spare its folder.
+    /// Applies the damage that is planned for this node's next start, if the cluster can survive losing its directory.
     pub fn damage_journal(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         let is_due = std::mem::take(&mut node.has_damage_coming) && node.has_served;
@@ -22,7 +22,7 @@ impl World {
             &mut self.nodes[index],
             self.draws.of("journal", index as u64),
         );
-        // After a crash, rot in the last block cannot be told from a torn write.
+        // After a crash, a broker cannot distinguish bit rot in the last block from a torn write.
         let rot = if node.has_stopped_cleanly {
             Ending::JournalRot
         } else {
@@ -49,7 +49,7 @@ impl World {
         self.observe_node_fault(index, &text, self.now_us);
     }
 
-    /// A node with such damage has halted for this reason.
+    /// Checks the refusal of a node with a damaged journal, and then wipes the node.
     pub fn refused_journal(&mut self, index: usize, reason: &str) -> Verdict {
         let node = &mut self.nodes[index];
         let (bytes, file) = node.damaged_journal.take().expect("it is damaged");
@@ -78,13 +78,13 @@ impl World {
         }
     }
 
-    /// No broker has destroyed a foreign segment of a replica that it still has.
+    /// Checks that no broker has destroyed a foreign segment of a replica that it still has.
     pub fn keeps_foreign_segments(&self) -> Verdict {
         for ((index, path), bytes) in &self.damage.foreign {
             let node = &self.nodes[*index];
             let replica = node.replicas().find(|it| it.log().dir() == dir_of(path));
             let known = replica.and_then(|it| self.history.metadata.partitions.get(&it.log().id()));
-            // A replica that was moved away and back begins with an empty directory, and a restored one with an older.
+            // A replica that was moved away and back has an empty directory, and a restored one has an old copy.
             let is_same = known.is_some_and(|it| it.former_replicas & 1 << index == 0);
             require!(
                 !is_same || node.was_restored || is_kept(&node.disk, path, bytes),

@@ -1,4 +1,4 @@
-//! Faults find their victim, and strike.
+//! Resolves the target of each planned fault, and injects the fault.
 
 mod atlas;
 mod damage;
@@ -22,13 +22,13 @@ use crate::disk::SimDisk;
 use crate::draws::Draws;
 use crate::kernel;
 
-/// The value with which a disk is armed so that a journal's ring is struck.
+/// The value for `SimDisk::arm` that aims an error at a journal's ring file.
 const RING: u64 = 1;
 
-/// Beyond these a broker rightly refuses clients' timestamps (an hour behind) or forgets producers (a day ahead).
+/// The clock skews. With more, a broker would refuse timestamps (an hour behind) or expire producers (a day ahead).
 const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 
-/// Faults of a disk that damage nothing that it holds.
+/// Injects a disk fault that damages no stored data.
 fn trouble_disk(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
     use FaultKind::*;
     match kind {
@@ -101,7 +101,7 @@ impl World {
         self.findings.tell("fault", format_args!("n{node}: {text}"));
         let until_us = end_us.min(self.now_us + fault.for_ms * 1_000);
         match fault.kind {
-            // The oracle strikes a copy of the world, and a cut is told once its other end is drawn.
+            // The first two affect only a copy of the world. A cut is recorded once its other end is drawn.
             Kind::LoseQuorum | Kind::Oracle | Kind::Cut | Kind::CutOneWay => {}
             Kind::Blackout => self.observe_blackout(until_us),
             kind => self.observe_node_fault(node, kind.name(), until_us),
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// The node that a target means now. `any` chooses among followers.
+    /// Returns the node that has the target's role now. `any` chooses among followers.
     fn node_of(&self, target: Target, any: usize) -> Option<usize> {
         let image = self.monitor.newest();
         let partition = |topic: usize, index| {
@@ -151,7 +151,7 @@ impl World {
         }
     }
 
-    /// Crashes or stops a consumer. Unlike a node, it stays away after the faults unless the fault has a length.
+    /// Crashes or stops a consumer. Unlike a node, it stays down after the faults end, unless the fault has a duration.
     fn strike_member(&mut self, fault: Fault, group: usize, index: usize) {
         let name = format!("{}/{index}", self.plan.workload.groups[group].name);
         let until_us = match fault.for_ms {
@@ -172,8 +172,8 @@ impl World {
         self.findings.not_as_planned.push(format!("{fault}: {why}"));
     }
 
-    /// For each cue that this node has just given, one fault that waits for it strikes: at once, or a disk write or a
-    /// round trip later.
+    /// Schedules one waiting fault for each cue that this node has just given. The fault follows at once, or about a
+    /// disk write or a round trip later.
     pub fn spring_faults(&mut self, node: usize) {
         while let Some(cue) = self.monitor.cues.pop() {
             if let Some(at) = self
@@ -196,7 +196,7 @@ impl World {
         }
     }
 
-    /// The cluster is bound to survive the loss of this node's folder.
+    /// Whether the cluster must survive the loss of this node's directory.
     pub fn can_spare(&self, index: usize) -> bool {
         let id = self.nodes[index].id;
         let has_other_copies = self
@@ -212,7 +212,7 @@ impl World {
             && self.nodes.iter().all(|it| it.id == id || self.has_vote(it))
     }
 
-    /// A node may vote once the cluster has admitted its directory, and the directory has stored that.
+    /// Whether the node may vote: the cluster has admitted its directory, and the node has stored that.
     pub fn has_vote(&self, node: &Node) -> bool {
         node.has_served && self.monitor.voteless & 1 << node.index == 0
     }
@@ -242,7 +242,7 @@ impl World {
             Kind::Stop | Kind::HandOver => {
                 self.ask_to_stop(index, until_us, kind == Kind::HandOver)
             }
-            // The atlas does not know the wounds of a backup.
+            // The damage budget does not track the damage in a backup.
             Kind::Restore if self.plan.has_rot() => {}
             Kind::JournalDamage if self.plan.has_rot() => {}
             Kind::JournalDamage => {
@@ -287,7 +287,7 @@ impl World {
         }
     }
 
-    /// The operator gives a node that is down an empty folder.
+    /// Gives a node that is down an empty directory, as an operator would.
     pub fn wipe(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         (node.disk, node.has_served) = (SimDisk::default(), false);
@@ -300,13 +300,13 @@ impl World {
         self.monitor.wiped(index, node.directory());
     }
 
-    /// Strikes the coordinator of a group in the middle of a drill.
+    /// Injects a fault into a group's coordinator in the middle of a drill.
     pub fn strike_coordinator(&mut self, (home, kind): (PartitionId, Kind)) {
         let Some(node) = self.monitor.last_leader(home) else {
             return;
         };
         let mut draw = self.draws.of("blow", 0);
-        // A pause outlasts every session.
+        // A pause outlasts every member's session timeout.
         let until_us = self.now_us
             + if kind == Kind::Pause {
                 2_500_000
@@ -321,7 +321,7 @@ impl World {
         self.strike(kind, node, until_us, draw);
     }
 
-    /// A copy is put back only where all others have applied a later start: else nobody could tell.
+    /// Restores a backup that is detectable, because all other nodes have applied a later start. Otherwise takes one.
     fn restore(&mut self, index: usize, until_us: u64) {
         let starts_of = |node: &Node, at: &Node| {
             Some(
@@ -350,7 +350,7 @@ impl World {
             node.is_resharding = false;
             return self.monitor.wiped(index, node.directory());
         }
-        // The copy of an only voter elects itself before it hears anybody.
+        // A restored sole voter would elect itself before it hears from any peer.
         let starts = starts_of(&self.nodes[index], &self.nodes[index])
             .filter(|_| self.monitor.voters.of(index).count_ones() > 2);
         self.kill(index, until_us.min(self.now_us + 100_000));

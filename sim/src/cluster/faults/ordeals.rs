@@ -1,4 +1,4 @@
-//! Faults that outlast the chaos, and the power-cut oracle.
+//! Faults that outlast the chaos phase, and the fault `power-cut-oracle`.
 
 use seedlog_core::metadata::METADATA;
 
@@ -11,7 +11,7 @@ use crate::cluster::world::{Event, World};
 use crate::kernel;
 use crate::kernel::trace::{self, Actor};
 
-/// By [`Plan::frozen`].
+/// The faults that can keep a minority broken, indexed by [`Plan::frozen`].
 const FROZEN: [Kind; 8] = [
     Kind::Crash,
     Kind::Isolate,
@@ -22,11 +22,11 @@ const FROZEN: [Kind; 8] = [
     Kind::StalledDisk,
     Kind::PauseShard,
 ];
-/// No run lasts so long.
+/// A time that no run reaches.
 const NEVER_US: u64 = 1 << 50;
 
 impl World {
-    /// A minority breaks, and stays so. The controller is often among it.
+    /// Breaks a minority of the nodes until `thaw`. The minority often includes the controller.
     pub fn freeze(&mut self) {
         self.findings.count("minority-dead");
         let (count, mut draw) = (self.nodes.len(), self.draws.of("dead", 0));
@@ -61,8 +61,8 @@ impl World {
         }
     }
 
-    /// It is still a minority of the voters. Where a controller among it has a majority over its one link, those are
-    /// the core, and the others the minority.
+    /// Whether the broken nodes are still a minority of the voters. If a controller among them reaches a majority over
+    /// its one remaining link, the nodes that it cannot reach count as the broken ones instead.
     pub fn is_minority_frozen(&mut self) -> bool {
         let controller = self.monitor.last_leader(METADATA).unwrap_or(0);
         let bridges = self
@@ -92,7 +92,7 @@ impl World {
             )
     }
 
-    /// Whatever still lasts ends now.
+    /// Ends every fault that still lasts.
     pub fn thaw(&mut self) {
         self.history.frozen = 0;
         self.links.troubles.clear();
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// Cuts the power of all nodes, and lets time pass until then. Brokers at rest would take too long to simulate.
+    /// Cuts the power of all nodes until `until_us`. Idle brokers would take too long to simulate.
     pub fn power_down(&mut self, until_us: u64) {
         self.observe_blackout(until_us);
         self.strike(
@@ -139,7 +139,7 @@ impl World {
             Choices::new(self.plan.seed, "idle", 0),
         );
         let ends = self.monitor.commits.iter().map(|(id, it)| (*id, it.end));
-        // With a jump of a clock, ten hours can seem a day.
+        // After a clock jump, ten hours can look like a day.
         if until_us > self.now_us + 10 * 3_600_000_000 {
             self.promises.ends_before_expiry = ends.collect();
         }
@@ -153,7 +153,7 @@ impl World {
         }
     }
 
-    /// The plan of a copy of the world, which only has to come right.
+    /// Returns the plan for a copy of the world, which has no further faults and only has to recover.
     pub fn plan_of_fork(&self) -> Plan {
         Plan {
             chaos_ms: self.now_us / 1_000,
@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    /// In a copy of the world all lose power now, with what was on its way between them, and the chaos is over.
+    /// Runs a copy of the world in which all nodes lose power now, datagrams in flight are lost, and the faults end.
     pub fn fork(&mut self, value: u64) -> Verdict {
         let mut fork = World {
             plan: self.plan_of_fork().into(),
@@ -190,7 +190,7 @@ impl World {
         self.end_fork(fork, verdict, "a power cut")
     }
 
-    /// If a copy of the world has failed, its findings replace those of this one.
+    /// Adds the copy's hash to the trace. If the copy has failed, its findings replace those of this world.
     pub fn end_fork(&mut self, mut fork: World, verdict: Verdict, what: &str) -> Verdict {
         self.trace.event(
             Actor::World,

@@ -1,6 +1,6 @@
 //! The fault `lose-quorum`: in a copy of the world most voters are lost, and an operator recovers the cluster.
 //!
-//! Whatever the survivors did not know to be committed may be lost. All else must stay, and the cluster must work again.
+//! Records that no survivor knew to be committed may be lost. All others must stay, and the cluster must work again.
 
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::METADATA;
@@ -29,7 +29,7 @@ fn metadata_end(restarted: &Restarted) -> Option<(i32, i64)> {
 }
 
 impl World {
-    /// Does to `disk` what `seedlog recover` does. All other nodes but those in `keep` are lost.
+    /// Changes `disk` as `seedlog recover` does. All other nodes are lost, except those in `keep`.
     pub fn take_over(
         &self,
         node: usize,
@@ -59,7 +59,7 @@ impl World {
         Some(())
     }
 
-    /// The voters that survive: up to half of them. Each is a broker whose directory is whole.
+    /// Draws the surviving voters, up to half of all. Each is a broker with an undamaged directory.
     fn draw_survivors(&self, draw: &mut Choices) -> Vec<usize> {
         let voters = self.monitor.voters.newest();
         let is_whole = |it: &&Node| {
@@ -120,7 +120,7 @@ impl World {
         self.end_fork(fork, verdict, "a recovery of the quorum")
     }
 
-    /// The committed logs go back, so the white box is off in this world, and its clients know no offsets.
+    /// Builds the recovered world. Committed logs may shrink, so the white box is off and the clients know no offsets.
     fn after_takeover(&self, survivors: &[usize], disks: Vec<SimDisk>) -> World {
         let plan = Plan {
             chaos_ms: (self.now_us + REPLACED_AFTER_US) / 1_000,

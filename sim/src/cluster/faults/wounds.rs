@@ -1,4 +1,4 @@
-//! What is damaged on the disks of a cluster, and what its brokers have said of that.
+//! The damage on a cluster's disks, and the brokers' reports of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,7 +16,7 @@ use crate::kernel::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
-    /// A bit of a batch's offset or epoch, which its own checksum does not cover.
+    /// A flipped bit in a batch's base offset or leader epoch, which the batch's CRC does not cover.
     FlipPlace,
     FlipBatch,
     FlipRow,
@@ -45,17 +45,17 @@ pub struct Wound {
     pub id: PartitionId,
     pub file: Path,
     pub harm: Harm,
-    /// What stood there, and where.
+    /// The original bytes. `at` is their position in the file.
     pub before: Bytes,
     pub at: usize,
-    /// The offsets that cannot be read for sure, and those that may not.
+    /// The offsets that are certainly unreadable. `reach` has those that may be unreadable.
     pub offsets: Range<i64>,
     pub reach: Range<i64>,
-    /// Who had the log then.
+    /// The log's replicas when the damage was done.
     pub replicas: Vec<NodeId>,
-    /// How far the metadata was then.
+    /// The metadata offset when the damage was done.
     pub metadata_offset: i64,
-    /// It will be undone, so its copy counts as good.
+    /// Whether the damage will be undone, so that this copy counts as good.
     pub is_passing: bool,
 }
 
@@ -73,7 +73,7 @@ pub fn overlap<T: Ord>(one: &Range<T>, other: &Range<T>) -> bool {
     one.start < other.end && other.start < one.end
 }
 
-/// A node's log, if it runs and has read its journals.
+/// Returns a node's log, if the node is up and has recovered its journals.
 pub fn log_of(node: &Node, id: PartitionId) -> Option<&Log> {
     node.replicas()
         .map(|it| it.log())
@@ -85,7 +85,7 @@ pub fn has_recovered(node: &Node) -> bool {
     node.is_up() && node.shards.iter().all(|it| it.has_recovered())
 }
 
-/// The rows of a segment with this side file, unless one is damaged; if it `is_last`, with those that are written through.
+/// Decodes the index file `side`, unless an entry is damaged. With `is_last`, adds the written-through batches.
 fn rows_in(log: &Log, segment: &Segment, is_last: bool, side: &[u8]) -> Option<Vec<Row>> {
     let listed = decode_rows(Owner::of(log.cluster(), log.id()), side, false);
     let through = log.tail().iter().map(|it| it.row);
@@ -95,7 +95,7 @@ fn rows_in(log: &Log, segment: &Segment, is_last: bool, side: &[u8]) -> Option<V
 }
 
 impl Wound {
-    /// One that is not inflicted yet, at the batch of this offset if that is in a segment. It may reach on into what is written through.
+    /// Plans damage to the batch at this offset, if a segment holds it. The damage may reach written-through batches.
     pub fn at(
         node: &Node,
         (id, offset): (PartitionId, i64),
@@ -115,7 +115,7 @@ impl Wound {
         let (row, last) = (rows[index], rows.last()?);
         let size = span(last).end;
         let (one, all) = (row.base..row.next, segment.base..last.next);
-        // How far it would reach is not known yet.
+        // The file is still growing, so the extent of the damage is not known yet.
         let is_growing = is_last && log.is_writing_through();
         let (any, byte) = (
             span(&row).start + draw.below(row.size.into()) as usize,
@@ -178,7 +178,7 @@ impl Wound {
         }
     }
 
-    /// The bytes that a misdirected write leaves in its place. Another segment's begin with a valid batch.
+    /// Returns the bytes that a misdirected write leaves. Bytes from another segment begin with a valid batch.
     fn misdirected_bytes(&self, disk: &SimDisk) -> Vec<u8> {
         let others = disk
             .paths()
@@ -191,7 +191,7 @@ impl Wound {
         bytes
     }
 
-    /// Its file counts, and is not as it was. A start may have gone back to the journal's copy, and written that anew.
+    /// Whether the log still uses the file, and the damage is still there. A start may rewrite a file from the journal.
     pub fn is_in(&self, log: &Log, node: &Node) -> bool {
         let segment = log.file_of(self.offsets.start);
         let is_listed = segment
@@ -205,13 +205,13 @@ impl Wound {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Siege {
-    /// All copies of a batch are damaged, until each of their brokers has said so.
+    /// All copies of a batch are damaged, until each of their brokers has reported that.
     Ruin(PartitionId, i64),
-    /// This node cannot write what would repair this log, until another leads that.
+    /// The node cannot write the repair of this log, until another node leads the log.
     Stuck(usize, PartitionId),
-    /// Nothing can be written in this folder of that node, until another leads its log.
+    /// The node's writes to this log's directory fail, until another node leads the log.
     Folder(usize, PartitionId),
-    /// Its disk is full, until others lead.
+    /// The node's disk is full, until other nodes lead its logs.
     Full(usize),
 }
 
@@ -219,19 +219,19 @@ pub enum Siege {
 pub struct Damage {
     pub wounds: Vec<Wound>,
     pub siege: Option<Siege>,
-    /// The life of its node in which that has last kept a tail from being written behind.
+    /// The node's incarnation in which [`Siege::Folder`] last failed a write.
     pub blocked_life: Option<u64>,
-    /// When the last one has ended.
+    /// The time at which the last siege ended.
     pub relieved_us: u64,
-    /// By node: the directories of which it has said that it cannot repair them.
+    /// The directories that each node has reported as beyond repair.
     pub refused: BTreeSet<(usize, String)>,
-    /// Files that a compaction has made of records which a start had only in its journal, by the names that it gave them.
+    /// The compacted segments whose records a start has only in its journal, by node and new path.
     pub of_unlisted: BTreeSet<(usize, String)>,
     /// The foreign segments that a fault has placed, by node and path.
     pub foreign: BTreeMap<(usize, String), Bytes>,
-    /// By node and life: the files that have had a wound, or whose reads or writes a fault has spoilt.
+    /// The files that were damaged, or whose reads or writes a fault has spoilt, by node and incarnation.
     pub struck: BTreeSet<(usize, u64, String)>,
-    /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
+    /// The shards with a full disk, and the end times of each shard's last two scrubs, by node, incarnation and shard.
     pub full: BTreeSet<(usize, u64, usize)>,
     pub scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
 }
@@ -241,14 +241,14 @@ impl Damage {
         self.struck.insert((place.node, place.life, path.into()));
     }
 
-    /// A new process may find the wounds that its node still has.
+    /// Marks the node's remaining damage as known for a new incarnation, which may find it too.
     pub fn inherit_wounds(&mut self, Place { node, life, .. }: Place) {
         let own = self.wounds.iter().filter(|it| it.node == node);
         self.struck
             .extend(own.map(|it| (node, life, it.file.to_string())));
     }
 
-    /// This process has reason to complain of the file or folder that this text begins with.
+    /// Whether a fault explains this incarnation's complaint about the file or directory that `text` begins with.
     pub fn explains(&self, place: Place, text: &str) -> bool {
         let mut struck = self
             .struck
@@ -257,13 +257,13 @@ impl Damage {
         struck.any(|it| text.starts_with(dir_of(&it.2)))
     }
 
-    /// This is a foreign segment, under its first name or set aside.
+    /// Whether this is a foreign segment, under its original name or set aside.
     pub fn is_foreign(&self, node: usize, path: &str) -> bool {
         let mut placed = self.foreign.keys();
         placed.any(|it| it.0 == node && path.starts_with(&it.1))
     }
 
-    /// Beside damage a start keeps what a crash has left: it may be the better copy.
+    /// Whether a start may set this file aside. Beside damage it keeps a crash's leftovers, which may be the good copy.
     pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
         let is_beside = |it: &(usize, u64, String)| it.0 == node && dir_of(&it.2) == dir_of(path);
         let is_damaged = self.struck.iter().any(is_beside);
