@@ -1,5 +1,5 @@
-//! A client that asks for what cannot be, of the partitions that the others use. It must be refused each time; that
-//! the others are served meanwhile is what the phases wait for.
+//! A client that sends invalid requests for the partitions that other clients use. Each request must be refused.
+//! The liveness checks require that the other clients are served meanwhile.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -14,11 +14,11 @@ const TIMEOUT_MS: i32 = 1_000;
 
 #[derive(Clone, Default)]
 pub struct Abuser {
-    /// What its last call may be refused with.
+    /// The errors with which the broker may refuse the last request.
     refusals: &'static [ErrorCode],
 }
 
-/// A batch of which one bit is wrong. A reader that gets it finds it garbled.
+/// Returns a Produce whose batch has one flipped bit. If a broker accepts it, a reader will detect the corruption.
 fn corrupt(route: &Route, scene: &mut Scene) -> Request {
     let time = scene.wall_ms();
     let record = scene.history.record(route.id, 0, 100, time);
@@ -42,7 +42,7 @@ impl Script for Abuser {
         use ErrorCode::*;
         let route = scene.any_of(routes.values())?;
         let offset = scene.draw.pick(&[i64::MIN, -7, FAR_OFFSET, i64::MAX]);
-        // The first id that holds no replicas is a controller's, or nobody's.
+        // The first node id that holds no replicas belongs to a dedicated controller, or to no node.
         let stranger = [0, scene.plan.holders() as i32];
         let request;
         (request, self.refusals) = match scene.draw.below(6) {
@@ -79,7 +79,7 @@ impl Script for Abuser {
             "an impossible {} succeeds",
             scene.api.name
         );
-        // The controller may know of the topic's deletion.
+        // The controller may already know that the topic is deleted.
         let refusals = &[ErrorCode::UnknownTopicOrPartition][..];
         scene.allows(error, &[self.refusals, refusals].concat())?;
         if error == self.refusals[0] {

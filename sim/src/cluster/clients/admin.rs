@@ -1,5 +1,5 @@
-//! The administrator. Each creation and each change of configs carries a number of its own, so that the newest
-//! metadata shows which of them have taken effect, and how often.
+//! An admin client that creates, grows, alters and deletes topics. Each creation and config change carries a unique
+//! number, so the newest metadata shows which of them have taken effect, and how often.
 
 use seedlog_core::api::{
     ConfigChange, ConfigChanges, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
@@ -21,9 +21,9 @@ const TIMEOUT_MS: i32 = 1_500;
 
 #[derive(Clone, Default)]
 pub struct Admin {
-    /// So many of the lasting topics are there.
+    /// The number of topics in `LASTING` that exist.
     made: usize,
-    /// Of the last call: its number, and what it is about.
+    /// The number of the last request. The next three fields are its topic name, topic id and partition count.
     calls: u64,
     name: &'static str,
     id: Uuid,

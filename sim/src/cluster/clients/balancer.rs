@@ -11,7 +11,7 @@ use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 
-/// The controller refuses a node that a topic needs or that is no member now, and any change while its journal is full.
+/// The controller's errors for a node that a topic needs or that is no member, and for a full journal.
 const REFUSALS: &[ErrorCode] = &[
     ErrorCode::InvalidRequest,
     ErrorCode::ThrottlingQuotaExceeded,
@@ -19,10 +19,10 @@ const REFUSALS: &[ErrorCode] = &[
 
 #[derive(Clone, Default)]
 pub struct Balancer {
-    /// It marks these nodes no more, so that the judge knows which replicas were placed under a mark.
+    /// The nodes whose decommissioning was cancelled. None is marked twice, so the checker can attribute each replica.
     cancelled: BTreeSet<NodeId>,
     internal_topics: usize,
-    /// What counts the last request if it succeeds.
+    /// The counter to raise if the last request succeeds.
     counter: &'static str,
 }
 
@@ -50,7 +50,7 @@ impl Balancer {
     }
 
     fn of_node(&mut self, scene: &mut Scene) -> Option<(String, Vec<ConfigChange>)> {
-        // A node that comes back empty finds the cluster through the last one. Lost directories need three voters.
+        // A wiped node finds the cluster through the last node. A plan that loses directories needs three voters.
         let kept = if scene.plan.loses_folders() { 3 } else { 1 };
         let nodes = 0..scene.plan.brokers.saturating_sub(kept) as i32;
         let node = scene.any_of(nodes.map(NodeId).filter(|it| !self.cancelled.contains(it)))?;

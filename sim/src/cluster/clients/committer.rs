@@ -1,4 +1,4 @@
-//! The one client of a group: it commits rising offsets, and reads them back.
+//! The only client of a group. It commits increasing offsets, and reads them back.
 
 use std::collections::BTreeSet;
 
@@ -15,18 +15,18 @@ use crate::cluster::scenario::workload::PLAIN;
 #[derive(Clone, Default)]
 pub struct Committer {
     group: String,
-    /// Forgotten with each call, until that is answered well.
+    /// The group's coordinator. Each request clears it, and a successful response restores it.
     coordinator: Option<NodeId>,
     asked: NodeId,
     partition: PartitionId,
     must_be_current: bool,
     /// The last offset that was sent.
     sent: i64,
-    /// The last that was acknowledged or read.
+    /// The last offset that was acknowledged or read.
     stands: i64,
-    /// Those that may yet take effect.
+    /// The offsets whose commits may still take effect.
     maybe: BTreeSet<i64>,
-    /// It reads before it commits again, or a loss would be covered up.
+    /// Whether the offset was read since the last FindCoordinator. A commit before that read would hide a loss.
     is_read: bool,
     committed_in: Phase,
     read_in: Phase,

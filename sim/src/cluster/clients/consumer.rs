@@ -1,4 +1,4 @@
-//! A consumer of all partitions. It goes back to the start now and then, and once more at the end of a run.
+//! A consumer of all partitions. It rewinds to the start now and then, and once more at the end of a run.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +19,15 @@ use crate::cluster::scenario::workload::{EARLIEST, LATEST};
 pub struct Consumer {
     positions: BTreeMap<PartitionId, i64>,
     phase: Phase,
-    /// Of the last call: its partition, and its offset or one of the two ends.
+    /// The partition of the last request. `asked` is its offset, `EARLIEST` or `LATEST`.
     route: Route,
     asked: i64,
-    /// The known record whose timestamp the last call looks up: its offset, and that timestamp.
+    /// The offset and the timestamp of the known record that the last request looks up by time.
     sought: Option<(i64, i64)>,
-    /// The log start and end that its answer must reach.
+    /// The lowest log start that the response may report. `least_end` is the lowest log end.
     least_start: i64,
     least_end: i64,
-    /// The follower that it was sent to last, with the call that it is to get.
+    /// The preferred read replica from the last response. The consumer repeats `fetch` there.
     sent_on: Option<NodeId>,
     fetch: FetchRequest,
 }
@@ -49,7 +49,7 @@ impl Consumer {
             return scene.allows(told.error, &[]);
         }
         // A fetch of committed records needs no lease. So a former leader may serve some that were deleted since, or
-        // send the consumer to a follower for them.
+        // redirect the consumer to a follower for them.
         let is_sent_on = told.preferred_read_replica.0 >= 0 && from < told.high_watermark;
         if (told.bytes() > 0 || is_sent_on) && !scene.has_led(id) {
             self.least_start = 0;
@@ -75,7 +75,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// A follower may be behind, but what it serves is committed, and it never has the consumer reset its offset in vain.
+    /// Repeats the fetch at a follower, which may lag but must serve only committed records and cause no false reset.
     fn ask_follower(&mut self, scene: &mut Scene) -> Option<Call> {
         let follower = self.sent_on.take().filter(|_| self.phase == Phase::Chaos)?;
         scene.findings.count("sent-to-follower");
@@ -110,10 +110,10 @@ impl Consumer {
         Request::Fetch(self.fetch.clone())
     }
 
-    /// Now and then it looks a record up by its timestamp, in a topic from which nothing is deleted.
+    /// Sometimes picks a record to look up by its timestamp, in a topic from which nothing is deleted.
     fn choose_sought(&self, scene: &mut Scene) -> Option<(i64, i64)> {
         let (workload, name) = (&scene.plan.workload, &self.route.name);
-        // ListOffsets names its topic, and another one may have taken the name of a deleted topic.
+        // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
         let is_whole = workload.topic_names().contains(&name.as_str())
             && !workload.is_trimmed(name)
             && !workload.is_compacted(name);

@@ -13,7 +13,7 @@ const SEGMENT_BYTES: (&str, &str) = ("internal.segment.bytes", "16384");
 
 #[derive(Clone)]
 pub struct Creator {
-    /// The topics that do not exist yet, the next one last.
+    /// The topics that do not exist yet. The last one is created next.
     missing: Vec<TopicPlan>,
 }
 

@@ -1,4 +1,4 @@
-//! The errors after which a client tries again. They are lawful whenever faults strike, and need no cause.
+//! The retriable errors of each API. They are allowed at any time during the faults, and need no specific cause.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode::{self, *};
@@ -25,7 +25,7 @@ const OF_COORDINATORS: &[ErrorCode] = &[
 ];
 const OF_CONTROLLER: &[ErrorCode] = &[RequestTimedOut, KafkaStorageError, ThrottlingQuotaExceeded];
 
-/// Whether the API of this key may ask for a retry with this error.
+/// Whether this error is retriable for the API with this key.
 #[rustfmt::skip]
 pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
     use Request::*;
@@ -53,7 +53,7 @@ pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
 }
 
 impl Scene<'_> {
-    /// The response has no error, a retriable one, or one of the `refusals` that its request may get.
+    /// Checks that `error` is NONE, retriable, or one of the `refusals` that the request may get.
     pub fn allows(&self, error: ErrorCode, refusals: &[ErrorCode]) -> Verdict {
         require!(
             error == None || refusals.contains(&error) || self.may_retry(error),
@@ -70,14 +70,14 @@ impl Scene<'_> {
         is_retriable(self.api.key, error)
     }
 
-    /// The broker of the last call may have been a former leader within its lease, which lacks its successor's batches.
+    /// Whether the last request may have reached a former leader within its lease, which lacks its successor's batches.
     pub fn may_be_deposed(&self, id: PartitionId) -> bool {
         self.history
             .metadata
             .may_be_deposed(id, self.call.node, self.call.sent_us)
     }
 
-    /// Judges OUT_OF_ORDER_SEQUENCE_NUMBER for a producer's oldest batch.
+    /// Checks that OUT_OF_ORDER_SEQUENCE_NUMBER for a producer's oldest batch has an accepted cause.
     pub fn judge_refused_oldest(
         &mut self,
         id: PartitionId,
@@ -105,7 +105,7 @@ impl Scene<'_> {
         Ok(())
     }
 
-    /// Judges the response to an InitProducerId without a transactional id, and returns the id if it has one.
+    /// Checks the response to an InitProducerId without a transactional id. Returns the producer id on success.
     pub fn producer_id(&mut self, told: &InitProducerIdResponse) -> Result<Option<i64>, Violation> {
         self.allows(told.error, &[])?;
         let id = (told.error == None).then_some(told.producer_id);
@@ -113,7 +113,7 @@ impl Scene<'_> {
         Ok(id)
     }
 
-    /// Judges the response to a FindCoordinator, and returns the node if it has one.
+    /// Checks the response to a FindCoordinator. Returns the coordinator on success.
     pub fn coordinator(&self, told: &FindCoordinatorResponse) -> Result<Option<NodeId>, Violation> {
         let told = &told.coordinators[0];
         self.allows(told.error, &[])
@@ -121,7 +121,7 @@ impl Scene<'_> {
     }
 }
 
-/// The first error of a response, if it has any.
+/// Returns the first error in a response, or NONE.
 pub fn first_error(response: &Response) -> ErrorCode {
     let mut first = None;
     response.for_each_error(|it| {

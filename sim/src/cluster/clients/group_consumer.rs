@@ -1,6 +1,6 @@
-//! One consumer in a declared group (KIP-848). It heartbeats, reads the partitions that it is assigned, and commits.
+//! One consumer in a group that a scenario declares (KIP-848). It heartbeats, reads its partitions, and commits.
 //!
-//! Each has its own client and finds the coordinator by itself. A fault can crash it, or make it leave.
+//! Each consumer is a separate client and finds the coordinator by itself. A fault can crash it, or make it leave.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
 
-/// A member stops using its partitions so long after it sent its last answered heartbeat. That is its session on the
-/// fastest clock, less the time for which a former coordinator may go on answering.
+/// How long a member owns its partitions after it sent its last successful heartbeat. This is the session timeout on
+/// the fastest clock, less the time for which a former coordinator may still respond.
 const OWNS_US: u64 = SESSION_MS * 980 - LEASE_US;
 /// The errors after which a member heartbeats to learn its state.
 const OUT_OF_DATE: &[ErrorCode] = &[ErrorCode::StaleMemberEpoch, ErrorCode::UnknownMemberId];
 
-/// What a process knows. A restart begins with the default.
+/// The state of one consumer process. A restart resets it.
 #[derive(Clone, Default)]
 struct Session {
     epoch: i32,
@@ -30,7 +30,7 @@ struct Session {
     positions: BTreeMap<PartitionId, Option<i64>>,
     owns_until_us: u64,
     heartbeat_due_us: u64,
-    /// Forgotten with each call to it, until that is answered.
+    /// The group's coordinator. Each request to it clears the field, and a normal response restores it.
     coordinator: Option<NodeId>,
 }
 
@@ -40,20 +40,20 @@ pub struct GroupConsumer {
     topic: String,
     index: usize,
     session: Session,
-    /// How often it has been restarted, which makes its member id new.
+    /// The number of restarts, which is part of the member id.
     life: u64,
-    /// It does not run before this time.
+    /// The time before which the consumer does not run.
     down_until_us: u64,
-    /// The heartbeat with which it leaves, until that is sent.
+    /// The heartbeat that leaves the group, until it is sent.
     farewell: Option<Call>,
-    /// Of the last call: its node, its time, its partition, and the offset that it fetches or commits.
+    /// The receiver of the last coordinator request, sent at `asked_us`. The next two are the last request's position.
     asked: NodeId,
     asked_us: u64,
     partition: PartitionId,
     offset: i64,
-    /// The node of that call was the last coordinator.
+    /// Whether the receiver of the last request cannot have been a former coordinator or leader.
     is_current: bool,
-    /// The group has committed everything, or this member never returns.
+    /// Whether the group has committed everything, or this member never returns.
     is_finished: bool,
 }
 
@@ -163,7 +163,7 @@ impl GroupConsumer {
         (node, request)
     }
 
-    /// The next step for one of its partitions: learn the committed offset, commit what was read, or read on.
+    /// Returns the next request for one assigned partition: an OffsetFetch, a commit of what was read, or a Fetch.
     fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         let positions = &self.session.positions;
         let route = scene.any_of(routes.values().filter(|it| positions.contains_key(&it.id)))?;
@@ -193,7 +193,7 @@ impl GroupConsumer {
     ) -> Verdict {
         let (now_us, until_us) = (scene.findings.now_us, self.asked_us + OWNS_US);
         match told.error {
-            // The answer to its farewell.
+            // This is the response to the heartbeat that left the group.
             _ if told.member_epoch < 0 => return Ok(()),
             ErrorCode::None => {}
             error => {
@@ -222,7 +222,7 @@ impl GroupConsumer {
                     session.positions.insert(id, position);
                 }
             }
-            // The coordinator waits to hear that revoked partitions are free.
+            // The coordinator waits for a heartbeat that confirms the revocation.
             if !before.keys().eq(session.positions.keys()) {
                 session.heartbeat_due_us = 0;
             }
@@ -259,7 +259,7 @@ impl GroupConsumer {
                 let compacts = scene.plan.workload.is_compacted(&self.topic);
                 scene.history.read(id, from, &told.records, compacts)?
             }
-            // Its position was committed, so only a deletion can have put it out of range.
+            // The position was committed, so only a deletion can have put it out of range.
             ErrorCode::OffsetOutOfRange => {
                 let start = scene.history.log(id).start_asked;
                 let may_be = from < start || !self.is_current;
@@ -275,7 +275,7 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Takes an answer of the coordinator, and returns its error unless that is dealt with.
+    /// Handles a response of the coordinator. Returns its error, unless that is already handled.
     fn heard_coordinator(
         &mut self,
         response: Response,

@@ -1,8 +1,8 @@
 //! An idempotent producer that reacts to errors as librdkafka does.
 //!
-//! It has one epoch for all partitions, and up to five batches of each in flight. OUT_OF_ORDER_SEQUENCE_NUMBER for its
-//! oldest batch is fatal. For a later one it raises the epoch, and sends all unacknowledged records again from sequence 0.
-//! The rule `duplicated` then finds those that a leader already had.
+//! It has one epoch for all partitions, and up to five batches of each in flight. OUT_OF_ORDER_SEQUENCE_NUMBER for the
+//! oldest batch is fatal. For a later batch, the producer raises its epoch and resends all unacknowledged records from
+//! sequence 0. The rule `duplicated` then finds any record that a leader already had.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,15 +20,15 @@ const IN_FLIGHT_MAX: usize = 5;
 #[derive(Clone, Default)]
 struct Partition {
     leader: NodeId,
-    /// One record for each batch, from the oldest unacknowledged one on.
+    /// The unacknowledged batches, oldest first. Each has one record.
     queue: VecDeque<Record>,
-    /// The sequence of the oldest one.
+    /// The sequence of the oldest batch.
     sequence: i32,
-    /// The batches at the front of the queue that have failed in this call.
+    /// The number of batches at the front of the queue that have failed in this attempt.
     failed: usize,
-    /// The broker that has acknowledged the last batch, until a request goes to another one.
+    /// The broker that has acknowledged the last batch, until a request goes to another broker.
     acknowledged_by: Option<NodeId>,
-    /// This call leaves out the oldest batch, because the old leader's thread has not queued it again yet.
+    /// Whether this attempt omits the oldest batch, as when the old leader's thread has not requeued it yet.
     skips_oldest: bool,
 }
 
@@ -51,7 +51,7 @@ impl Librdkafka {
             if scene.history.phase != Phase::Chaos {
                 continue;
             }
-            // Its metadata may be of any age.
+            // Stale metadata may name any broker as the leader.
             if scene.draw.chance(1, 4) {
                 partition.leader = scene.any_node();
             }
@@ -63,7 +63,7 @@ impl Librdkafka {
         }
     }
 
-    /// The request with the `nth` batch of each partition that this broker leads.
+    /// Returns the request with the `nth` batch of each partition that this broker leads.
     fn request(&self, node: NodeId, nth: usize) -> Option<Request> {
         let led = self.partitions.iter().filter(|(_, it)| it.leader == node);
         let topics = Vec::from_iter(led.filter_map(|(id, it)| {
@@ -108,7 +108,7 @@ impl Librdkafka {
                     offset: told.base_offset,
                     ..partition.queue[partition.failed].clone()
                 };
-                // It takes the earlier batches for written too.
+                // librdkafka treats the earlier batches as written too.
                 partition.sequence += partition.queue.drain(..=partition.failed).count() as i32;
                 partition.failed = 0;
                 partition.acknowledged_by = Some(scene.call.node);

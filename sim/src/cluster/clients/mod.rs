@@ -1,4 +1,4 @@
-//! Clients that find leaders through Metadata, and judge every answer.
+//! Simulated clients. They find leaders through Metadata, and check every response.
 
 mod abuser;
 mod admin;
@@ -43,31 +43,31 @@ use scene::{Call, LastCall, Routes, Script};
 
 pub use scene::{Route, Scene};
 
-/// A client that waits so long has waited for longer than a healthy broker takes.
+/// The shortest timeout that a healthy broker never reaches.
 pub const PATIENT_US: u64 = 1_500_000;
-/// A client with nothing to do looks again after this time.
+/// The interval at which an idle client polls for work.
 const POLL_US: u64 = 50_000;
 
-/// A script, what it knows of leaders, and its call.
+/// A simulated client: its script, its cached leaders, and its requests in flight.
 #[derive(Clone)]
 pub struct Client {
-    /// What a timeline calls it, such as `producer 1` or `billing/2`.
+    /// The client's name in a timeline, such as `producer 1` or `billing/2`.
     pub name: String,
     script: Box<dyn Script>,
-    /// It is so many times slower than the plan's pace.
+    /// The factor by which the client is slower than the plan's pace.
     slowness: u64,
     routes: Routes,
     trusts_routes: bool,
-    /// Its last call fetches metadata, and so many in a row have.
+    /// The number of consecutive metadata refreshes, or 0 if the last request was something else.
     metadata_calls: u64,
-    /// Its last call is a Produce.
+    /// Whether the last request is a Produce to shared topics.
     is_producing: bool,
-    /// It does nothing before then, unless the faults end.
+    /// The time until which the client sleeps, unless the faults end first.
     naps_until_us: u64,
-    /// The APIs of the responses to that call that have not come.
+    /// The APIs of the outstanding responses, in order.
     expected: VecDeque<&'static Api>,
     pub call: LastCall,
-    /// How many connections it has opened.
+    /// The number of connections that the client has opened.
     pub connections: u64,
 }
 
@@ -88,13 +88,13 @@ impl Client {
         }
     }
 
-    /// Ends its process until `until_us`. The caller ends its connection.
+    /// Ends the client's process until `until_us`. The caller closes its connections.
     pub fn end_process(&mut self, is_clean: bool, until_us: u64) {
         self.script.end_process(is_clean, until_us);
     }
 
     pub fn is_done(&self, phase: Phase) -> bool {
-        // A write that is still open could be acknowledged after its partition has been read.
+        // A write that is still in flight could be acknowledged after its partition has been read.
         let is_writing = phase == Phase::Writing && self.call.is_open && self.is_producing;
         self.script.is_done(phase) && !is_writing
     }
@@ -128,7 +128,7 @@ impl Client {
         now_us < self.naps_until_us
     }
 
-    /// How long it waits after it has had nothing to ask.
+    /// Returns how long the client waits after a step in which it had nothing to send.
     pub fn idle_us(&self, scene: &Scene) -> u64 {
         let now_us = scene.findings.now_us;
         let wakes_us = self.script.wakes_us().filter(|it| *it > now_us);
@@ -152,8 +152,8 @@ impl Client {
         self.script.keeps_order()
     }
 
-    /// The requests of the call that begins with `first`, and how long it waits after the last. Each comes with the
-    /// microseconds since the one before, and its version.
+    /// Returns `first` and the requests pipelined behind it, and the timeout after the last. Each request comes with
+    /// its delay in microseconds after the previous one, and its version.
     pub fn requests(
         &mut self,
         first: Request,
@@ -201,7 +201,7 @@ impl Client {
         self.script.check(scene)
     }
 
-    /// A response has come, or no more will. Once its call is over, returns the microseconds until the next.
+    /// Handles a response, or `None` if no more will come. After the last, returns the microseconds to the next step.
     pub fn take(
         &mut self,
         response: Option<Response>,

@@ -1,5 +1,5 @@
-//! An operator who reassigns partitions, changes their mind, throttles, and asks for preferred leaders. Half of the time
-//! it stays with the last partition, so that a replica is back before its folder is gone.
+//! An operator who reassigns partitions, cancels reassignments, sets throttles, and elects preferred leaders. Half of
+//! the requests reuse the last partition, so that a replica returns to a broker before its old directory is deleted.
 
 use std::collections::BTreeMap;
 
@@ -15,21 +15,21 @@ use crate::cluster::report::findings::{Verdict, Violation};
 use crate::cluster::scenario::workload::UNSYNCED;
 
 const TIMEOUT_MS: i32 = 1_500;
-/// Bytes a second at which what a run writes is still copied well within a phase.
+/// The throttle rates in bytes per second. At either, a run's records are copied well within a phase.
 const RATES: [&str; 2] = ["150000", "600000"];
-/// What a controller may say to any of these.
+/// The errors that a controller may return for any request of this operator.
 const NOT_NOW: &[ErrorCode] = &[ErrorCode::UnknownTopicOrPartition];
 
 #[derive(Clone, Default)]
 pub struct Mover {
-    /// Each partition's topic and replicas, by the last metadata.
+    /// The topic name and the replicas of each partition, from the last Metadata response.
     partitions: BTreeMap<PartitionId, (String, Vec<NodeId>)>,
-    /// Of the last call: its partition, and where that is to go.
+    /// The partition of the last request. `target` has its target replicas, or `None` for a cancellation.
     id: PartitionId,
     target: Option<Vec<NodeId>>,
-    /// It cancels the acknowledged reassignment at once, because most end within its usual pause.
+    /// Whether the next request cancels the reassignment at once. Most reassignments end within the usual pause.
     cancels_next: bool,
-    /// Changes that have had no answer, and may come about at any time.
+    /// The number of reassignments of each partition whose outcome is unknown. They may take effect at any time.
     open: BTreeMap<PartitionId, u64>,
 }
 
@@ -54,7 +54,7 @@ impl Mover {
         route.reassign(self.target.clone(), TIMEOUT_MS)
     }
 
-    /// What is acknowledged is in the metadata.
+    /// Handles the response to a reassignment. An acknowledged one must be in the metadata.
     fn reassigned(&mut self, error: ErrorCode, scene: &mut Scene) -> Verdict {
         let refusals = [
             ErrorCode::InvalidReplicaAssignment,
@@ -73,12 +73,12 @@ impl Mover {
         } else {
             "reassignment-cancelled"
         });
-        // A late request may have been meant for an earlier topic of another one's name.
+        // A late request may have been meant for a deleted topic of the same name.
         let lasting = scene.plan.workload.topic_names();
         let name = &self.partitions[&self.id].0[..];
         let is_lasting =
             lasting.contains(&name) || [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name);
-        // With a balancer, the controller may have moved it on already.
+        // With a balancer, the controller may have moved the partition again already.
         if *open == 0 && is_lasting && scene.plan.balancer == 0 {
             let promise = Promise::Reassigned(self.id, self.target.clone());
             scene.history.promises.push(promise);
@@ -157,7 +157,7 @@ impl Script for Mover {
 
     fn learn(&mut self, told: &MetadataResponse) {
         self.partitions.clear();
-        // A second replica would end the opt-out.
+        // A second replica would end this topic's opt-out of syncing.
         for topic in told.topics.iter().filter(|it| it.name() != UNSYNCED) {
             for it in &topic.partitions {
                 let id = PartitionId {

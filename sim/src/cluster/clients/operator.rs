@@ -15,15 +15,15 @@ use crate::cluster::report::findings::Violation;
 
 #[derive(Clone, Default)]
 pub struct Operator {
-    /// The number of the last call, its node, and whether that is to be a voter.
+    /// The number of the last voter change, its node, and whether it adds that node.
     asked: (u64, NodeId, bool),
-    /// Calls that may yet take effect.
+    /// The voter changes that may still take effect.
     maybe: BTreeSet<(u64, NodeId, bool)>,
-    /// What was acknowledged last.
+    /// Whether each node is a voter, by the last acknowledged change.
     is_voter: BTreeMap<NodeId, bool>,
-    /// What any response has implied last.
+    /// Whether each node is a voter, by the last response that implied it, including refusals.
     seems_voter: BTreeMap<NodeId, bool>,
-    /// By the last metadata: the unfenced brokers, and the number of internal topics.
+    /// The unfenced brokers in the last Metadata response, from which `internal_topics` is counted too.
     brokers: Vec<NodeId>,
     internal_topics: usize,
 }
@@ -41,7 +41,7 @@ impl Script for Operator {
         let node = away.unwrap_or(NodeId(scene.draw.below(plan.brokers) as i32));
         let is_founder = node.0 as u64 >= plan.observers;
         let adds = !self.seems_voter.get(&node).copied().unwrap_or(is_founder);
-        // Internal topics keep the replicas that they get, and a registration is what tells a restored folder.
+        // Internal topics keep their first replicas, and only a registration reveals a restored directory.
         let may_unregister =
             self.internal_topics >= plan.internal_topics() && !plan.loses_folders();
         if may_unregister && ((adds && away == Some(node)) || scene.draw.chance(1, 10)) {

@@ -1,5 +1,5 @@
-//! An idempotent producer with up to five batches under way on one connection. It often begins anew, or comes back to
-//! a partition whose log start has passed it: where a leader knows nothing of it, sequences alone keep no order.
+//! An idempotent producer with up to five batches in flight on one connection. It often takes a new id, or returns to
+//! a partition that has deleted its batches. A leader without its state cannot order batches by their sequences alone.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,9 +19,9 @@ pub struct Pipeliner {
     /// The next sequence of each partition.
     sequences: BTreeMap<PartitionId, i32>,
     route: Route,
-    /// Batches of one record, from the first that is not acknowledged.
+    /// The batches from the first unacknowledged one on, each with its sequence and its one record.
     window: VecDeque<(i32, Record)>,
-    /// How many of them have had their answer on this connection.
+    /// The number of batches in `window` that have had a response in this attempt.
     answered: usize,
     last_error: ErrorCode,
     unsent: Vec<Request>,
@@ -110,7 +110,7 @@ impl Script for Pipeliner {
                 None => return Some(scene.ask_for_producer_id()),
             }
         }
-        // Its metadata may be of any age.
+        // Stale metadata may name any broker as the leader.
         let leader = routes
             .get(&self.route.id)
             .filter(|_| !is_chaos || scene.draw.chance(2, 3));

@@ -1,4 +1,4 @@
-//! A request of each API with which a tenant tests its rights. An allowed one disturbs no other client.
+//! A probe request for each API, with which a tenant tests its rights. An allowed probe disturbs no other client.
 
 use seedlog_core::api::*;
 use seedlog_core::batch::into_transactional;
@@ -8,7 +8,7 @@ use seedlog_net::records::{self, Record};
 use super::scene::Scene;
 use crate::cluster::history::tenancy::{GROUPS, PASSING, TAG, TRANSACTIONAL_IDS};
 
-/// No user, group member or feature has this name, and no node this id.
+/// A name that no user, group member or feature has.
 const NOBODY: &str = "nobody";
 const NO_NODE: NodeId = NodeId(99);
 const NO_PRODUCER: i64 = 1 << 50;
@@ -64,7 +64,7 @@ pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> R
     })
 }
 
-/// One record whose value no other has.
+/// Returns a Produce of one record with a unique value.
 pub fn produce(topic: TopicRef, scene: &mut Scene) -> Request {
     let (serial, width) = (next_serial(scene), scene.draw.between(20, 600) as usize);
     let record = Record {
@@ -101,7 +101,7 @@ pub fn fetch(topic: TopicRef, fetch_offset: i64, max_wait_ms: i32) -> FetchReque
     }
 }
 
-/// A request of this API about this topic, as far as the API names one. `None` for the APIs of the login.
+/// Returns a request of this API that names `topic` and `group` where it can, or `None` for the SASL APIs.
 pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Request> {
     let mut request = Request::empty(key)?;
     match &mut request {
@@ -123,7 +123,7 @@ pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Re
     Some(request)
 }
 
-/// With `lists_all`, a request that can list all topics names none.
+/// Puts the topic into a request. With `lists_all`, a request that can list all topics names none.
 fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
     let name = || topic.to_string();
     match request {
@@ -191,7 +191,7 @@ fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
     }
 }
 
-/// Requests of members name one that no group has. With `lists_all`, an OffsetFetch names no topic.
+/// Puts the group into a request, with an unknown member id. With `lists_all`, an OffsetFetch names no topic.
 fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) {
     let (id, member) = (group.to_string(), NOBODY.to_string());
     match request {
@@ -236,7 +236,7 @@ fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) 
     }
 }
 
-/// Requests of producers name a producer id that no transactional id has, so no transaction begins.
+/// Puts a transactional id into a request. The producer id belongs to no transactional id, so no transaction begins.
 fn name_transaction(request: &mut Request, group: &str, topic: &str, scene: &mut Scene) {
     // Two probes that differ only in their topic must get equal responses, so nothing is drawn here.
     let is_transactional = group == GROUPS[1];
@@ -288,7 +288,7 @@ fn name_transaction(request: &mut Request, group: &str, topic: &str, scene: &mut
     }
 }
 
-/// Aims the requests that need a right on the cluster at nothing that exists.
+/// Fills in a request that needs a right on the cluster, so that it affects nothing that exists.
 fn make_harmless(request: &mut Request) {
     let principal = format!("User:{NOBODY}");
     match request {

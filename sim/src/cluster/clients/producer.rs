@@ -1,5 +1,5 @@
-//! Producers. An idempotent one sends a batch until it is acknowledged; the other sends each once, so that batches
-//! pile up at a leader that cannot commit.
+//! Plain producers. An idempotent one retries a batch until it is acknowledged. The other kind sends each batch once,
+//! so that batches pile up at a leader that cannot commit.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +15,15 @@ use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{Verdict, Violation};
 
-/// A producer's way to one partition.
+/// A producer's state for one partition.
 #[derive(Clone, Default)]
 struct Lane {
     sequence: i32,
-    /// The batch that is not acknowledged, and when it was made.
+    /// The records of the unacknowledged batch. `made_in` is the phase in which they were made.
     records: Vec<Record>,
     made_in: Phase,
     tried_in: Phase,
-    /// The place of its last try in `History::goodput`.
+    /// The index of the last attempt in `History::goodput`.
     counted: Option<usize>,
 }
 
@@ -164,7 +164,7 @@ impl Script for Producer {
             Response::InitProducerId(told) if told.error == ErrorCode::None => {
                 scene.findings.count("producer-id");
                 scene.history.producer_id(told.producer_id)?;
-                // Later ones are only asked for to see that they are new.
+                // The producer requests later ids only to check that they are unique.
                 self.id.get_or_insert(told.producer_id);
             }
             Response::InitProducerId(told) => {

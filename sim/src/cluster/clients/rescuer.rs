@@ -1,8 +1,8 @@
 //! An operator who forces unclean elections, and aborts open transactions by hand.
 //!
-//! After a recovery it does so in all partitions. Otherwise it keeps to the topic of the unclean elections, where it also
-//! aborts transactions whose producer is alive. After a recovery it first makes the longest log the preferred one, as
-//! `seedlog cluster elect --unclean` does.
+//! After a quorum recovery, the operator handles all partitions, and first makes the replica with the longest log the
+//! preferred one, as `seedlog cluster elect --unclean` does. Otherwise it handles only the topic for unclean elections,
+//! where it also aborts transactions whose producer is alive.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +19,14 @@ use crate::cluster::scenario::workload::UNCLEAN;
 
 #[derive(Clone, Default)]
 pub struct Rescuer {
-    /// Its partitions by the last metadata, also those without a leader.
+    /// The operator's partitions from the last Metadata response, including those without a leader.
     partitions: Vec<Route>,
     route: Route,
-    /// The call that follows from the last response.
+    /// The request that follows from the last response.
     next: Option<Call>,
-    /// The last epoch and the log end of each replica of `route` that has told them.
+    /// The last epoch and the log end of each replica of `route` that has reported them.
     ends: BTreeMap<NodeId, (i32, i64)>,
-    /// The partitions in which it has found no open transaction after the faults.
+    /// The partitions that had no open transaction after the faults.
     clean: BTreeSet<PartitionId>,
     has_all_partitions: bool,
 }
@@ -51,7 +51,7 @@ impl Rescuer {
         })
     }
 
-    /// Asks the next replica for its log end. Once all have told theirs, moves the longest log to the front.
+    /// Queries the next replica's log end. Once all are known, moves the longest log to the front, or elects it.
     fn compare_logs(&self, scene: &mut Scene) -> Call {
         let mut replicas = self.route.replicas.clone();
         if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {

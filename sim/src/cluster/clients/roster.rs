@@ -1,4 +1,4 @@
-//! Which clients a plan has. A client's place among them keys its random draws.
+//! Builds the clients of a plan. A client's index in the list is the key of its random draws.
 
 use super::groups::{member::GroupMember, operator::GroupOperator};
 use super::mixed::{
@@ -16,7 +16,7 @@ impl Roster {
         self.0.push(Client::new(name.into(), script, slowness));
     }
 
-    /// Adds the client unless its header key is 0.
+    /// Adds the client unless `key`, the plan's setting for it, is 0.
     fn add_if(&mut self, key: u64, name: &str, script: impl Script + 'static, slowness: u64) {
         if key > 0 {
             self.add(name, script, slowness);
@@ -99,7 +99,7 @@ impl Roster {
     }
 
     fn add_mixed(&mut self, plan: &Plan) {
-        // One broker is cheap, so these clients ignore the pace there.
+        // A run with one broker is cheap, so these clients ignore the pace there.
         let (topics, slowness) = (mixed::topics(plan), u64::from(plan.brokers > 1));
         self.add_if(
             topics.len() as u64,

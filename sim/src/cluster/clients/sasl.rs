@@ -13,7 +13,7 @@ use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Verdict;
 use crate::wire::token;
 
-/// A broker allows one login a second, by its own clock.
+/// The shortest pause between two logins. A broker allows one login a second, by its own clock.
 const RENEWAL_PAUSE_US: u64 = 1_100_000;
 const MONTH_MS: i64 = 30 * 86_400_000;
 
@@ -22,10 +22,10 @@ pub struct Sasl {
     pub conn: ConnId,
     user: &'static str,
     mechanism: Mechanism,
-    /// The login that is under way, with its next message.
+    /// The login in progress, with its next message.
     pending: Option<(SaslClient, Bytes)>,
     has_handshake: bool,
-    /// When the client logs in again.
+    /// The time at which the client logs in again.
     renews_us: u64,
 }
 
@@ -42,7 +42,7 @@ impl Sasl {
         }
     }
 
-    /// The request that must go before any other.
+    /// Returns the next request of a login that is due. It must precede any other request.
     pub fn next_request(&mut self, scene: &mut Scene) -> Option<Request> {
         if self.pending.is_none() && scene.findings.now_us >= self.renews_us {
             let login = self.draw_login(scene);
@@ -71,7 +71,7 @@ impl Sasl {
         let salt = scene.history.tenancy.salts.get(user).cloned();
         let secret = match (self.mechanism, errs(scene, 8)) {
             (Mechanism::OAuthBearer, false) => token::issue(user, now_ms + MONTH_MS),
-            // The broker allows for 30 s of skew, so the second kind ends about now.
+            // The broker allows 30 s of skew, so the second of these tokens expires about now.
             (Mechanism::OAuthBearer, true) => match scene.draw.below(3) {
                 0 => token::issue(user, now_ms - MONTH_MS),
                 1 => token::issue(user, now_ms - scene.draw.between(27_000, 31_000) as i64),
@@ -89,7 +89,7 @@ impl Sasl {
         }
     }
 
-    /// Takes the response to [`Sasl::next_request`]. After an error, the broker closes the connection.
+    /// Handles the response to [`Sasl::next_request`]. After an error, the broker closes the connection.
     pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
         self.has_handshake = true;
         let (Response::SaslAuthenticate(told), Some((client, message))) =
@@ -103,7 +103,7 @@ impl Sasl {
         }
         let tenancy = &mut scene.history.tenancy;
         let next = client.step_with(&told.auth_bytes, |hash, password, salt, _| {
-            // Another password needs no real hash to be wrong.
+            // A wrong password fails anyway, so it is not hashed.
             match password == password_of(salt).expose() {
                 true => tenancy.salted_password(hash, salt),
                 false => Secret::new(password),
@@ -125,7 +125,7 @@ impl Sasl {
     }
 }
 
-/// Whether the client does something wrong on purpose. It does so once in `times`, and only during the faults.
+/// Whether the client makes a deliberate mistake now. The chance is one in `times`, and only during the faults.
 pub fn errs(scene: &mut Scene, times: u64) -> bool {
     scene.history.phase == Phase::Chaos && scene.draw.chance(1, times)
 }

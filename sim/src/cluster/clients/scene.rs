@@ -1,4 +1,4 @@
-//! What a client works with, and what each kind of client does.
+//! The `Script` trait, which each kind of client implements, and the `Scene` in which a script takes a step.
 
 use seedlog_core::api::table::Api;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use crate::cluster::scenario::plan::Plan;
 use crate::kernel::clock::Clock;
 use crate::kernel::trace::words;
 
-/// A partition with a leader, as Metadata has told it.
+/// A partition and its leader, from a Metadata response.
 #[derive(Clone, Debug, Default)]
 pub struct Route {
     pub id: PartitionId,
@@ -119,7 +119,7 @@ impl Route {
         })
     }
 
-    /// Without `replicas` it is a cancel.
+    /// Returns a request that reassigns the partition to `replicas`. `None` cancels a reassignment.
     pub fn reassign(&self, replicas: Option<Vec<NodeId>>, timeout_ms: i32) -> Request {
         let partitions = vec![PartitionTarget {
             index: self.id.index as i32,
@@ -139,22 +139,22 @@ impl Route {
 
 pub type Routes = BTreeMap<PartitionId, Route>;
 
-/// A request, and whom it is for.
+/// A broker, and the request to send to it.
 pub type Call = (NodeId, Request);
 
-/// A client's last call.
+/// The state of a client's last request. Requests that are pipelined behind it share this state.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LastCall {
-    /// Counts from 1.
+    /// The request's number within its client, from 1.
     pub number: u64,
     pub node: NodeId,
-    /// `None` if the broker has refused to connect.
+    /// The connection, or `None` if the broker has refused it.
     pub conn: Option<ConnId>,
     pub sent_us: u64,
     pub is_open: bool,
-    /// The client waits for longer than a healthy broker takes.
+    /// Whether the client's timeout is longer than a healthy broker takes.
     pub is_patient: bool,
-    /// A fault holds its request.
+    /// Whether the fault `hold-request` holds the request.
     pub is_held: bool,
 }
 
@@ -165,7 +165,7 @@ impl LastCall {
     }
 }
 
-/// What lets a world be forked with its clients.
+/// Clones a boxed script, so that a world can be copied with its clients.
 pub trait Boxed {
     fn boxed(&self) -> Box<dyn Script>;
 }
@@ -182,82 +182,82 @@ impl Clone for Box<dyn Script> {
     }
 }
 
-/// A kind of client. It has one call open at a time.
+/// The behaviour of one kind of client. `ask` runs again only when no request is in flight.
 pub trait Script: Boxed + Send {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
 
-    /// Runs before each step, for a rule that no response triggers.
+    /// Checks the rules that no response triggers. Runs before each step.
     fn check(&mut self, _scene: &mut Scene) -> Verdict {
         Ok(())
     }
 
-    /// Who it is, if the judge of security follows its connections.
+    /// Returns the client's identity, if the security checker tracks its connections.
     fn peer(&self) -> Option<Peer> {
         None
     }
 
-    /// The step of a login that its last call must send instead, now that the connection is known.
+    /// Returns a login request to send instead of the one from `ask`, now that the connection is known.
     fn instead(&mut self, _scene: &mut Scene) -> Option<Request> {
         None
     }
 
-    /// What follows its last call on the same connection, each so many microseconds after the one before.
+    /// Returns the requests to pipeline behind the one from `ask`, each with its delay in microseconds after the last.
     fn behind(&mut self, _scene: &mut Scene) -> Vec<(u64, Request)> {
         Vec::new()
     }
 
-    /// The version of its last call's requests, if that matters.
+    /// Returns the API version for the current requests, if it matters.
     fn version(&self) -> Option<i16> {
         None
     }
 
-    /// How long it waits for the responses to its last call.
+    /// Returns the timeout for the current requests.
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
         usual_timeout_us(scene)
     }
 
-    /// It closes its connections before its last call is sent.
+    /// Whether the client closes its connections before it sends the current request.
     fn takes_new_connection(&mut self) -> bool {
         false
     }
 
-    /// The fault `hold-request` may strike its last call.
+    /// Whether the fault `hold-request` may hold the current request.
     fn may_be_held(&self) -> bool {
         false
     }
 
-    /// No more responses to its last call will come.
+    /// Handles a timeout or a closed connection: no more responses to the current requests will come.
     fn missed(&mut self, _scene: &mut Scene) {}
 
-    /// Its client has fetched metadata.
+    /// Handles the response to a metadata refresh.
     fn learn(&mut self, _told: &MetadataResponse) {}
 
-    /// It uses private topics, and no others.
+    /// Whether the client uses only private topics, which the general producers and consumers leave alone.
     fn is_private(&self) -> bool {
         false
     }
 
-    /// When it wants its next step, if it sets its own pace. It then also decides when to fetch metadata.
+    /// Returns the time of the next step, if the script sets its own pace. It then also decides when to fetch metadata.
     fn wakes_us(&self) -> Option<u64> {
         None
     }
 
-    /// Its protocol counts on it that a call which it gave up is not overtaken by its next at the same broker.
+    /// Whether the protocol requires that the next request to a broker never overtakes one that has timed out.
     fn keeps_order(&self) -> bool {
         false
     }
 
-    /// The answer to its next open call, if one comes. False if it is to look for leaders anew.
+    /// Handles the response to the oldest request in flight. Returns false if the client should refresh its metadata.
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation>;
 
-    /// Its process ends and starts anew at `until_us`. Only the consumers of a declared group are ever struck.
+    /// Ends the client's process, which restarts at `until_us`. Only consumers of a declared group get this fault.
     fn end_process(&mut self, _is_clean: bool, _until_us: u64) {}
 
     fn is_running(&self, _now_us: u64) -> bool {
         true
     }
 
-    /// It has been served as this phase demands.
+    /// Whether the client has finished what this phase requires. During the faults, it then slows to the plan's pace.
     fn is_done(&self, _phase: Phase) -> bool {
         true
     }
@@ -270,14 +270,14 @@ pub fn usual_timeout_us(scene: &mut Scene) -> u64 {
     }
 }
 
-/// The world of one step of a client.
+/// The part of the world that a client can use during one step.
 pub struct Scene<'a> {
     pub plan: &'a Plan,
     pub draw: Choices,
     pub history: &'a mut History,
     pub findings: &'a mut Findings,
     pub call: LastCall,
-    /// The API of the response that is being judged.
+    /// The API of the response that is being checked.
     pub api: &'static Api,
 }
 
@@ -313,7 +313,7 @@ impl Scene<'_> {
         self.history.has_mixed_load(self.findings.now_us)
     }
 
-    /// The time by the clients' clocks.
+    /// Returns the wall time of the clients' clocks.
     pub fn wall_ms(&self) -> i64 {
         Clock::default().wall_ms(self.findings.now_us)
     }
@@ -326,17 +326,17 @@ impl Scene<'_> {
         (self.any_node(), Request::Metadata(request))
     }
 
-    /// The partition that holds this group.
+    /// Returns the partition of `__consumer_offsets` that holds this group.
     pub fn home_of(&self, group: &str) -> PartitionId {
         self.history.metadata.home_of(group)
     }
 
-    /// The partition that holds this transactional id.
+    /// Returns the partition of `__transaction_state` that holds this transactional id.
     pub fn coordinator_of(&self, id: &str) -> PartitionId {
         self.history.metadata.coordinator_of(id)
     }
 
-    /// Transactional producers work in this phase.
+    /// Whether transactional producers run in this phase.
     pub fn runs_transactions(&self) -> bool {
         matches!(
             self.history.phase,
@@ -349,7 +349,7 @@ impl Scene<'_> {
         (!all.is_empty()).then(|| self.draw.pick(&all))
     }
 
-    /// A partition that this phase still waits for; in the chaos, any.
+    /// Picks a partition that this phase still waits for. During the faults, that is any partition.
     pub fn any_due<'r>(&mut self, routes: &'r Routes) -> Option<&'r Route> {
         let due: Vec<_> = routes
             .values()
@@ -358,7 +358,7 @@ impl Scene<'_> {
         self.any_of(due.into_iter())
     }
 
-    /// What this broker answers from now on must be up to date.
+    /// Whether this broker's responses must be up to date from now on, because it holds no lease as a former leader.
     pub fn must_be_current(&self, id: PartitionId, node: NodeId) -> bool {
         !self
             .history
@@ -366,7 +366,7 @@ impl Scene<'_> {
             .may_be_deposed(id, node, self.findings.now_us)
     }
 
-    /// The broker of the last call has led this partition in one epoch throughout that call.
+    /// Whether the broker of the last request has led this partition in one epoch since that request was sent.
     pub fn has_led(&self, id: PartitionId) -> bool {
         self.history
             .metadata

@@ -13,7 +13,7 @@ use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 
-/// It deletes an ACL when it has created so many.
+/// The approximate limit on random ACLs. The more there are, the likelier the admin deletes one.
 const ACLS_MAX: usize = 14;
 const PREFIXES: [&str; 6] = [
     "acl-",
@@ -26,11 +26,11 @@ const PREFIXES: [&str; 6] = [
 
 #[derive(Clone, Default)]
 pub struct SecurityAdmin {
-    /// So many steps of the set-up are acknowledged.
+    /// The number of acknowledged set-up steps.
     steps_done: usize,
-    /// The ACLs that it has drawn and not deleted.
+    /// The random ACLs that the admin has created and not deleted.
     acls: Vec<AclBinding>,
-    /// Its last call is repeated until it is acknowledged.
+    /// The last request, which is repeated until it is acknowledged.
     unacknowledged: Option<Request>,
     is_logging: bool,
     wakes_us: u64,
@@ -73,7 +73,7 @@ fn delete_user(user: &str) -> Request {
     })
 }
 
-/// No entity matches the superuser, whose clients expect no pauses.
+/// Returns a random change of quotas. No entity matches the superuser, whose clients expect no throttling.
 fn change_quota(draw: &mut Choices) -> Request {
     let part = |kind: &str, name: Option<&str>| QuotaEntity {
         entity_type: kind.into(),
@@ -102,7 +102,7 @@ fn change_quota(draw: &mut Choices) -> Request {
     })
 }
 
-/// An ACL for everybody. A name that ends in a hyphen is a prefix.
+/// Returns an ACL for all users, hosts and operations. A name that ends in a hyphen is a prefix.
 fn acl(resource: AclResourceType, name: &str, permission: AclPermission) -> AclBinding {
     let pattern = match name.ends_with('-') {
         true => AclPatternType::Prefixed,
@@ -194,7 +194,7 @@ fn delete_acl(acl: AclBinding) -> Request {
 }
 
 impl SecurityAdmin {
-    /// The next step of the set-up, which follows the guide for a running cluster.
+    /// Returns the next set-up request. The steps follow the guide for securing a running cluster.
     fn set_up(&mut self, scene: &mut Scene) -> Option<Request> {
         Some(match self.steps_done {
             0 => set_mode("log"),
@@ -209,7 +209,7 @@ impl SecurityAdmin {
                 });
                 self.acls.extend(broad.into_iter().filter(|_| has_broad));
                 let mut creations = self.acls.clone();
-                // No drawn ACL has this prefix, so it is never deleted.
+                // No random ACL has this prefix, so this one is never deleted.
                 creations.push(acl(Topic, "acl-hidden-", AclPermission::Deny));
                 Request::CreateAcls(CreateAclsRequest { creations })
             }
@@ -277,12 +277,12 @@ impl Script for SecurityAdmin {
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         let mut errors = Vec::new();
         response.for_each_error(|it| errors.push(it));
-        // An earlier try may have taken effect.
+        // An earlier attempt may have taken effect.
         errors.retain(|it| {
             ![ErrorCode::TopicAlreadyExists, ErrorCode::ResourceNotFound].contains(it)
         });
         let refusals = match response {
-            // The broker may have yet to learn of the mode.
+            // The broker may not know the new `authorizer.mode` yet.
             Response::DescribeAcls(_) => &[ErrorCode::SecurityDisabled][..],
             _ => &[],
         };

@@ -1,6 +1,6 @@
 //! A client that is no superuser. It uses every API whatever its rights, and ignores `throttle_time_ms`.
 //!
-//! It judges nothing itself, because the right response depends on the metadata that the broker had.
+//! The security checker judges its responses, because the right one depends on the metadata that the broker had.
 
 use seedlog_core::api::table::CORE_APIS;
 use std::collections::{BTreeMap, VecDeque};
@@ -17,7 +17,7 @@ use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 
-/// After the faults, it must get so many responses.
+/// The number of responses that a tenant must get after the faults.
 const SERVED_LEAST: u64 = 5;
 
 #[derive(Clone, Copy)]
@@ -27,7 +27,7 @@ enum Step {
     Produce(&'static str),
     /// A fetch from the start of the log, or one that waits at its end.
     Fetch(&'static str, bool),
-    /// The first opens a fetch session, and the others name no partition.
+    /// A fetch in a session. The first one opens the session, and later ones name no partition.
     FetchInSession(&'static str),
     Heartbeat,
 }
@@ -35,18 +35,18 @@ enum Step {
 #[derive(Clone)]
 pub struct Tenant {
     peer: Peer,
-    /// What it will ask of `node`.
+    /// The steps whose requests go to `node` next.
     steps: VecDeque<Step>,
     node: NodeId,
     logins: BTreeMap<NodeId, Sasl>,
-    /// The last high watermark of each topic, and the topic of the last fetch.
+    /// The last high watermark of each topic. `fetched` is the topic of the last fetch.
     ends: BTreeMap<&'static str, i64>,
     fetched: &'static str,
-    /// The id and the next epoch of its fetch session.
+    /// The id and the next epoch of the fetch session.
     session: (i32, i32),
-    /// Its epoch and its partitions in the consumer group.
+    /// The member epoch and the assigned partitions in the consumer group.
     member: (i32, Vec<PartitionsById>),
-    /// For how long each broker has last paused it.
+    /// The throttle time in each broker's last response.
     throttle_us: BTreeMap<NodeId, u64>,
     wakes_us: u64,
     served: u64,
@@ -63,7 +63,7 @@ fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
     leader.unwrap_or_else(|| scene.any_node())
 }
 
-/// Names a topic by its id or by its name.
+/// Refers to a topic by its id or by its name, at random.
 fn refer_to(topic: &str, scene: &mut Scene) -> TopicRef {
     let id = scene.history.metadata.partition(topic, 0).topic;
     match id.is_zero() || scene.draw.chance(1, 2) {
@@ -116,7 +116,7 @@ impl Tenant {
                 let twins = |key| [HIDDEN, ABSENT].map(|it| Step::Probe(key, it, group));
                 (scene.any_node(), keys.into_iter().flat_map(twins).collect())
             }
-            // The controller checks these again.
+            // The controller authorizes these requests a second time.
             10 | 11 => {
                 let key = IncrementalAlterConfigsRequest::API.key;
                 let steps = TOPICS[..3].iter().map(|it| Step::Probe(key, it, group));
@@ -226,7 +226,7 @@ impl Script for Tenant {
         None
     }
 
-    /// It is patient, and so proves that a paused connection goes on.
+    /// Mostly waits out the throttle time, which proves that a throttled connection resumes.
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
         match errs(scene, 2) {
             true => 700_000,

@@ -1,4 +1,4 @@
-//! An operator who keeps changing the cluster's broker session and replica lag.
+//! An operator who keeps changing the cluster's broker session timeout and maximum replica lag.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

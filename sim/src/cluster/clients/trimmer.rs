@@ -1,4 +1,4 @@
-//! A client that deletes records close behind the producers, so that a follower that is away falls below the log start.
+//! A client that deletes records close behind the producers, so that an absent follower falls below the log start.
 
 use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
@@ -13,7 +13,7 @@ use crate::cluster::scenario::workload::TRIMMED;
 #[derive(Clone, Default)]
 pub struct Trimmer {
     asked: (PartitionId, i64),
-    /// A transaction may be open below that offset, which keeps the log start from passing it.
+    /// Whether a transaction may be open below the requested offset. The log start cannot pass an open transaction.
     may_be_open: bool,
 }
 
@@ -29,7 +29,7 @@ impl Script for Trimmer {
         Some((route.leader, route.delete_before(offset)))
     }
 
-    /// A deletion may wait for as long as a transaction is open, so the client gives it up early.
+    /// Times out early if a transaction may be open, because the deletion would wait until that ends.
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
         let most_us = if self.may_be_open { 500_000 } else { u64::MAX };
         usual_timeout_us(scene).min(most_us)

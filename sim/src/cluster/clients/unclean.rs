@@ -1,7 +1,7 @@
-//! The writer of the topic in which unclean elections are forced. In a plan with transactions, each record has one.
+//! The writer of the topic for forced unclean elections. In a plan with transactions, each record is one transaction.
 //!
-//! Such an election may lose any earlier record or marker, and an abort by hand takes a record from its transaction.
-//! Any other record that was committed must be read. A record whose commit was never sent must not be.
+//! An unclean election may lose any earlier record or marker, and a manual abort drops a record from its transaction.
+//! Every other committed record must be read. A record whose commit was never sent must not be read.
 
 use seedlog_core::api::*;
 use seedlog_core::batch::into_transactional;
@@ -24,7 +24,7 @@ struct Written {
     offset: Option<i64>,
     producer: (i64, i16),
     may_be_read: bool,
-    /// Once it is committed: the last unclean election before it was sent.
+    /// The last unclean election before the record was acknowledged. Set from its commit until it is read.
     owed_since: Option<Option<i64>>,
 }
 
@@ -34,11 +34,11 @@ pub struct Unclean {
     route: Route,
     coordinator: Option<NodeId>,
     producer: Option<(i64, i16)>,
-    /// By the number of the record.
+    /// The records sent, indexed by their numbers.
     written: Vec<Written>,
-    /// Its last record waits for its EndTxn.
+    /// Whether the last record awaits its EndTxn.
     is_open: bool,
-    /// The last unclean election before that record, if the current leader has acknowledged it.
+    /// The last unclean election before the last record, if the current leader has acknowledged that record.
     lost_at: Option<Option<i64>>,
     written_in: Phase,
     /// The offset to read next.
@@ -217,7 +217,7 @@ impl Script for Unclean {
             (Response::Produce(told), None) => {
                 self.written.last_mut().expect("it was sent").offset =
                     Some(told.topics[0].partitions[0].base_offset);
-                // A former leader that is its own ISR goes on committing until it hears of the election.
+                // A former leader that is alone in its ISR keeps committing until it learns of the election.
                 self.lost_at = scene
                     .has_led(self.route.id)
                     .then(|| scene.history.metadata.partitions[&self.route.id].lost_at);
@@ -249,7 +249,7 @@ impl Script for Unclean {
         Ok(true)
     }
 
-    /// A new producer aborts what the last one has left open.
+    /// Starts over with a new producer, whose InitProducerId aborts any open transaction.
     fn missed(&mut self, _: &mut Scene) {
         self.coordinator = None;
         self.producer = None;

@@ -13,17 +13,17 @@ use crate::cluster::report::findings::Violation;
 #[derive(Clone, Default)]
 pub struct Upgrader {
     level: i16,
-    /// An earlier change may still take effect.
+    /// Whether an earlier change may still take effect.
     is_in_doubt: bool,
 }
 
-/// The lowest level at which the other clients and the faults of this plan can work.
+/// Returns the lowest level at which the other clients and the faults of this plan can work.
 fn lowest_level(scene: &Scene) -> u64 {
     let plan = scene.plan;
     if plan.timeouts > 0 {
         return 6;
     }
-    // Once the topic exists, the controller must refuse a lower level.
+    // Once `__transaction_state` exists, the controller itself must refuse a lower level.
     if (plan.has_transactions() || plan.security > 0)
         && !scene
             .history
@@ -45,7 +45,7 @@ impl Script for Upgrader {
             return None;
         }
         self.level = scene.draw.between(lowest_level(scene), LEVEL as u64) as i16;
-        // The type 2 is a safe downgrade.
+        // Upgrade type 2 is a safe downgrade.
         let update = FeatureUpdate {
             feature: FEATURE.into(),
             level: self.level,

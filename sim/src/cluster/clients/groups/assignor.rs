@@ -1,4 +1,4 @@
-//! The assignor that the leader of a classic group runs, and the two forms in which partitions are listed.
+//! The assignor that the leader of a classic group runs, and helpers that list partitions by topic name or id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,8 +38,8 @@ pub fn named_ids(topics: &[PartitionsByName], metadata: &Metadata) -> BTreeSet<P
         .collect()
 }
 
-/// Gives each topic's partitions to its subscribers in turn. A partition that another member still owns goes to nobody
-/// (KIP-429). If no member owns any, the turn begins elsewhere in each generation, so that partitions move.
+/// Assigns each topic's partitions to its subscribers round-robin. A partition that another member still owns goes to
+/// nobody (KIP-429). If no member owns any, the first subscriber changes with the generation, so that partitions move.
 pub fn assign(told: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
     let members = told.members.iter().filter(|_| !told.skip_assignment);
     let members = BTreeMap::from_iter(members.map(|it| {

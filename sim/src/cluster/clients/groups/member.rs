@@ -1,5 +1,5 @@
-//! A slot in a group, which one process after another takes. Each speaks any protocol, and may be static. It leaves,
-//! dies, or stands still until it is a zombie: at random while faults strike, and by order in a drill.
+//! A slot in a group, filled by one member process after another. Each uses any protocol, and may be static. A member
+//! leaves, dies, or stalls until it is a zombie: at random during the faults, and when a later drill orders it to.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -18,19 +18,19 @@ use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
 const SESSION_US: u64 = SHORT_SESSION_MS * 1_000;
 const REBALANCE_US: u64 = 2 * SESSION_US;
-/// A coordinator counts up to this much of its own pause towards a member's timeout. See `core/src/ledger/clock.rs`.
+/// The most of its own pause that a coordinator counts towards a member's timeout. See `core/src/ledger/clock.rs`.
 const PAUSE_COUNTED_MS: u64 = 500;
 
 #[derive(Clone, Default)]
 struct Process {
     member: Membership,
-    /// A static member that returns gets its old assignment, even if its subscription or a topic has changed.
+    /// Whether to resubscribe. A returning static member gets its old assignment, even if its topics have changed.
     must_resubscribe: bool,
-    /// The last generation or epoch that the coordinator has stored for its id.
+    /// The last generation or epoch that the coordinator has stored for this member id.
     stored_epoch: Option<i32>,
-    /// When it sent the last heartbeat that renewed its session, if nothing else can end that.
+    /// The send time of the last heartbeat that renewed the session, while only a timeout can end that session.
     alive_us: Option<u64>,
-    /// It misbehaves so until it is evicted.
+    /// The member's latest scripted action. A misbehaviour lasts until the member is evicted.
     deed: Option<Deed>,
 }
 
@@ -39,11 +39,11 @@ pub struct GroupMember {
     group: &'static str,
     slot: usize,
     process: Option<Process>,
-    /// The config of the next process, if that is as the last one was.
+    /// The config for the next process, if that is a restart of the last one.
     again: Option<MemberConfig>,
     coordinator: Option<NodeId>,
     version: Option<i16>,
-    /// When a request last had an unknown outcome.
+    /// The last time at which a request had an unknown outcome.
     missed_us: u64,
     wakes_us: u64,
 }
@@ -102,7 +102,7 @@ impl GroupMember {
             },
             regex,
             assignor: (self.group == MEMBER_GROUPS[1] && self.slot > 0).then_some("range"),
-            // One member's short timeout must not hurry the others.
+            // One member's short rebalance timeout must not shorten that of the others.
             rebalance_ms: if self.slot == 0 {
                 SESSION_US
             } else {
@@ -183,7 +183,7 @@ impl GroupMember {
             }
             Deed::Freezes => {
                 self.wakes_us = now_us + scene.draw.between(SESSION_US / 2, 3 * SESSION_US);
-                // It wakes up in the middle of its work, and may commit before it hears what has become of it.
+                // The member wakes up in the middle of its work, and may commit before it learns of its eviction.
                 member.heartbeat_due_us = self.wakes_us + 30_000;
             }
             Deed::Lingers | Deed::HoldsOn if member.is_classic() => {}
@@ -230,7 +230,7 @@ impl GroupMember {
             Some(Deed::HoldsOn) if member.is_classic() && member.config.instance.is_some() => {
                 spent_us < 2 * REBALANCE_US
             }
-            // No record says that a member has not synced, so a coordinator that loads does not wait for it.
+            // No record stores that a member has not synced, so a newly loaded coordinator does not wait for it.
             Some(Deed::SkipsSync)
                 if member.is_classic() && !scene.history.is_sound_since(drills.changed_us) =>
             {
@@ -251,7 +251,7 @@ impl GroupMember {
         }
     }
 
-    /// Between heartbeats it commits and fetches offsets.
+    /// Sometimes returns an OffsetCommit or an OffsetFetch to send between heartbeats.
     fn work(&mut self, member: &Membership, scene: &mut Scene) -> Option<Request> {
         let rarity = if scene.history.phase == Phase::Chaos {
             4
@@ -273,7 +273,7 @@ impl GroupMember {
             None => 2,
         };
         self.version = Some(scene.draw.between(oldest, 9) as i16);
-        // A commit may have been under way since an earlier epoch.
+        // A commit may have been in flight since an earlier epoch.
         let is_late = !member.is_classic() && scene.draw.chance(1, 6);
         let topic = scene.history.metadata.name_of(id.topic).to_string();
         Some(Request::OffsetCommit(OffsetCommitRequest {
@@ -286,7 +286,7 @@ impl GroupMember {
         }))
     }
 
-    /// A coordinator evicts a member only after its session, or in a drill for its deed.
+    /// Checks that a member is evicted only after its session timeout, or for its own misbehaviour in a drill.
     fn judge_eviction(&self, process: &Process, error: ErrorCode, scene: &Scene) -> Verdict {
         let is_forgotten = matches!(
             error,
@@ -318,7 +318,7 @@ impl GroupMember {
         Ok(())
     }
 
-    /// Records what the response of a current coordinator proves.
+    /// Checks the response of a current coordinator, and records the ownership that it proves.
     fn judge(&self, process: &mut Process, response: &Response, scene: &mut Scene) -> Verdict {
         let (error, member) = (first_error(response), &process.member);
         self.judge_eviction(process, error, scene)?;
@@ -440,7 +440,7 @@ impl Script for GroupMember {
                 member.resubscribe();
             }
         }
-        // A member that is to give something up may be evicted for being slow at it.
+        // A member that must revoke partitions or rejoin may be evicted for being slow at it.
         if is_stale || member.is_asked() || member.state != MemberState::Stable {
             process.alive_us = None;
         }

@@ -1,4 +1,4 @@
-//! A member's side of its group, as a client library has it. The application decides when it gives partitions up.
+//! The member's side of the group protocols, as in a client library. The application decides when to revoke partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
 const HEARTBEAT_US: u64 = 150_000;
 
-/// The errors that tell a member where it stands.
+/// The errors that report a change in a member's state.
 pub const OF_MEMBERSHIP: &[ErrorCode] = &[
     ErrorCode::UnknownMemberId,
     ErrorCode::FencedMemberEpoch,
@@ -28,12 +28,12 @@ pub const OF_MEMBERSHIP: &[ErrorCode] = &[
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// Classic. The member gives up all partitions before it joins.
+    /// The classic protocol, in which a member revokes all partitions before it joins.
     #[default]
     Eager,
-    /// Classic. The member gives up only what it is no longer assigned (KIP-429).
+    /// The classic protocol, in which a member revokes only what it is no longer assigned (KIP-429).
     Cooperative,
-    /// KIP-848.
+    /// The consumer protocol (KIP-848).
     Consumer,
 }
 
@@ -44,7 +44,7 @@ pub struct MemberConfig {
     pub protocol: GroupProtocol,
     pub instance: Option<String>,
     pub topics: Vec<String>,
-    /// It subscribes with this expression, which matches `topics`.
+    /// The regular expression to subscribe with. It matches `topics`.
     pub regex: Option<&'static str>,
     pub assignor: Option<&'static str>,
     pub rebalance_ms: u64,
@@ -72,10 +72,10 @@ impl MemberConfig {
 pub enum MemberState {
     #[default]
     Joining,
-    /// With the assignments of all members, if it is the leader of a classic group.
+    /// The member must send SyncGroup. The leader of a classic group holds the assignments of all members here.
     Syncing(Vec<MemberAssignment>),
     Stable,
-    /// With the epoch of its last heartbeat: -1, or -2 if a static member will return.
+    /// The member is leaving. The epoch of its last heartbeat is -1, or -2 if a static member will return.
     Leaving(i32),
 }
 
@@ -83,21 +83,21 @@ pub enum MemberState {
 pub struct Membership {
     pub config: MemberConfig,
     pub state: MemberState,
-    /// Empty until it is in the group.
+    /// The member id, which is empty until the member joins.
     pub id: String,
-    /// Its generation, or its member epoch.
+    /// The generation, or the member epoch.
     pub epoch: i32,
-    /// Each partition with the time from which the member has it.
+    /// The owned partitions, each with the time at which the member got it.
     pub owned: BTreeMap<PartitionId, u64>,
     revoking: BTreeSet<PartitionId>,
     must_rejoin: bool,
-    /// The number of partitions that it subscribed to when it joined.
+    /// The number of partitions in the subscribed topics at the last JoinGroup.
     partitions: usize,
-    /// Only a classic join with other bytes than the last begins a rebalance.
+    /// A counter in the subscription's user data. A classic rejoin begins a rebalance only if its bytes have changed.
     subscriptions: u64,
-    /// The partitions that its last heartbeat has listed. Without them, the next one has all fields.
+    /// The partitions that the last heartbeat has listed. With `None`, the next heartbeat has all fields.
     listed: Option<BTreeSet<PartitionId>>,
-    /// A heartbeat that it has given up may still arrive, and undo a later one.
+    /// Whether a heartbeat that timed out may still arrive, and undo a later one.
     has_missed: bool,
     pub heartbeat_due_us: u64,
 }
@@ -122,7 +122,7 @@ impl Membership {
         }
     }
 
-    /// What a commit names.
+    /// Returns the member id and the epoch for an offset commit.
     pub fn identity(&self) -> (String, i32) {
         (self.id.clone(), self.epoch)
     }
@@ -131,7 +131,7 @@ impl Membership {
         self.config.protocol != GroupProtocol::Consumer
     }
 
-    /// It has to give partitions up, or to join again.
+    /// Whether the member must revoke partitions or rejoin.
     pub fn is_asked(&self) -> bool {
         self.must_rejoin || !self.revoking.is_empty()
     }
@@ -151,7 +151,7 @@ impl Membership {
         }
     }
 
-    /// Sends the subscription of its config anew.
+    /// Makes the member send the subscription in its config again.
     pub fn resubscribe(&mut self) {
         self.subscriptions += 1;
         self.listed = None;
@@ -183,7 +183,7 @@ impl Membership {
             .sum()
     }
 
-    /// Its next request to the coordinator, if one is due.
+    /// Returns the next request to the coordinator, if one is due.
     pub fn request(&mut self, scene: &mut Scene) -> Option<Request> {
         if self.state == MemberState::Stable && scene.findings.now_us < self.heartbeat_due_us {
             return None;
@@ -282,7 +282,7 @@ impl Membership {
         })
     }
 
-    /// Its last request has an unknown outcome.
+    /// Handles a request whose outcome is unknown.
     pub fn missed(&mut self) {
         self.listed = None;
         self.has_missed = true;
@@ -293,7 +293,7 @@ impl Membership {
         }
     }
 
-    /// Takes the coordinator's response to its last request, or to a commit.
+    /// Handles the coordinator's response to the member's last request, or to a commit.
     pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
         match (response, first_error(response)) {
             (Response::JoinGroup(told), ErrorCode::MemberIdRequired) => {

@@ -10,10 +10,10 @@ use seedlog_core::api::*;
 use super::probes;
 use super::scene::Scene;
 
-/// The topics of the members. The third exists only once a drill has created it, so its subscribers may own nothing.
+/// The members' topics. The third exists only once a drill has created it, so its subscribers may own nothing.
 pub const FEEDS: [&str; 3] = ["topic-feed0", "topic-feed1", "topic-feed2"];
 
-/// A commit of random offsets for these partitions, by no member.
+/// Returns an OffsetCommit of a random offset for these partitions, without a member id.
 fn commit(group: &str, partitions: &[(&str, i32)], scene: &mut Scene) -> OffsetCommitRequest {
     let offset = scene.draw.below(1 << 30) as i64;
     let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|rows| {
@@ -35,7 +35,7 @@ fn commit(group: &str, partitions: &[(&str, i32)], scene: &mut Scene) -> OffsetC
     }
 }
 
-/// An OffsetFetch for the first partitions of these topics, or for all offsets.
+/// Returns an OffsetFetch for the first three partitions of these topics, or sometimes for all offsets.
 fn fetch_offsets(group: &str, topics: &[&str], scene: &mut Scene) -> Request {
     let topics = topics.iter().map(|it| TopicIndexes {
         topic: probes::named(it),

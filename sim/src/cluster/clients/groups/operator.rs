@@ -1,5 +1,5 @@
-//! The operator of the standard groups. While faults strike, it deletes their offsets and changes their topics. After
-//! the faults it waits until they are stable, and then orders one drill after another.
+//! The operator of the standard groups. During the faults, it deletes their offsets and changes their topics. Then it
+//! runs drills: it orders a change of members or topics, and requires the groups to become stable again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,21 +18,21 @@ use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::{TopicPlan, SHORT_SESSION_MS};
 
-/// It commits offsets of this topic to this group without members, and deletes and recreates the topic.
+/// A group without members. The operator commits offsets of `OWN_TOPIC` to it, and deletes and recreates that topic.
 const OWN_GROUP: &str = "g2";
 const OWN_TOPIC: &str = "topic-own";
 const PARTITIONS_MAX: usize = 6;
-/// A group is stable so long after its last change.
+/// The time after its last change within which a group must be stable.
 const STABLE_WITHIN_US: u64 = 10_000_000;
-/// The ids of processes that have ended stay in a group for a session, and then make it rebalance.
+/// The time until the ids of dead processes are gone. They stay for a session timeout, and then cause a rebalance.
 const SETTLES_US: u64 = SHORT_SESSION_MS * 1_500;
-/// Once the coordinator knows that a member is gone, the others have its partitions within less than a session.
+/// The deadline for reassigning a member's partitions once the coordinator knows it is gone: less than a session.
 const HANDOVER_US: u64 = SHORT_SESSION_MS * 900;
 
 #[derive(Clone, Default)]
 pub struct GroupOperator {
     coordinators: BTreeMap<String, NodeId>,
-    /// A change of a topic, until it is acknowledged.
+    /// The request that changes a topic, until it is acknowledged.
     change: Option<Request>,
     wakes_us: u64,
     is_done: bool,
@@ -57,7 +57,7 @@ fn grow(scene: &mut Scene) -> Option<Request> {
     }))
 }
 
-/// One member gets a deed, or two do. At least one stays.
+/// Picks an action for one or two members. At least one member stays in the group.
 fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, Deed> {
     use Deed::*;
     let deeds = [
@@ -173,7 +173,7 @@ impl GroupOperator {
                 return Ok(false);
             }
         }
-        // The last id of a process is a member for a session yet, even if no partition misses it.
+        // A dead process's id stays a member for a session timeout, even if all partitions have owners.
         let has_died = deeds
             .iter()
             .any(|it| matches!(it, Deed::Dies | Deed::Restarts));
@@ -185,7 +185,7 @@ impl GroupOperator {
         scene
             .findings
             .count_many("drill", scene.history.drills.drill.take().is_some().into());
-        // One broker is cheap, so it has more drills.
+        // A run with one broker is cheap, so it has more drills.
         self.is_done =
             now_us > scene.history.phase_since_us + if is_alone { 20_000_000 } else { 6_000_000 };
         if self.is_done {

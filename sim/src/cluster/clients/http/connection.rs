@@ -10,18 +10,18 @@ use crate::cluster::history::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::{Verdict, Violation};
 
-/// Without work it looks again within this time.
+/// The longest pause before an idle connection polls for work again.
 const POLL_US: u64 = 30_000;
-/// In the chaos, the network delays one Produce in so many, by up to [`DELAY_US`].
+/// During the faults, the network delays one in this many Produce requests, by up to [`DELAY_US`].
 const DELAYED_ONE_IN: u64 = 25;
 const DELAY_US: u64 = 1_200_000;
-/// The producer gives a delayed Produce up after this time.
+/// The producer's timeout for a delayed Produce.
 const PATIENCE_US: u64 = 200_000;
 
 #[derive(Clone, Default)]
 pub struct ProxyConnection {
     call: Option<ProxyCall>,
-    /// The call is sent at `wakes_us`.
+    /// Whether the request is held back until `wakes_us`.
     is_delayed: bool,
     wakes_us: u64,
 }
@@ -55,7 +55,7 @@ impl ProxyConnection {
     }
 }
 
-/// The leader has taken the batch of this call, or has a reason not to.
+/// Checks that the leader has accepted the batch of this request, or has a valid reason to refuse it.
 fn judge_response(
     call: &ProxyCall,
     id: PartitionId,
@@ -65,7 +65,7 @@ fn judge_response(
     use ErrorCode::*;
     let is_given_up = !scene.history.proxy.awaits(call.number);
     let is_explained = match told.error {
-        // The producer has gone on, perhaps in a higher epoch.
+        // The producer has abandoned the request, and may have raised its epoch since.
         InvalidProducerEpoch => is_given_up,
         OutOfOrderSequenceNumber if is_given_up => true,
         OutOfOrderSequenceNumber => {
@@ -92,7 +92,7 @@ impl Script for ProxyConnection {
         if !std::mem::take(&mut self.is_delayed) {
             self.begin_call(scene);
         } else if scene.history.phase != Phase::Chaos {
-            // No request of the chaos may arrive after the last read.
+            // No request from the time of the faults may arrive after the final read.
             self.end_call(Err(ErrorCode::RequestTimedOut), scene);
         }
         let call = self.call.as_ref().filter(|_| !self.is_delayed)?;

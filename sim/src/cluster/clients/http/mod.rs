@@ -1,6 +1,6 @@
 //! The clients of `with http`. They share the one producer in `History::proxy`.
 //!
-//! A client of the simulator has one call open at a time. So each of the producer's connections is a client of its own.
+//! A simulated client waits for one broker at a time, so each of the producer's connections is a client of its own.
 
 mod connection;
 mod requests;

@@ -1,4 +1,4 @@
-//! Posts the requests of all HTTP clients. It also looks up the leaders for the proxy, and restarts that.
+//! Posts the requests of all HTTP clients. This client also looks up leaders for the proxy, and restarts the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,11 +12,11 @@ use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::HttpPlan;
 
-/// The proxy looks the leaders up again after this time.
+/// The interval at which the proxy refreshes its leaders.
 const LEADERS_KEPT_US: u64 = 250_000;
-/// No request is posted during a call, so each is given up early.
+/// The timeout of this client's Kafka requests. It is short, because no HTTP request is posted meanwhile.
 const TIMEOUT_US: u64 = 150_000;
-/// In the chaos, one record in so many is invalid. The producer must split its batch, so that it fails alone.
+/// During the faults, one in this many records is invalid. The producer must split the batch, so that only it fails.
 const INVALID_ONE_IN: u64 = 60;
 
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub struct Requests {
     plan: HttpPlan,
     /// The partitions of the lasting topics that have had a leader.
     topics: BTreeMap<String, BTreeSet<PartitionId>>,
-    /// The first client, once it has a producer id for some of its requests.
+    /// The first HTTP client's own producer, once that has an id. Some of the client's requests use it.
     sequenced: Option<Sequenced>,
     wakes_us: u64,
     looks_up_us: u64,
@@ -32,7 +32,7 @@ pub struct Requests {
     is_served: bool,
 }
 
-/// A request with one record for each entry of `partitions`.
+/// Returns a request with one record for each entry of `partitions`.
 fn request(
     client: u8,
     topic: &str,
@@ -114,7 +114,7 @@ impl Requests {
         }
     }
 
-    /// After the faults, each client posts until every partition has acknowledged one of its records.
+    /// Posts a record for each client and partition that has had none acknowledged after the faults.
     fn post_missing(&mut self, scene: &mut Scene) {
         for client in 0..self.plan.clients as u8 {
             for (topic, partitions) in &self.topics {

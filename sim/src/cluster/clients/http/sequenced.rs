@@ -26,9 +26,9 @@ impl Sequenced {
         }
     }
 
-    /// Its next request, if it has one now. `new_request` makes one for a single partition.
+    /// Returns the client's next request, if one is due. `new_request` makes a request for a single partition.
     ///
-    /// It repeats a request at any time: while the first copy waits, after its answer, or after a restart of the proxy.
+    /// A repeat may come at any time: while the first copy waits, after its response, or after a restart of the proxy.
     pub fn next_request(
         &mut self,
         scene: &mut Scene,

@@ -12,7 +12,7 @@ use crate::cluster::scenario::workload::{EXPIRING, PLAIN, STAMPED};
 use crate::wire::packed::{packed, repeated};
 
 const DAY_MS: i64 = 86_400_000;
-/// The low byte of a batch's attributes, and the bit of gzip in it.
+/// The position of the low byte of a batch's attributes. `GZIP` is a bit in that byte.
 const ATTRIBUTES_AT: usize = 22;
 const GZIP: u8 = 1;
 
@@ -21,12 +21,12 @@ pub struct MixedBatch {
     pub route: Route,
     pub records: Vec<Record>,
     pub bytes: Bytes,
-    /// The error that it must get.
+    /// The error with which the broker must refuse the batch.
     pub refusal: Option<ErrorCode>,
 }
 
 impl MixedBatch {
-    /// Its timestamps are neither equal nor in order.
+    /// Builds a batch whose timestamps vary and are out of order.
     fn of(
         route: &Route,
         sizes: &[usize],
@@ -58,7 +58,7 @@ impl MixedBatch {
     ) -> MixedBatch {
         let (count, most) = match scene.draw.below(32) {
             0 => (1, 12_000),
-            // Offsets within the batch take more than a byte.
+            // Offset deltas in such a batch can take more than one byte.
             1 | 2 if route.name != PLAIN => (scene.draw.between(20, 80), 28),
             _ => (scene.draw.between(1, 4), 900),
         };
@@ -80,7 +80,7 @@ impl MixedBatch {
         batch
     }
 
-    /// A batch of three records, which this producer id, epoch and sequence make wrong.
+    /// Returns a batch of three records that must get `error` because of its producer id, epoch or sequence.
     pub fn refused(
         route: &Route,
         producer: records::Producer,
@@ -107,7 +107,7 @@ impl MixedBatch {
         let mut batch = MixedBatch::of(route, &[size], time, None, scene);
         if error == ErrorCode::InvalidRecord {
             let mut bytes = batch.bytes.to_vec();
-            // It claims one record more than it has, or a codec that it does not use.
+            // The header claims one record too many, or a codec that the batch does not use.
             if scene.draw.chance(1, 2) {
                 bytes[HEAD_LEN - 1] += 1;
             } else {

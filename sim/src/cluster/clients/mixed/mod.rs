@@ -1,5 +1,5 @@
-//! Clients that use every option of Produce, Fetch, ListOffsets and OffsetForLeaderEpoch. They judge little themselves,
-//! because the white box holds each response to the committed log.
+//! Clients that use every option of Produce, Fetch, ListOffsets and OffsetForLeaderEpoch. They check little themselves,
+//! because the white-box checks compare each response with the committed log.
 
 mod batches;
 pub mod producer;
@@ -23,7 +23,7 @@ use crate::cluster::scenario::workload::{
 /// The `max.message.bytes` of the topic `stamped`.
 const BATCH_MAX: usize = 16 << 10;
 
-/// The topics that these clients add to the standard ones. The seed draws their configs.
+/// Returns the topics that these clients add to the standard ones. The seed determines their configs.
 pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
     let mut draw = Choices::new(plan.seed, "topic-configs", 0);
     let replicas = plan.holders().min(3);
@@ -37,7 +37,7 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             ],
         ]);
         all.push(TopicPlan::new(EXPIRING, 2, replicas, retention));
-        // Timestamps are up to 30 days old, and the wrong ones are 10 days ahead.
+        // Valid timestamps are up to 30 days old, and invalid ones are 10 days ahead.
         let configs = [
             ("max.message.bytes", &BATCH_MAX.to_string()[..]),
             (
@@ -62,7 +62,7 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             ),
         ];
         all.push(TopicPlan::new(STAMPED, 1, replicas, &configs));
-        // Several checks of retention pass in the shorter time, and find nothing to do.
+        // Even with the short retention time, several retention checks run and find nothing to delete.
         let retention = draw.pick(&[&[][..], &[(RETENTION_MS, "20000")]]);
         all.push(TopicPlan::new(IMPORTED, 1, replicas, retention));
     }
@@ -84,7 +84,7 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
 }
 
 fn compacted_topics(replicas: u64, draw: &mut Choices) -> [TopicPlan; 2] {
-    // With a short maximum, a pass takes the last segment too.
+    // With a short maximum lag, a compaction pass includes the last segment too.
     let (least, most) = draw.pick(&[
         ("0", "200"),
         ("0", "1800"),
@@ -113,12 +113,12 @@ fn is_stamped(plan: &Plan) -> bool {
     Choices::new(plan.seed, "stamped", 0).chance(1, 2)
 }
 
-/// The admin deletes and recreates the other topics, so a name does not say which of those has got a record.
+/// Whether the topic is never deleted. The admin recreates the others, so their names do not identify them.
 fn is_lasting(route: &Route) -> bool {
     [PLAIN, TRIMMED, KEYED, EXPIRING, STAMPED].contains(&&route.name[..])
 }
 
-/// Up to `count` partitions that this broker leads, in the order of their ids.
+/// Picks up to `count` partitions that this broker leads, in the order of their ids.
 fn some_led_by<'a>(
     leader: NodeId,
     count: u64,
@@ -132,7 +132,7 @@ fn some_led_by<'a>(
         .collect()
 }
 
-/// Groups the rows of a request by their topics.
+/// Groups the partitions of a request by topic.
 fn by_topic<'a, T: PerTopic>(
     rows: impl Iterator<Item = (&'a Route, T::Partition)>,
     by_id: bool,

@@ -1,5 +1,5 @@
-//! A producer that pipelines requests for several partitions. An idempotent one raises its epoch, and lets its sequences
-//! wrap. The other uses every value of `acks`.
+//! A producer that pipelines requests for several partitions. An idempotent one raises its epoch, and lets its
+//! sequences wrap. The other kind uses every value of `acks`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -25,11 +25,11 @@ pub struct MixedProducer {
     first_sequence: i32,
     /// The next sequence of each partition that has had a batch of this epoch.
     sequences: BTreeMap<PartitionId, i32>,
-    /// The batches of each open request, and those that it must send again.
+    /// The batches of each request in flight. `again` has the batches to retry.
     open: VecDeque<Vec<MixedBatch>>,
     again: Vec<MixedBatch>,
     unsent: Vec<Request>,
-    /// Its last call has acks=0, and with this an invalid batch.
+    /// Whether the last requests have acks=0. `must_be_closed` is set if they also have an invalid batch.
     is_silent: bool,
     must_be_closed: bool,
 }
@@ -74,7 +74,7 @@ impl MixedProducer {
                 ErrorCode::InvalidProducerEpoch,
                 scene,
             ),
-            // Its first sequence is used, and its others are not.
+            // The batch overlaps the last one: its first sequence is used, and the others are not.
             (2, Some((id, next @ 1..))) => MixedBatch::refused(
                 route,
                 (id, self.epoch, next - 1),
@@ -101,21 +101,21 @@ impl MixedProducer {
         batch
     }
 
-    /// Makes the batches of its next call, and returns their leader.
+    /// Builds the batches of the next requests, and returns their leader.
     fn fill(&mut self, routes: &Routes, scene: &mut Scene) -> Option<NodeId> {
         if self.is_idempotent && scene.draw.chance(1, 20) {
             self.epoch += 1;
             self.first_sequence = 0;
             self.sequences.clear();
         }
-        // The leader must remember the producer to refuse its wrong batches.
+        // An idempotent producer keeps to topics whose leader remembers it, and so can refuse its wrong batches.
         let is_idempotent = self.is_idempotent;
         let usable = routes
             .values()
             .filter(move |it| !is_idempotent || [PLAIN, STAMPED].contains(&&it.name[..]));
         let leader = scene.any_of(usable.clone())?.leader;
         let chosen = some_led_by(leader, scene.draw.pick(&[1, 1, 3]), usable, scene);
-        // A leader takes any sequence from a producer that it does not know, so the first batch goes alone.
+        // A leader accepts any sequence from an unknown producer, so the first batch goes alone.
         let is_known = chosen.iter().all(|it| self.sequences.contains_key(&it.id));
         let count = if is_known {
             scene.draw.pick(&[1, 1, 1, 2, 5])
@@ -207,7 +207,7 @@ impl Script for MixedProducer {
     }
 
     fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
-        // Without a producer id, only a connection keeps an order.
+        // Without a producer id, the order is guaranteed only within a connection.
         if let Some(sender) = self.id.or(scene.call.conn.map(|it| -(it.0 as i64))) {
             self.open
                 .iter()

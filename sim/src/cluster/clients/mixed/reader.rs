@@ -22,7 +22,7 @@ const WAIT_MAX_MS: i32 = 400;
 pub struct MixedReader {
     /// The next offset of each partition, and the leader epoch of the batch before it.
     positions: BTreeMap<PartitionId, (i64, i32)>,
-    /// The partitions of each open request.
+    /// The partitions of each request in flight.
     open: VecDeque<Vec<Route>>,
     unsent: Vec<Request>,
 }
@@ -158,7 +158,7 @@ impl Script for MixedReader {
             } else {
                 offset.max(known.start_asked)
             };
-            // What is left may be on its way from memory into a segment.
+            // The remaining records may be moving from memory into a segment while this lookup runs.
             self.unsent = vec![list_offsets(&[route], scene)];
             return Some((leader, route.delete_before(offset)));
         }

@@ -18,7 +18,7 @@ pub struct SessionReader {
     id: i32,
     epoch: i32,
     offsets: BTreeMap<PartitionId, i64>,
-    /// Its last request names a wrong epoch on purpose.
+    /// Whether the last request has a wrong session epoch on purpose.
     is_wrong: bool,
 }
 

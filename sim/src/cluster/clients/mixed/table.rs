@@ -1,4 +1,4 @@
-//! The client of a topic with unusual configs: tombstones, a window of time, imported records, or no syncs.
+//! The client of a topic with unusual configs: tombstones, compaction with retention, imported records, or no syncs.
 
 use bytes::Bytes;
 use seedlog_core::api::*;
@@ -14,12 +14,12 @@ use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{TABLE, WINDOWED};
 
-/// It is the only writer of its topic. It reads the one with tombstones from the start again and again.
+/// The only writer of its topic. In the topic with tombstones, it also reads the log repeatedly.
 #[derive(Clone, Default)]
 pub struct TableClient {
     topic: &'static str,
     producer: Option<records::Producer>,
-    /// The batch that it sends until that is acknowledged, with the number of its records.
+    /// The batch that is retried until it is acknowledged, with its record count.
     batch: Option<(Bytes, i64)>,
     is_keyless: bool,
     end: i64,
@@ -35,17 +35,17 @@ impl TableClient {
     }
 
     fn next_batch(&mut self, scene: &mut Scene) -> (Bytes, i64) {
-        // Few keys fit into one pass, and many do not.
+        // A small set of keys fits into one compaction pass, and a large set does not.
         let keys = Choices::new(scene.plan.seed, "keys", 0).between(8, 200);
         let (keys, records_max, time_ms) = match self.topic {
             TABLE => (keys, 12, 1_000),
-            // With few keys its segments shrink, so that compaction merges them.
+            // With few keys, this topic's segments shrink, so that compaction merges them.
             WINDOWED => (2, 8, scene.wall_ms() - 50),
             _ => (keys, 3, 1_000),
         };
         let count = scene.draw.between(1, records_max) as i64;
         let record = |offset: i64| Record {
-            // Keys go out of use, so that no later value hides what a pass has left.
+            // Keys go out of use, so that no later value hides a record that compaction has left behind.
             key: Some(vec![(offset as u64 / 4 + scene.draw.below(keys)) as u8].into()),
             // An empty value is no tombstone.
             value: scene

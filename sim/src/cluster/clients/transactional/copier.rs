@@ -1,5 +1,5 @@
-//! A consume-transform-produce application (KIP-447). It reads the first topic as a member of a group, and writes a copy
-//! of each record in the transaction that commits its offset.
+//! A consume-transform-produce application (KIP-447). It reads the first topic as a member of a group, and writes a
+//! copy of each record in the transaction that commits its offset.
 
 use std::collections::BTreeMap;
 
@@ -30,18 +30,18 @@ pub struct Copier {
     /// The next offset to read in each assigned partition, once the committed one is known.
     positions: BTreeMap<PartitionId, i64>,
     fetching: Fetching,
-    /// The records that it has read and is about to copy.
+    /// The records that are read and not yet copied.
     inputs: Vec<Input>,
-    /// It has just committed, or has found nothing to copy.
+    /// Whether the copier has just committed, or has found nothing to copy.
     may_pause: bool,
-    /// Its last call waits for the other members.
+    /// Whether the last request is a JoinGroup or a SyncGroup, which waits for the other members.
     is_rebalancing: bool,
-    /// The last phase in which it has committed, or has found nothing to copy.
+    /// The last phase in which the copier has committed, or has found nothing to copy.
     served_in: Phase,
 }
 
 impl Copier {
-    /// Every other one speaks v1.
+    /// Creates the `nth` copier. Odd ones use transaction protocol v1, and even ones v2.
     pub fn new(nth: u64, is_classic: bool, plan: &Plan) -> Copier {
         let dialect = [Dialect::V2, Dialect::V1][(nth % 2) as usize];
         let id = TransactionsPlan::copier_id(nth);
@@ -92,7 +92,7 @@ impl Copier {
         ];
         match scene.history.phase {
             Phase::Chaos => {
-                // Its group may give the partition to another member before it commits the offset.
+                // During this stall, the group may give the partition to another member before the offset is committed.
                 if scene.draw.chance(1, 20) {
                     steps.insert(2, Step::Stall(scene.draw.below(SHORT_SESSION_MS * 2_000)));
                 }
@@ -105,7 +105,7 @@ impl Copier {
         Some(())
     }
 
-    /// After anything but a commit, it goes back to the committed offsets.
+    /// Handles the end of a transaction. After anything but a commit, the copier rewinds to the committed offsets.
     fn note_end(&mut self, scene: &mut Scene) {
         match self.producer.has_committed.take() {
             Some(true) => {

@@ -5,13 +5,13 @@ use seedlog_core::error_code::ErrorCode;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// v1, from before PRODUCER_FENCED. It cannot ask for a new epoch of its own.
+    /// Protocol v1 from before PRODUCER_FENCED. The producer cannot bump its own epoch.
     Old,
-    /// v1: it adds partitions itself, and keeps its epoch.
+    /// Protocol v1: the producer adds partitions itself, and keeps its epoch across transactions.
     V1,
-    /// v2: a Produce adds its partition, and each end raises the epoch (KIP-890).
+    /// Protocol v2: a Produce adds its partition, and each EndTxn raises the epoch (KIP-890).
     V2,
-    /// Flink's sink: it produces as v2, and ends as v1.
+    /// Flink's sink, which produces as v2 and ends transactions as v1.
     Mixed,
 }
 
@@ -33,7 +33,7 @@ impl Dialect {
         Some(versions[self as usize])
     }
 
-    /// What the coordinator answers to an old epoch.
+    /// Returns the coordinator's error for an old epoch.
     pub fn fenced(self) -> ErrorCode {
         match self {
             Dialect::Old => ErrorCode::InvalidProducerEpoch,
@@ -41,7 +41,7 @@ impl Dialect {
         }
     }
 
-    /// What a leader answers if its partition is not in the transaction.
+    /// Returns a leader's error for a partition that is not in the transaction.
     pub fn not_added(self) -> ErrorCode {
         match self {
             Dialect::Old => ErrorCode::InvalidTxnState,

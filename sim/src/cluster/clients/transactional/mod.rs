@@ -1,6 +1,6 @@
 //! The clients of `with transactions`.
 //!
-//! - `producer.rs`, `steps.rs`, `dialect.rs`, `session.rs`: what a client library does
+//! - `producer.rs`, `steps.rs`, `dialect.rs`, `session.rs`: the client library
 //! - `writer.rs`, `copier.rs`, `reader.rs`: the applications
 
 mod copier;

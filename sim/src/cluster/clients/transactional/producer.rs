@@ -1,7 +1,7 @@
-//! A transactional producer, as a client library has one. An application gives it the steps of one transaction at a time.
+//! A transactional producer, as in a client library. An application gives it the steps of one transaction at a time.
 //!
-//! It retries each request. A v1 request that it has given up may come late and join another transaction, so it asks for
-//! a new epoch before it begins the next. A careless producer does not do so after a held request.
+//! The producer retries each request. A v1 request that timed out may arrive late and join another transaction, so the
+//! producer gets a new epoch before the next transaction. A careless producer skips that after a held request.
 
 use std::collections::VecDeque;
 
@@ -18,28 +18,28 @@ use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
 
-/// A careless producer keeps its epoch for so many transactions after a held request. The request has arrived by then.
+/// The number of transactions for which a careless producer keeps its epoch. Its held request has arrived by then.
 const CARELESS_FOR: u64 = 3;
 
-/// The transaction that it is in.
+/// The producer's open transaction.
 #[derive(Clone, Default)]
 struct Open {
     number: usize,
     steps: VecDeque<Step>,
-    /// How often the first step has been sent.
+    /// The number of attempts of the first step.
     tries: u64,
-    /// An add or a batch was acknowledged.
+    /// Whether a batch, an AddPartitionsToTxn or an AddOffsetsToTxn was acknowledged.
     has_added: bool,
     /// The outcome that the coordinator has acknowledged.
     outcome: Option<bool>,
 }
 
-/// The call that is open.
+/// The kind of the request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     Coordinator,
     GroupCoordinator,
-    /// With its place among the id's InitProducerId requests, unless another is open.
+    /// An InitProducerId, with its number among those of the transactional id, or `None` if another is in flight.
     Init(Option<u64>),
     Step,
 }
@@ -50,7 +50,7 @@ pub struct Producer {
     pub dialect: Dialect,
     is_careless: bool,
     timeout_ms: u64,
-    /// The number of its process; 0 before its first call.
+    /// The number of the producer's process, or 0 before its first InitProducerId.
     process: u64,
     session: Option<Session>,
     needs_epoch: bool,
@@ -59,12 +59,12 @@ pub struct Producer {
     open: Option<Open>,
     asked: Option<Asked>,
     version: Option<i16>,
-    /// The Produce requests behind the first, until they are sent. `failed` of all have had an error.
+    /// The unsent Produce requests behind the first. `failed` counts the errors in this attempt.
     pipelined: Vec<Request>,
     failed: usize,
     reconnects: bool,
     stalls_until_us: u64,
-    /// Whether its last transaction was acknowledged as committed, until the application takes that.
+    /// Whether the last transaction was acknowledged as committed. The application takes the value.
     pub has_committed: Option<bool>,
 }
 
@@ -91,7 +91,7 @@ impl Producer {
         }
     }
 
-    /// It can begin a transaction.
+    /// Whether the producer can begin a transaction.
     pub fn is_ready(&self) -> bool {
         self.open.is_none() && !self.needs_epoch
     }
@@ -121,7 +121,7 @@ impl Producer {
         std::mem::take(&mut self.reconnects)
     }
 
-    /// A fault may hold the request of its last call.
+    /// Whether the fault `hold-request` may hold the current request.
     pub fn may_be_held(&self) -> bool {
         let session = self.session.as_ref();
         self.asked == Some(Asked::Step) && session.is_some_and(|it| !it.has_held_request)
@@ -143,7 +143,7 @@ impl Producer {
         number
     }
 
-    /// Its next call, unless it stalls or has nothing left to do.
+    /// Returns the next request, unless the producer stalls or has nothing left to do.
     pub fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         self.take_silent_steps(scene);
         if self.is_ready() || self.is_stalled(scene) {
@@ -268,7 +268,7 @@ impl Producer {
         Some((node, self.pipelined.remove(0)))
     }
 
-    /// No response, or no further one, will come.
+    /// Handles a timeout or a closed connection: no more responses will come.
     pub fn missed(&mut self, scene: &mut Scene) {
         let was_sent = scene.call.conn.is_some();
         match self.asked.take() {
@@ -310,7 +310,7 @@ impl Producer {
         inits.and_modify(|it| it.open = it.open.saturating_sub(1));
     }
 
-    /// Takes a response. Returns false if its metadata may be out of date.
+    /// Handles a response. Returns false if the client's metadata may be out of date.
     pub fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
         let asked = self.asked;
         let reaction = match (&response, asked) {
@@ -434,7 +434,7 @@ impl Producer {
         };
         if let Some(open) = &mut self.open {
             open.has_added |= reaction == Reaction::Done;
-            // The successor of the coordinator that has taken the add does not know its connection.
+            // If the coordinator has changed since the add, the new one does not know the producer's connection.
             let has_moved = !scene.has_led(scene.coordinator_of(&self.id));
             let transaction = &mut scene.history.outcomes.transactions[open.number];
             transaction.is_exposed |= transaction.follows_held_end && open.has_added && has_moved;
@@ -442,7 +442,7 @@ impl Producer {
         Ok(reaction)
     }
 
-    /// Either all partitions are added, or none is.
+    /// Checks an AddPartitionsToTxn response: either all partitions are added, or none is.
     fn added(
         &mut self,
         told: &AddPartitionsToTxnResponse,
@@ -514,7 +514,7 @@ impl Producer {
         let Some(open) = self.open.as_mut().filter(|_| reaction != Reaction::Retry) else {
             return Ok(reaction);
         };
-        // A commit that is refused at its first try cannot take effect any more.
+        // A commit that is refused at its first attempt can no longer take effect.
         let is_refused = reaction != Reaction::Done && open.tries == 1 && open.outcome.is_none();
         let outcomes = &mut scene.history.outcomes;
         if reaction == Reaction::Done || is_refused {
@@ -535,7 +535,7 @@ impl Producer {
         Ok(reaction)
     }
 
-    /// Takes the response to the first batch that has had none in this call.
+    /// Handles the response to the oldest batch in flight.
     fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Result<bool, Violation> {
         let step = self.open.as_ref().and_then(|it| it.steps.front());
         let Some(Step::Produce(batches)) = step else {
@@ -564,7 +564,7 @@ impl Producer {
             }
             Reaction::Retry => self.failed += 1,
             Reaction::Abort | Reaction::Restart => {
-                // The batches behind it may still be appended.
+                // The later batches in flight may still be appended.
                 session.has_late_request = true;
                 self.react(reaction);
                 return Ok(true);

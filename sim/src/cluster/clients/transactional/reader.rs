@@ -1,5 +1,5 @@
-//! A consumer that reads any replica from any offset, at either isolation level. At the end of a run it reads all that is
-//! committed.
+//! A consumer that reads any replica from any offset, at either isolation level. At the end of a run, it reads all
+//! committed records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub struct Fetching {
     pub route: Route,
     position: i64,
     isolation: i8,
-    /// The log end and the last stable offset that clients knew, if the broker must be up to date.
+    /// The log end and the last stable offset that clients knew before the request, if the broker must be up to date.
     known: Option<(i64, i64)>,
     high_watermark: i64,
 }
@@ -77,7 +77,7 @@ impl Fetching {
         (node, Request::Fetch(request))
     }
 
-    /// Judges the response. Without an error, returns the committed records in it and the next position.
+    /// Checks the response. On success, returns its committed records and the next position.
     pub fn hear(
         &mut self,
         response: &Response,
@@ -118,7 +118,7 @@ impl Fetching {
                 "lost",
                 "{id:?}: offset {from} is out of range"
             );
-            // It skips what may be deleted. Markers may follow the last record that clients know.
+            // The reader skips what may be deleted. Markers may follow the last record that clients know.
             let next = (from + 1).max(log.start_asked.min(log.end()));
             return Ok((Vec::new(), if is_deleted { next } else { from }));
         }
@@ -172,13 +172,13 @@ impl Fetching {
 
 #[derive(Clone, Default)]
 pub struct Reader {
-    /// It reads everything at the end.
+    /// Whether this reader reads everything at the end of the run.
     is_last: bool,
     phase: Phase,
     replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     positions: BTreeMap<PartitionId, i64>,
     fetching: Fetching,
-    /// The partitions that it has read to their ends, and whether those are all.
+    /// The partitions that are read to their ends.
     finished: BTreeSet<PartitionId>,
     has_read_all: bool,
 }
@@ -197,7 +197,7 @@ impl Reader {
         let log = scene.history.log(route.id);
         let (start, end) = (log.start_asked.min(log.end()), log.end());
         let (position, isolation) = match (scene.draw.below(8), self.positions.get(&route.id)) {
-            // ListOffsets names its topic, and another one may have taken the name of a deleted topic.
+            // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
             (0, _) if is_lasting => (LATEST, READ_COMMITTED),
             (1 | 2, Some(position)) => (*position, READ_COMMITTED),
             (3, _) => (log.stable, READ_COMMITTED),

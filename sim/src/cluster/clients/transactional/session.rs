@@ -1,7 +1,7 @@
-//! One epoch of a producer, and the table of the errors that it may get.
+//! The state of one producer epoch, and the errors that a producer may get in it.
 //!
-//! A fatal error needs a cause: another producer, or a timeout that the coordinator has reported. CONCURRENT_TRANSACTIONS is
-//! never allowed.
+//! A fatal error needs a cause: another producer, or a timeout that the coordinator has reported.
+//! CONCURRENT_TRANSACTIONS is never allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,46 +18,46 @@ use crate::cluster::report::findings::Violation;
 pub struct Session {
     /// The producer id and the epoch.
     pub pair: (i64, i16),
-    /// The place of its InitProducerId among those of its id, unless another was under way at the same time.
+    /// The number of the session's InitProducerId among those of its id, or `None` if another was in flight with it.
     pub init: Option<u64>,
     pub sequences: BTreeMap<PartitionId, i32>,
-    /// Partitions whose leaders may expect another sequence, because it has given up a batch and gone on.
+    /// The partitions whose leaders may expect another sequence, because the producer has abandoned a batch.
     pub doubtful: BTreeSet<PartitionId>,
-    /// A request that it has given up may still take effect.
+    /// Whether an abandoned request may still take effect.
     pub has_late_request: bool,
-    /// A fault holds one of its requests, which may be an EndTxn.
+    /// Whether a fault has held a request of this session. `has_held_end` is set if that was an EndTxn.
     pub has_held_request: bool,
     pub has_held_end: bool,
-    /// The transactions that it has begun since then.
+    /// The number of transactions begun since the request was held.
     pub begun_since_hold: u64,
 }
 
-/// What a producer does about a response.
+/// A producer's reaction to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reaction {
     Done,
     Retry,
-    /// It aborts, and asks for a new epoch.
+    /// The producer aborts, and requests a new epoch.
     Abort,
     /// The error is fatal, and the application makes a new producer.
     Restart,
 }
 
-/// Who has answered a request.
+/// The role of the broker that has sent a response.
 #[derive(Clone, Copy, Debug)]
 pub enum Responder {
     Coordinator,
-    /// The leader of a partition, or a group's coordinator. Either asks the transaction's coordinator first.
+    /// The leader of a partition, or a group's coordinator. Either checks with the transaction coordinator first.
     Leader,
 }
 
-/// What a response is judged by.
+/// The producer state against which a response is checked.
 pub struct Circumstances<'a> {
     pub id: &'a str,
     pub dialect: Dialect,
-    /// A new producer has none.
+    /// The current session. A new producer has none.
     pub session: Option<&'a Session>,
-    /// A held EndTxn may have ended it.
+    /// Whether a held EndTxn may have ended the open transaction.
     pub is_exposed: bool,
 }
 
@@ -69,7 +69,7 @@ impl Circumstances<'_> {
             .is_some_and(|it| it.init != last_init || outcomes.timed_out.contains(self.id))
     }
 
-    /// A former coordinator may have decided, by a state that its successor has changed since.
+    /// Whether a former coordinator may have decided the response, from state that its successor has changed since.
     fn may_be_stale(&self, responder: Responder, scene: &Scene) -> bool {
         let home = scene.coordinator_of(self.id);
         match responder {
@@ -112,7 +112,7 @@ impl Circumstances<'_> {
         })
     }
 
-    /// Judges the response to a batch. `follows_failure` says that an earlier one of the call has failed.
+    /// Checks the response to a batch. `follows_failure` says that an earlier batch of this attempt has failed.
     pub fn judge_batch(
         &self,
         id: PartitionId,
@@ -137,7 +137,7 @@ impl Circumstances<'_> {
             });
         }
         let reaction = self.judge(Responder::Leader, error, scene)?;
-        // A former leader has not seen the abort, and takes a reused sequence for a retry.
+        // A former leader has not seen the abort, and mistakes a reused sequence for a retry.
         let is_void = is_doubtful
             && (error != ErrorCode::None
                 || scene

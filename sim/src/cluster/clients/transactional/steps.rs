@@ -16,7 +16,7 @@ pub struct Batch {
     pub route: Route,
     /// For each record, the input that it is a copy of.
     inputs: Vec<Option<Input>>,
-    /// Its producer acts as if the acknowledgement were lost, and uses the sequence again after the abort.
+    /// Whether the producer acts as if the acknowledgement were lost, and reuses the sequence after the abort.
     pub is_response_lost: bool,
     pub sequence: i32,
     records: Vec<Record>,
@@ -30,7 +30,7 @@ pub struct Offset {
     pub member: Option<(String, i32)>,
     pub route: Route,
     pub offset: i64,
-    /// The number of its last try among all writes.
+    /// The number of the last attempt to commit this offset, among all transactional writes.
     pub number: usize,
 }
 
@@ -43,19 +43,19 @@ pub enum Step {
     CommitOffset(Offset),
     /// A plain OffsetCommit.
     CommitOutside(Offset),
-    /// An OffsetFetch for the same group and partition, which the white box judges.
+    /// An OffsetFetch for the same group and partition. The white-box checks judge the response.
     FetchOffset(Offset),
-    /// The application does nothing for so many microseconds.
+    /// The application pauses for this many microseconds.
     Stall(u64),
     /// The next request goes over a new connection.
     Reconnect,
     /// The process dies, and another starts.
     Vanish,
-    /// True commits.
+    /// An EndTxn, which commits if the value is true.
     End(bool),
 }
 
-/// Copies have keys from this one on, so that no copier takes them for inputs.
+/// The lowest key of a copy. The separate range keeps copiers from taking copies for inputs.
 const FIRST_COPY_KEY: u8 = 8;
 
 pub fn is_copy(record: &Record) -> bool {
@@ -103,7 +103,7 @@ impl Batch {
         request
     }
 
-    /// A leader has acknowledged it at this offset.
+    /// Records that a leader has acknowledged the batch at offset `base`.
     pub fn acknowledge(self, base: i64, session: &mut Session, scene: &mut Scene) -> Verdict {
         let (id, history) = (self.route.id, &mut *scene.history);
         let end = base + self.records.len() as i64;
@@ -179,7 +179,7 @@ fn by_topic(routes: &[Route]) -> Vec<TxnTopic> {
 }
 
 impl Step {
-    /// Only v1 takes it.
+    /// Whether the step adds partitions or a group to the transaction. Only v1 needs such a step.
     pub fn is_add(&self) -> bool {
         matches!(self, Step::Add(_) | Step::AddGroup(_))
     }
@@ -188,7 +188,7 @@ impl Step {
         matches!(self, Step::End(_))
     }
 
-    /// What its last try has sent, and is not acknowledged.
+    /// Returns the unacknowledged writes of the step's last attempt.
     pub fn writes(&self) -> Vec<Written> {
         match self {
             Step::Produce(batches) => {
@@ -200,7 +200,7 @@ impl Step {
         }
     }
 
-    /// The requests of its next try, in the transaction of this id and number.
+    /// Returns the requests of the step's next attempt, in the transaction with this id and number.
     pub fn requests(
         &mut self,
         (id, number): (&str, usize),
@@ -251,7 +251,7 @@ impl Step {
     }
 }
 
-/// The last steps of a transaction while faults strike: mostly a commit, sometimes late.
+/// Returns random last steps for a transaction during the faults: mostly a commit, sometimes after a stall.
 pub fn any_ending(scene: &mut Scene) -> Vec<Step> {
     let mut steps = Vec::new();
     if scene.draw.chance(1, 8) {

@@ -10,19 +10,19 @@ use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
 
-/// All writers commit offsets of this group, which has no members. So their pending offsets share few keys.
+/// The group of all writers' offsets, so that their pending offsets share few keys. It has no members.
 const GROUP: &str = TRANSACTION_GROUPS[0];
 
 #[derive(Clone)]
 pub struct Writer {
     producer: Producer,
-    /// The phase in which it began its last transaction, and the last in which it has committed one.
+    /// The phase in which the last transaction began. `committed_in` is that of the last one that committed.
     began_in: Phase,
     committed_in: Phase,
 }
 
 impl Writer {
-    /// Of each five, the first speaks v1, the second v2, and the third acts like Flink. The last two share an id.
+    /// Creates the `nth` writer. Of each five, the first three use v1, v2 and Flink's mix. The last two share an id.
     pub fn new(nth: u64, seed: u64) -> Writer {
         let v1 = [Dialect::V1, Dialect::V1, Dialect::Old][(seed % 3) as usize];
         let dialect = [v1, Dialect::V2, Dialect::Mixed, Dialect::V1, Dialect::V2][nth as usize % 5];
@@ -55,7 +55,7 @@ impl Writer {
         let mut steps = Vec::from_iter(adds_at_once.then(|| Step::Add(chosen.to_vec())));
         for route in chosen {
             steps.extend((!adds_at_once).then(|| Step::Add(vec![route.clone()])));
-            // A v1 Produce names its topic, and the history could not tell which topic of that name has got the batch.
+            // A v1 Produce has only a topic name, so the history could not tell which recreated topic got the batch.
             if self.producer.dialect.adds_partitions() && !lasting.contains(&&route.name[..]) {
                 continue;
             }
@@ -157,7 +157,7 @@ impl Script for Writer {
 
     fn is_done(&self, phase: Phase) -> bool {
         match phase {
-            // It pauses only between transactions.
+            // The writer pauses only between transactions.
             Phase::Chaos => !self.producer.is_open(),
             Phase::Writing => self.committed_in == phase,
             _ => true,
