@@ -1,10 +1,10 @@
-//! Whole clusters of real shards under faults: seed -> [`Plan`] -> [`run`] -> [`Findings`].
+//! Simulates whole clusters of real shards under faults: seed -> [`Plan`] -> [`run`] -> [`Findings`].
 //!
-//! - `scenario/`: a run as data and as text, the plan of a seed, and the shrinker
+//! - `scenario/`: a run's plan as data and as text, the generator of plans, and the shrinker
 //! - `world/`: nodes, links and connections, and the phases of a run
-//! - `faults/`: what goes wrong
-//! - `clients/`, `history/`: the black box, which knows what clients have sent and received
-//! - `check/`: the white box, which folds the committed logs and looks into the brokers
+//! - `faults/`: the injection of faults
+//! - `clients/`, `history/`: the black-box checks, which see only what clients have sent and received
+//! - `check/`: the white-box checks, which replay the committed logs and inspect the brokers
 //! - `report/`: findings, floors, failure cards and timelines
 
 mod check;

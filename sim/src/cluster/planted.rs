@@ -1,4 +1,4 @@
-//! Searches the seeds of clusters for a planted bug. `core/src/planted/list.rs` lists the bugs.
+//! Searches cluster seeds for one that finds a planted bug. `core/src/planted/list.rs` lists the bugs.
 
 use seedlog_core::planted::{Bug, Finder};
 
@@ -6,19 +6,19 @@ use super::scenario::plan::Plan;
 use super::world::driver::run;
 use super::world::Options;
 
-/// A bug that so many seeds do not show is missed.
+/// The number of seeds after which a bug counts as missed.
 const SEEDS_MAX: usize = 2_000;
-/// Words of the form `BUG:SEED`. A seed that has found a bug is likely to find it again, so it is tried first.
+/// Entries of the form `BUG:SEED`. A seed that has found a bug is likely to find it again, so it is tried first.
 const LAST_FOUND: &str = include_str!("last_found.txt");
 
-/// The seeds that `last_found.txt` names for this bug.
+/// Returns the seeds that `last_found.txt` lists for this bug.
 #[doc(hidden)]
 pub fn last_found(bug: u16) -> impl Iterator<Item = u64> {
     let words = LAST_FOUND.split_whitespace();
     words.filter_map(move |it| it.strip_prefix(&format!("{bug}:"))?.parse().ok())
 }
 
-/// The options that plant each bug that the seeds of clusters find.
+/// Returns the options that plant each bug which cluster seeds must find.
 pub fn all() -> Vec<Options> {
     let found_by = |finder, clients_only| {
         let bugs = Bug::ALL.iter();
@@ -35,7 +35,7 @@ pub fn all() -> Vec<Options> {
         .collect()
 }
 
-/// The seeds that are searched for this bug, in their order.
+/// Returns the seeds to try for this bug, in order.
 pub fn seeds(bug: u16) -> Vec<u64> {
     let known = Bug::ALL.iter().find(|it| it.number() == bug);
     let finders = known.map_or(&[][..], |it| it.finders());
@@ -43,7 +43,7 @@ pub fn seeds(bug: u16) -> Vec<u64> {
         !finders.contains(&Finder::TransactionSeeds) || Plan::of_seed(*seed).has_transactions()
     };
     let mut seeds = Vec::from_iter((0..).filter(fits).take(SEEDS_MAX));
-    // One broker meets its local faults more often than a cluster does, so two in three of the first seeds have one.
+    // A single broker meets its local faults more often, so two in three of the first seeds have a single broker.
     if finders.contains(&Finder::Seeds) {
         seeds.sort_by_cached_key(|it| {
             it * if Plan::of_seed(*it).brokers == 1 {
@@ -58,7 +58,7 @@ pub fn seeds(bug: u16) -> Vec<u64> {
     seeds
 }
 
-/// The plan of the first seed that breaks a rule with this bug and none without it, and that rule.
+/// Returns the plan of the first seed that breaks a rule with this bug and none without it, and the broken rule.
 pub fn search(options: Options) -> Option<(Plan, &'static str)> {
     seeds(options.bug)
         .into_iter()

@@ -1,6 +1,6 @@
-//! Clients take their steps. A client has one call open at a time: a request, and those that it pipelines behind it.
+//! Runs the clients' steps. A client has one request in flight at a time, plus any that it pipelines behind that one.
 //!
-//! A broker that is cut off from its peers still hears clients.
+//! A broker that is cut off from its peers still receives requests from clients.
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::ids::{CallId, ConnId};
@@ -11,7 +11,7 @@ use crate::cluster::clients::{Client, Scene};
 use crate::cluster::report::findings::{require, Verdict};
 use crate::kernel::trace::words;
 
-/// A client gives up a held request so soon.
+/// The client's timeout for a request that a fault holds.
 const HELD_TIMEOUT_US: u64 = 30_000;
 
 impl World {
@@ -29,7 +29,7 @@ impl World {
     }
 
     pub fn act(&mut self, index: usize) -> Verdict {
-        // Fewer founders would make topics of fewer replicas than the plan counts on.
+        // With under three initial voters, clients wait for all nodes. Otherwise topics would get too few replicas.
         if self.plan.brokers - self.plan.observers < 3
             && !self.history.is_recovered
             && self.clients[index].call.number == 0
@@ -67,7 +67,7 @@ impl World {
             let event = conn.map(|conn| Event::Send(conn, Box::new(request), version));
             event.into_iter().for_each(|it| self.after(delay_us, it));
         }
-        // A refused connection ends a call at once, and so does a Produce with acks=0.
+        // The client awaits no response after a refused connection or a Produce with acks=0.
         let waits = conn.is_some() && expects_response;
         let timeout_us = if waits { timeout_us } else { 100 };
         self.after(delay_us + timeout_us, Event::Timeout(index, number));
@@ -83,7 +83,7 @@ impl World {
         self.send_request(conn, request, version);
     }
 
-    /// A client gives up this call, if that is still open.
+    /// Times out the client's request with this number, if it is still in flight.
     pub fn time_out(&mut self, index: usize, number: u64) -> Verdict {
         let client = &self.clients[index];
         let call = client.call;
@@ -91,7 +91,7 @@ impl World {
             return Ok(());
         }
         let Some(conn) = call.conn.filter(|_| client.expects_response()) else {
-            // A producer with acks=0 ends right behind its last request. An unread response would reset the connection.
+            // An acks=0 producer closes right after its last request, unless an unread response would cause a reset.
             if let Some(conn) = call
                 .conn
                 .filter(|it| self.connections.get(it).is_some_and(|it| it.has_response))
@@ -116,7 +116,7 @@ impl World {
         self.answer(conn, None)
     }
 
-    /// A response reaches a client, or its connection is gone.
+    /// Delivers a response to a client. `None` means that the connection is closed.
     pub fn answer(&mut self, conn: ConnId, answer: Option<(CallId, Response)>) -> Verdict {
         if answer.is_none() {
             self.close(conn);
@@ -136,7 +136,7 @@ impl World {
         self.end_call(index, answer.map(|it| it.1))
     }
 
-    /// Gives a client the next response of its call, or tells it that no more will come.
+    /// Passes the next response to a client, or `None` if no more will come. Schedules its next step after the last.
     fn end_call(&mut self, index: usize, response: Option<Response>) -> Verdict {
         let (client, mut scene) = self.scene(index);
         if let Some(pause_us) = client.take(response, &mut scene)? {
@@ -146,7 +146,7 @@ impl World {
         self.judge_step()
     }
 
-    /// Judges what a client has just added to the history.
+    /// Checks what a client has just added to the history.
     fn judge_step(&mut self) -> Verdict {
         if self.plan.workload.http.is_some() {
             self.history.poll_proxy(&mut self.findings)?;
@@ -163,7 +163,7 @@ impl World {
         Ok(())
     }
 
-    /// A client's process ends, and its connections with it.
+    /// Closes all connections of a client, as the end of its process does.
     pub fn hang_up(&mut self, index: usize) {
         for node in 0..self.nodes.len() {
             self.connection(index, node)

@@ -1,4 +1,4 @@
-//! Clients' connections to brokers. They carry Kafka's bytes through `net`, and last until a fault or a timeout ends them.
+//! Connections from clients to brokers. They carry Kafka's bytes through `net` until a fault or a timeout ends them.
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::CloseReason;
@@ -16,17 +16,17 @@ use crate::cluster::scenario::plan::Kind;
 use crate::kernel::{self, Host, Link, LinkEvent, Sockets};
 use crate::wire::hello::Hello;
 
-/// The broker closes a connection that is idle for this long, by the fastest clock.
+/// The idle time after which a broker with the fastest clock closes a connection.
 const IDLE_US: u64 = Limits::DEFAULT.idle_ms * 980;
-/// The same after an AddOffsetsToTxn.
+/// The shorter idle time that applies after an AddOffsetsToTxn.
 const IDLE_AFTER_OFFSETS_US: u64 = 2_000 * 980;
 
-/// The client that has opened this connection.
+/// Returns the index of the client that has opened this connection.
 pub fn client_of(conn: ConnId) -> usize {
     (conn.0 >> 32) as usize
 }
 
-/// The version of a Produce or a Fetch: topic ids replace names from version 13 on.
+/// Returns the version for a Produce or a Fetch. Topic ids replace names from version 13 on.
 fn usual_version(request: &Request, draw: &mut Choices) -> Option<i16> {
     match request {
         Request::Produce(it) => Some(if it.by_id { 13 } else { 12 }),
@@ -37,7 +37,7 @@ fn usual_version(request: &Request, draw: &mut Choices) -> Option<i16> {
 }
 
 impl World {
-    /// Opens a connection and asks for the API versions, if the broker takes clients.
+    /// Opens a connection and sends ApiVersions. Returns `None` if the broker does not accept clients.
     pub fn connect(&mut self, client: usize, index: usize) -> Option<ConnId> {
         let node = &mut self.nodes[index];
         if !(node.serves() || node.is_handing_over) {
@@ -82,14 +82,14 @@ impl World {
         Some(conn)
     }
 
-    /// The connection that this client has to this broker.
+    /// Returns this client's open connection to this broker.
     pub fn connection(&self, client: usize, node: usize) -> Option<ConnId> {
         let mut own = self.connections.range(ConnId((client as u64) << 32)..);
         let found = own.find(|(conn, it)| client_of(**conn) > client || it.node == node);
         found.map(|it| *it.0).filter(|it| client_of(*it) == client)
     }
 
-    /// Encodes a request and sends it. Without a `version`, it takes the highest that fits.
+    /// Encodes a request and sends it. Without a `version`, uses the usual one, or else the highest that fits.
     pub fn send_request(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
         let Some(connection) = self.connections.get_mut(&conn) else {
             return;
@@ -113,7 +113,7 @@ impl World {
         }
     }
 
-    /// Bytes reach a client, unless it is not reading now.
+    /// Delivers a broker's bytes to a client and decodes them. A slow client gets them later.
     pub fn read_responses(&mut self, node: usize, conn: ConnId) -> Verdict {
         let (now_us, is_open) = (self.now_us, self.connections.contains_key(&conn));
         let mut draw = self.draws.of("split-down", conn.0);
@@ -159,7 +159,7 @@ impl World {
         Ok(())
     }
 
-    /// The client closes its side. The broker does not learn that before a held request.
+    /// Closes the client's side of a connection. If a request is held, the broker sees the close only after it.
     pub fn close(&mut self, conn: ConnId) {
         let closed = self.connections.remove(&conn);
         if let Some(connection) = closed.filter(|_| !self.held.contains_key(&conn)) {
@@ -167,7 +167,7 @@ impl World {
         }
     }
 
-    /// Clients give up the connections that `is_meant` selects.
+    /// Makes the clients close the connections that `is_meant` selects.
     pub fn break_connections(&mut self, is_meant: impl Fn(&Connection) -> bool) {
         for (conn, _) in self.connections.iter().filter(|it| is_meant(it.1)) {
             self.queue
@@ -175,7 +175,7 @@ impl World {
         }
     }
 
-    /// A broker closes a connection, for which it needs a reason.
+    /// Checks that a broker has a valid reason to close this connection, and closes it.
     pub fn closed_by_broker(&mut self, place: Place, conn: ConnId, why: CloseReason) -> Verdict {
         let links = &self.nodes[place.node].links;
         let (Some(link), Some(connection)) = (links.get(&conn), self.connections.get(&conn)) else {
@@ -209,7 +209,7 @@ impl World {
             CloseReason::NotLoggedIn => (false, "not-logged-in"),
             CloseReason::LoginsBusy => (false, "logins-busy"),
             CloseReason::ConnectionRate => (false, "connection-rate"),
-            // A shard that stands still accepts a connection late, so that it seems newer than the client's next.
+            // A stalled shard accepts a connection late, so the connection seems newer than the client's next one.
             CloseReason::LateEndTxn => (had_faults(connection.opened_us), "closed-late-end"),
             CloseReason::StalledReader => (had_faults(connection.used_us), "closed-slow-reader"),
             CloseReason::StalledRequest => {
@@ -235,7 +235,7 @@ impl World {
         Ok(())
     }
 
-    /// Strikes the connections between clients and this broker.
+    /// Injects a fault into the connections between clients and this broker.
     pub fn trouble_clients(&mut self, kind: Kind, node: usize, until_us: u64, mut draw: Choices) {
         let struck = draw.below(u64::MAX);
         match kind {

@@ -1,4 +1,4 @@
-//! Steps a world to its end: plainly, inside madsim, or with its shards as madsim's tasks.
+//! Runs a world to its end: directly, inside madsim, or with each shard as a madsim task.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::cluster::scenario::plan::Plan;
 use crate::kernel::tasks::{self, Tasked};
 use crate::kernel::{self, Step};
 
-/// Runs a plan until all has come to rest, or a rule is broken.
+/// Runs a plan until its last phase ends or a rule is broken.
 pub fn run(plan: &Plan, options: Options) -> Findings {
     run_until(World::new(plan, options), u64::MAX).findings
 }
@@ -22,7 +22,7 @@ pub fn run_until(mut world: World, until_us: u64) -> World {
     world
 }
 
-/// Like [`run`], but inside madsim, whose clock follows the world's. A stray clock, draw or thread would show, or panic.
+/// Runs a plan like [`run`], but inside madsim, which exposes any use of a real clock, real randomness or a thread.
 pub fn run_inside_madsim(plan: &Plan, options: Options) -> Findings {
     if plan.tasks > 0 {
         return run(plan, options);
@@ -47,14 +47,14 @@ fn step_until(world: &mut World, until_us: u64, passed: impl Fn(Duration)) -> Ve
     Ok(())
 }
 
-/// madsim seeds the hash maps of a thread only once.
+/// Runs `run` on a new thread, because madsim seeds the hash maps of a thread only once.
 fn on_a_new_thread<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     std::thread::spawn(run)
         .join()
         .expect("a world catches its own panics")
 }
 
-/// A world whose shards are tasks, and the first rule that it has broken.
+/// A world whose shards are madsim tasks, with its first violation.
 struct WithTasks {
     world: World,
     until_us: u64,

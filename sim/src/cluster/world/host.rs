@@ -1,4 +1,4 @@
-//! What the kernel needs from a cluster.
+//! Implements the kernel's `Host` for one node of a cluster.
 
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
@@ -13,7 +13,7 @@ use crate::cluster::check::commits::Marks;
 use crate::cluster::report::findings::Verdict;
 use crate::kernel::{self, Host, Machine, Parts};
 
-/// A cluster as one of its nodes sees it.
+/// The world as one of its nodes sees it.
 pub struct NodeHost<'a> {
     world: &'a mut World,
     node: usize,
@@ -26,7 +26,7 @@ impl World {
 }
 
 impl NodeHost<'_> {
-    /// Runs a check of this shard. The step ends with the first rule that is broken.
+    /// Runs a check on this shard, unless a rule is already broken. The step ends with the first violation.
     fn judge(&mut self, shard: usize, check: impl FnOnce(&mut World, Place) -> Verdict) {
         if self.world.broken.is_none() {
             let place = self.world.nodes[self.node].place(shard);
@@ -78,7 +78,7 @@ impl Host for NodeHost<'_> {
 
     fn count(&mut self, name: &'static str) {
         let name = match name {
-            // A fault has that name.
+            // The name of this counter would clash with that of a fault.
             "split" => "bytes-split",
             "ring-stalled" => "ring-full",
             name => name,

@@ -1,4 +1,4 @@
-//! Directed links between brokers, control and bulk apart. They keep their order unless a fault says otherwise.
+//! Directed links between brokers, separate for control and bulk data. Only a fault reorders a link's datagrams.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,10 +7,10 @@ use seedlog_core::contract::peer::{Datagram, PeerMessage};
 use crate::cluster::scenario::plan::Kind;
 use crate::draws::Draws;
 
-/// `echo-transactions` repeats one of so many latest datagrams about a producer.
+/// The number of recent datagrams per producer from which `echo-transactions` picks one to repeat.
 const ECHOED_MAX: usize = 8;
 
-/// The first producer id in a datagram of transactions.
+/// Returns the first producer id in a datagram about transactions.
 fn producer_of(datagram: &Datagram) -> Option<i64> {
     match &datagram.message {
         PeerMessage::Enlist(it) => Some(it.producer_id),
@@ -26,7 +26,7 @@ pub struct Trouble {
     pub kind: Kind,
     pub near: u8,
     pub far: u8,
-    /// Of the datagrams, for kinds that do not take all.
+    /// The percentage of datagrams affected, for the kinds of faults that do not affect all.
     pub percent: u64,
     pub until_us: u64,
 }
@@ -56,16 +56,16 @@ impl Trouble {
 #[derive(Clone, Debug, Default)]
 pub struct Links {
     pub troubles: Vec<Trouble>,
-    /// What a byte of a topic's batches takes on the wire. Only stories set it.
+    /// The transfer time for each byte of a topic's batches. Only the story tests set it.
     pub us_per_byte: u64,
-    /// When the last datagram of each link arrives.
+    /// The arrival time of the last datagram on each link.
     last_us: BTreeMap<u64, u64>,
-    /// The latest datagrams that `echo-transactions` has reached, by producer id.
+    /// The latest datagrams that `echo-transactions` may repeat, by producer id.
     echoed: BTreeMap<i64, VecDeque<Datagram>>,
 }
 
 impl Links {
-    /// When copies of a datagram arrive that is sent now.
+    /// Returns the arrival times of a datagram that is sent now: none if it is lost, several if it is duplicated.
     pub fn arrivals(
         &mut self,
         datagram: &Datagram,
@@ -102,7 +102,7 @@ impl Links {
         times
     }
 
-    /// An earlier datagram about the same producer that arrives again now that this one is sent, and when.
+    /// Picks a recent datagram about the same producer as `datagram` to deliver again. Returns it and its arrival time.
     ///
     /// A repeat does harm only in the few milliseconds in which another transaction is at the same step.
     pub fn echo(

@@ -1,4 +1,4 @@
-//! A broker's processes begin and end.
+//! Starts, stops and kills the incarnations of a broker.
 
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Halt, HaltCause, Input};
@@ -22,7 +22,7 @@ impl World {
         self.damage_journal(index);
         let node = &mut self.nodes[index];
         node.has_stopped_cleanly = false;
-        // A start raises the count by which a copy is told from its original, unless it reshards.
+        // Each start takes a fresh copy: unless it reshards, a start raises the start counter that reveals a restore.
         let needs_copy = !std::mem::take(&mut node.is_resharding) && node.is_restored;
         if let Some((copy, _)) = node.backup.as_ref().filter(|_| needs_copy) {
             node.machine.disk = copy.clone();
@@ -46,14 +46,14 @@ impl World {
         self.spring_faults(index);
     }
 
-    /// No process starts on this node before then, and one does then.
+    /// Keeps this node from starting before `until_us`, and schedules a start for that time.
     pub fn keep_down(&mut self, index: usize, until_us: u64) {
         let node = &mut self.nodes[index];
         node.down_until = node.down_until.max(until_us);
         self.queue.push(node.down_until, Event::Start(index));
     }
 
-    /// The process is no more. What became of the disk operations that it had under way is drawn.
+    /// Kills the node's process. Each disk operation in flight gets a random outcome.
     pub fn kill(&mut self, index: usize, until_us: u64) {
         self.keep_down(index, until_us);
         if !self.nodes[index].is_up() {
@@ -72,7 +72,7 @@ impl World {
         self.hint(index, self.plan.hints_percent);
     }
 
-    /// Each of the others may be told that this broker is gone.
+    /// Notifies each other running node, with a chance of `percent`, that this broker is gone.
     pub fn hint(&mut self, index: usize, percent: u64) {
         let lost = self.nodes[index].id;
         let mut draw = self.draws.of("hint", index as u64);
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// A rolling restart goes on.
+    /// Stops the next node of a rolling restart, once all nodes are serving.
     pub fn roll(&mut self) {
         if self.nodes.iter().all(|it| it.serves()) {
             if let Some(next) = self.rolling.pop() {
@@ -118,11 +118,11 @@ impl World {
         }
     }
 
-    /// An operation of this shard has failed on the file that the reason for its halt names.
+    /// Whether a disk operation of this shard has failed on the file that the halt's `reason` names.
     fn has_failed_on(&self, place: Place, reason: &str) -> bool {
         let file = reason.split(": ").next().unwrap_or_default();
         let failed = &self.nodes[place.node].threads[place.shard].failed;
-        // A broker can go on without any topic's file.
+        // The failure of a topic's file never justifies a halt.
         let is_needed = !file.starts_with("topics");
         is_needed && failed.iter().any(|it| concerns(it, file))
     }
@@ -147,7 +147,7 @@ impl World {
             Some(HaltCause::ShardCountFixed(stored)) => Some(*stored),
             _ => None,
         };
-        // The operator does what the refusal says.
+        // The operator restarts the node with the shard count that the refusal names.
         node.wanted_shards = refusal.unwrap_or(node.wanted_shards);
         let has_uncommitted = node
             .topic_replicas()
@@ -186,7 +186,7 @@ impl World {
             self.kill(place.node, self.now_us + down_us);
         }
         if is_removed {
-            // The operator uses its id again, so a new broker joins.
+            // The operator reuses the node id with an empty directory, so a new broker joins.
             self.wipe(place.node);
         }
         Ok(())

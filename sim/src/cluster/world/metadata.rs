@@ -1,4 +1,4 @@
-//! Tells the black box what has changed in the committed metadata.
+//! Copies changes of the committed metadata into the history, for the black-box checks.
 
 use seedlog_core::ids::NodeId;
 

@@ -1,4 +1,4 @@
-//! A cluster, its clients and its judges, stepped event by event.
+//! The simulated world: a cluster, its clients and its checkers, driven by one event queue.
 
 mod calls;
 pub mod connections;
@@ -45,14 +45,14 @@ use crate::kernel::trace::Trace;
 use crate::kernel::{self, panic_text};
 use crate::wire::hello::Hello;
 
-/// How a plan is run.
+/// The options of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// The number of a planted bug; 0 for none.
+    /// The number of the planted bug, or 0 for none.
     pub bug: u16,
-    /// Keep [`Findings::trace`].
+    /// Whether the run records [`Findings::trace`].
     pub trace: bool,
-    /// The white box says nothing: only what clients see, panics and liveness count.
+    /// Whether the white-box checks are ignored. Only the clients' checks, panics and liveness then count.
     pub clients_only: bool,
 }
 
@@ -62,23 +62,23 @@ pub enum Event {
     Kernel(usize, kernel::Event),
     Datagram(Bytes),
     Fault(Fault),
-    /// A client's next call.
+    /// A client takes its next step.
     Act(usize),
-    /// A client sends a request, in this version if it names one.
+    /// A client sends a request, in the given API version if there is one.
     Send(ConnId, Box<Request>, Option<i16>),
-    /// A client gives up its call of this number.
+    /// A client times out. The number is that of its request, as in `LastCall::number`.
     Timeout(usize, u64),
-    /// A client has decoded a response. Without one, its connection is gone.
+    /// A client has decoded a response. `None` means that its connection is closed.
     Answer(ConnId, Option<(CallId, Response)>),
-    /// The request that a fault has held on this connection goes on.
+    /// The fault `hold-request` releases the request that it has held on this connection.
     Release(ConnId),
-    /// The power-cut oracle, with a value for its draws.
+    /// A copy of the world loses power and must recover. The value seeds the random draws.
     Fork(u64),
-    /// The fault `lose-quorum`, with a value for its draws.
+    /// The fault `lose-quorum` strikes. The value seeds the random draws.
     LoseQuorum(u64),
-    /// The power is cut on a copy of this node's disk.
+    /// The restart check cuts the power on a copy of this node's disk.
     Restart(usize),
-    /// See whether the phase is over.
+    /// The periodic check of liveness, which also ends a phase that has reached its goal.
     Look,
 }
 
@@ -87,27 +87,27 @@ pub enum Event {
 pub struct Connection {
     pub node: usize,
     pub codec: client::Connection,
-    /// Its ApiVersions request, until that is answered.
+    /// The ApiVersions exchange, until its response arrives.
     pub hello: Option<Hello>,
     pub opened_us: u64,
-    /// When the client last sent something.
+    /// The time of the client's last request.
     pub used_us: u64,
-    /// A fault makes its bytes vanish.
+    /// Whether a fault silently drops the connection's bytes.
     pub is_cut: bool,
-    /// It has carried a Produce with acks=0.
+    /// Whether the connection has carried a Produce with acks=0.
     pub has_unanswered: bool,
-    /// The broker has answered a request on it.
+    /// Whether the client has received a response on this connection.
     pub has_response: bool,
-    /// When it sent an AddOffsetsToTxn, until a later request is answered.
+    /// The time at which the client sent an AddOffsetsToTxn, until a response of another API arrives.
     pub added_offsets_us: Option<u64>,
 }
 
-/// What a client has sent on a connection since the fault `hold-request` has struck that.
+/// The bytes that a client has sent on a connection since the fault `hold-request` struck it.
 #[derive(Clone)]
 pub struct HeldRequest {
     pub node: usize,
     pub bytes: Vec<u8>,
-    /// It arrives with the client's call of this number.
+    /// The number of the client's later request that releases these bytes.
     pub due_call: u64,
 }
 
@@ -119,27 +119,27 @@ pub struct World {
     pub queue: Queue<Event>,
     pub draws: Draws,
     pub trace: Trace,
-    /// The rule that a check has found broken in the middle of the kernel's work.
+    /// The violation that a check has found inside a kernel callback. The current step returns it.
     pub broken: Option<Violation>,
     pub nodes: Vec<Node>,
     pub links: Links,
     pub clients: Vec<Client>,
     pub connections: BTreeMap<ConnId, Connection>,
     pub held: BTreeMap<ConnId, HeldRequest>,
-    /// Faults that wait for their cue.
+    /// The faults that wait for their cue, such as the next start of a broker.
     pub lurking: Vec<Fault>,
     pub last_struck: usize,
-    /// Those that a rolling restart has yet to stop, the next one last.
+    /// The nodes that a rolling restart has yet to stop. The last one is next.
     pub rolling: Vec<usize>,
-    /// Datagrams that were sent in this phase.
+    /// The number of datagrams sent in this phase.
     pub datagrams: u64,
-    /// Events since the last look.
+    /// The number of events since the last `Event::Look`.
     pub events: u64,
-    /// When the last fault of a drill ends.
+    /// The time at which the latest fault of a group drill ends.
     pub blow_until_us: u64,
-    /// The last look that found a controller.
+    /// The time of the last periodic check that found a controller or needed none.
     pub controlled_us: u64,
-    /// In a mild plan: the controller's epoch, once all nodes were up and unfenced.
+    /// The controller's epoch once all nodes are up and unfenced. Only a plan with mild faults sets it.
     pub steady_epoch: Option<i32>,
     pub damage: Damage,
     pub monitor: Monitor,
@@ -152,11 +152,11 @@ pub struct World {
     pub transactions: transactions::Judge,
     pub history: History,
     pub findings: Findings,
-    /// Kept only for a run that is to be explained.
+    /// The timeline of events, which is recorded only to explain a run.
     pub timeline: Option<Timeline>,
 }
 
-/// The verdict of these steps. A panic in them is a broken rule.
+/// Runs `steps` and returns their verdict. A panic becomes a violation.
 pub fn catching_panics(steps: impl FnOnce() -> Verdict) -> Verdict {
     let ran = catch_unwind(AssertUnwindSafe(steps));
     ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic))))
@@ -217,7 +217,7 @@ impl World {
         world
     }
 
-    /// Acts on the plan's `with` lines. The floors depend on their counts.
+    /// Sets up and counts the features of the plan's `with` lines. The floors depend on those counts.
     fn add_features(&mut self) {
         for name in self.plan.feature_counters() {
             self.findings.count(name);
@@ -231,13 +231,13 @@ impl World {
         }
     }
 
-    /// Takes these steps, and completes the findings.
+    /// Runs `steps`, and completes the findings.
     pub fn judge(&mut self, steps: impl FnOnce(&mut Self) -> Verdict) {
         if let Err((rule, text)) = catching_panics(|| steps(self)) {
-            // A panic may follow from what was broken before it.
+            // An earlier violation takes precedence, because it may have caused a panic.
             let (rule, text) = self.broken.take().unwrap_or((rule, text));
             self.findings.violation = Some((rule, readable(&text)));
-            // A fork has left its own.
+            // A failed copy of the world has already stored its own dump.
             if self.findings.dump.is_empty() {
                 self.findings.dump = readable(&self.dump());
             }
@@ -287,7 +287,7 @@ impl World {
         self.broken.take().map_or(Ok(()), Err)
     }
 
-    /// A verdict of the white box, if that is listened to.
+    /// Returns the verdict of a white-box check, or success with `clients_only`.
     pub fn inside(&self, verdict: Verdict) -> Verdict {
         match self.options.clients_only {
             true => Ok(()),

@@ -1,4 +1,4 @@
-//! A broker's machine, and the process on it.
+//! A simulated node: its machine, its broker's config, and its fault state.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -22,11 +22,11 @@ use crate::disk::SimDisk;
 use crate::kernel::clock::Clock;
 use crate::kernel::{Machine, SMALL_POOLS};
 
-/// What `docs/cluster.md` promises of a broker that is cut off.
+/// The length of a lease, as `docs/cluster.md` promises it for a broker that is cut off.
 pub const LEASE_MS: u64 = 1_500;
 pub const METADATA_JOURNAL: &str = "journal/metadata.ring";
 
-/// A shard of one process.
+/// One shard of one incarnation of a node.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub node: usize,
@@ -34,56 +34,56 @@ pub struct Place {
     pub shard: usize,
 }
 
-/// A machine, and what the faults and the judge know of it.
+/// A machine, with the state that faults and checkers keep about it.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
     pub machine: Machine,
     pub wipes: u8,
-    /// An older copy of its folder, with the count of starts in it; and whether it was put back and has not served since.
+    /// A backup of the directory, with its start counter. `is_restored` holds from a restore until the node serves.
     pub backup: Option<(SimDisk, i32)>,
     pub is_restored: bool,
-    /// Such a copy was put back at some time.
+    /// Whether the backup was ever restored.
     pub was_restored: bool,
-    /// A process has served clients from this folder.
+    /// Whether a process has served clients from this data directory.
     pub has_served: bool,
-    /// Its last process has ended on request, with everything synced.
+    /// Whether the last process has stopped on request, with everything synced.
     pub has_stopped_cleanly: bool,
-    /// A file that a start reads is damaged before the next start.
+    /// Whether a fault will damage a journal before the next start.
     pub has_damage_coming: bool,
-    /// The content and the name of that file, until a process serves or refuses it.
+    /// The content and the name of the damaged journal, until a process serves or refuses to start.
     pub damaged_journal: Option<(Option<Bytes>, String)>,
     pub wanted_shards: u16,
-    /// A fault has changed that number.
+    /// Whether a fault has changed `wanted_shards`.
     pub was_resharded: bool,
-    /// Its process is moving partitions between shards.
+    /// Whether the process is moving partitions between shards.
     pub is_resharding: bool,
-    /// By shard: a second of the run, and the tails that the shard has carried forward in it.
+    /// For each shard, a second of the run and the number of tails carried forward in that second.
     pub carries: BTreeMap<usize, (u64, u32)>,
-    /// A bit for each client that cannot reach it, and until when.
+    /// A bit mask of the clients that cannot reach this node, and the time at which that ends.
     pub cut_clients: (u64, u64),
-    /// Its clients read nothing before then.
+    /// The time until which this node's clients read nothing.
     pub slow_clients_until: u64,
-    /// Transactional requests to it may be held before then.
+    /// The time until which a fault may hold transactional requests to this node.
     pub holds_requests_until: u64,
-    /// Some of its CPU jobs and reads take long before then.
+    /// The time until which some CPU jobs and reads are slow.
     pub slow_jobs_until: u64,
-    /// The longest that such a job takes.
+    /// The longest duration of a slow CPU job.
     pub slow_job_us: u64,
-    /// A recovery of the quorum has given its directory up.
+    /// Whether a quorum recovery has declared this node's directory lost.
     pub is_lost: bool,
-    /// Its metadata journal when it first served.
+    /// The content of the metadata journal when the node first served.
     pub first_journal: Option<Bytes>,
-    /// Before days pass: the first offset of each log that its journal holds.
+    /// The first offset of each log in the journal, recorded before the plan's `expiry_days` pass.
     pub journal_starts: BTreeMap<PartitionId, i64>,
-    /// In the topic that opts out of syncing: when each log end was acknowledged that is not synced.
+    /// The time at which each unsynced log end was acknowledged, in the topic that opts out of syncing.
     pub unsynced: BTreeMap<i64, u64>,
-    /// It still takes clients.
+    /// Whether the node is handing over its leaderships before a stop. It still accepts clients then.
     pub is_handing_over: bool,
-    /// By its own clock: when it has sent the last heartbeat that was answered, or has last been the controller.
+    /// The node's own time when it sent the last heartbeat that got a response, or when it last was the controller.
     pub answered_at: Instant,
     pub down_until: u64,
     pub full_until: u64,
-    /// When a siege has last kept it from writing a segment.
+    /// The last time at which the fault `Siege::Folder` failed a write of a segment.
     pub blocked_us: u64,
 }
 
@@ -120,7 +120,7 @@ impl Node {
         }
     }
 
-    /// Its wall clock is so far ahead from now on. Bug 701 is a driver's: it takes the time of timers from that clock.
+    /// Sets the wall clock `skew_s` seconds ahead. Planted bug 701 is a driver's bug: timers follow the wall clock.
     pub fn set_clock(&mut self, skew_s: i64, bug: u16) {
         if bug == 701 {
             self.clock.uptime_s = self
@@ -131,7 +131,7 @@ impl Node {
         self.clock.skew_ms = skew_s * 1_000;
     }
 
-    /// Takes the drift of such a long time out of its wall clock, as NTP does at a boot.
+    /// Removes the drift that the wall clock gathers in `span_us`, as NTP does at a boot.
     pub fn correct_drift(&mut self, span_us: u64) {
         self.clock.skew_ms -= (self.clock.span_us(span_us) as i64 - span_us as i64) / 1_000;
     }
@@ -158,12 +158,12 @@ impl Node {
         self.shards.iter().flat_map(replicas_of)
     }
 
-    /// The config of the first shard of its next process.
+    /// Returns the config for the first shard of the node's next process.
     pub fn config(&self, plan: &Plan, bug: u16, shards: u16, disk: &SimDisk) -> Config {
         let journals = disk.list("journal");
         Config {
             node: self.id,
-            // An empty folder that names itself alone founds another cluster.
+            // A wiped node lists all nodes as voters. If it listed only itself, it would bootstrap another cluster.
             voters: (if self.wipes > 0 {
                 0
             } else {
@@ -233,7 +233,7 @@ fn settings(plan: &Plan) -> Settings {
         settings.consumer_heartbeat_ms = SHORT_SESSION_MS / 5;
     }
     if plan.has_members() || plan.has_transactions() || plan.expiry_days > 0 {
-        // It is also how often expired ids are looked for.
+        // This is also the interval of the check for expired transactional ids.
         settings.offsets_check_ms = 700;
     }
     if plan.has_transactions() || plan.security > 0 {
@@ -257,7 +257,7 @@ fn settings(plan: &Plan) -> Settings {
     settings
 }
 
-/// The first listener takes certificates and anonymous clients, and the second asks for a SASL login.
+/// Returns two listeners. The first accepts certificates and anonymous clients, and the second requires SASL.
 fn listeners(node: u64) -> Vec<ClientListener> {
     let listener = |name: &str, port, mechanisms: &[Mechanism]| ClientListener {
         name: name.into(),
@@ -273,7 +273,7 @@ fn listeners(node: u64) -> Vec<ClientListener> {
     ]
 }
 
-/// The replicas of a shard, that of the metadata too.
+/// Returns the replicas of a shard, including that of the metadata log.
 pub fn replicas_of(shard: &Shard) -> impl Iterator<Item = &Replica> {
     shard.replicas().chain(shard.metadata_replica())
 }

@@ -1,4 +1,4 @@
-//! Liveness: what each phase of a run waits for, and for how long.
+//! Liveness checks: the goal of each phase of a run, and its deadline.
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
@@ -14,33 +14,33 @@ use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::BROKER_SESSION_MS;
 
 const LOOK_EVERY_US: u64 = 50_000;
-/// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
+/// The longest time without a controller after the faults: five of the shortest election timeouts.
 const CONTROLLER_WITHIN_US: u64 = 5_000_000;
-/// A stall is noticed after so long, or after a longer broker session.
+/// The time until the cluster notices a stalled node, unless the broker session is longer.
 const STALL_MS: u64 = 5_000;
-/// A minority that is not dead has so long to unseat it.
+/// The time that a broken but running minority gets to unseat the controller.
 const FROZEN_FOR_US: u64 = 8_000_000;
-/// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
+/// The deadline for a write to every partition. A converged cluster must have no self-sustaining backlog.
 const WRITES_WITHIN_US: u64 = 5_000_000;
-/// Goodput is that of the last so many writes.
+/// The number of recent writes over which goodput is measured.
 const GOODPUT_OF: usize = 10;
-/// Datagrams a second from one shard to another at rest: heartbeats are 15 at most.
+/// The most datagrams per second from one shard to another at rest. Heartbeats account for at most 15.
 const CHATTER_MAX: u64 = 25;
 const PHASE_WITHIN_US: u64 = 30_000_000;
-/// Groups are drilled and the compacted topic is cleaned while clients read. Those clients have bounds of their own.
+/// The deadline of the reading phase, which includes group drills and compaction. Those have their own deadlines.
 const READING_WITHIN_US: u64 = 60_000_000;
-/// A cluster that is to be idle for longer is without power meanwhile.
+/// The longest idle time with the power on. A cluster that idles for longer is powered off meanwhile.
 const POWERED_FOR_S: u64 = 3_600;
-/// At its end, a run waits for a retention time up to this one.
+/// The longest retention time that a run waits out at its end.
 const AWAITED_RETENTION_MS: u64 = 5_000;
-/// That time, and two of the checks that come every 5 s.
+/// The deadline for retention: `AWAITED_RETENTION_MS` and two retention checks, which run every 5 s.
 const DELETED_WITHIN_US: u64 = 15_000_000;
 const STOP_WITHIN_US: u64 = 10_000_000;
-/// More events between two looks are a storm of messages that feed each other.
+/// The limit on events between two periodic checks. More are a storm of messages that trigger each other.
 const EVENTS_MAX: u64 = 100_000;
-/// For so long a cluster at rest must stay so, with the same metadata: longer than any timeout of the quorum.
+/// The time for which the metadata of a cluster at rest must not change. It exceeds every timeout of the quorum.
 const CALM_US: u64 = 2_000_000;
-/// A controller that plans nothing for so long is done: it waits up to 3 s for a broker whose disk was full.
+/// The time without changes after which the balancer is done. It waits up to 3 s for a broker whose disk was full.
 const BALANCED_US: u64 = 4_000_000;
 
 impl World {
@@ -95,7 +95,7 @@ impl World {
         self.look_at_progress(phase, known_us)
     }
 
-    /// Ends a phase that has reached its aim. The cluster could know of its broken nodes for `known_us`.
+    /// Ends a phase that has reached its goal. The cluster has been able to detect its broken nodes for `known_us`.
     fn look_at_progress(&mut self, phase: Phase, known_us: u64) -> Verdict {
         let (reached, next) = match phase {
             Phase::Minority if self.plan.frozen > 0 && known_us < FROZEN_FOR_US => return Ok(()),
@@ -150,7 +150,7 @@ impl World {
         if self.plan.sustained > 0 && self.awaits_goodput()? {
             return Ok(());
         }
-        // A broker that has not been admitted on its directory has no vote: it is one of the dead already.
+        // A broker whose directory is not admitted has no vote, so it would add to the broken minority.
         let can_freeze = self.plan.dead > 0
             && self.is_whole().is_ok()
             && self
@@ -180,7 +180,7 @@ impl World {
         self.leaks_nothing()
     }
 
-    /// A controller that stands still may resign up to so late. Its successor has the same five timeouts.
+    /// Returns the longest time until a stalled controller resigns. `CONTROLLER_WITHIN_US` starts after that.
     fn stall_noticed_us(&self) -> u64 {
         let shards = self.nodes.iter().flat_map(|it| &it.shards);
         let configs = shards
@@ -192,7 +192,7 @@ impl World {
         sessions.fold(STALL_MS, u64::max) * 1_000 + 2_000_000
     }
 
-    /// Begins the next phase if the present one has `reached` its aim. Fails if that is overdue.
+    /// Begins the next phase if the current one has `reached` its goal. Fails if the goal is overdue.
     fn proceed(&mut self, reached: Verdict, next: Phase) -> Verdict {
         let phase = self.history.phase;
         let within_us = match phase {
@@ -208,7 +208,7 @@ impl World {
         }
     }
 
-    /// A cluster without clients and faults keeps its controller and its leaders, however long that lasts.
+    /// Checks that a cluster without clients and faults keeps its controller and its leaders, however long it idles.
     fn stay_idle(&mut self) -> Verdict {
         if self.now_us >= self.history.idle_until_us {
             if self.plan.idle_s <= POWERED_FOR_S {
@@ -230,7 +230,8 @@ impl World {
         Ok(())
     }
 
-    /// Requires a controller. The phase began `spent_us` ago, and the cluster could know of its broken nodes for `known_us`.
+    /// Checks that a controller is elected in time. The phase is `spent_us` old, and broken nodes have been detectable
+    /// for `known_us`.
     fn is_controlled(&mut self, spent_us: u64, known_us: u64) -> Verdict {
         let phase = self.history.phase;
         if phase == Phase::Chaos || self.has_controller() {
@@ -238,7 +239,7 @@ impl World {
             return Ok(());
         }
         let without_us = spent_us.min(self.now_us - self.controlled_us);
-        // A decommissioning goes on after the faults, and a controller resigns once it has removed itself from the voters.
+        // A decommissioning continues after the faults, and a controller resigns once it is no longer a voter.
         let last = self.monitor.last_leader(METADATA);
         let has_left = last.is_some_and(|it| self.monitor.voters.newest() & 1 << it == 0);
         let waited_us = if has_left {
@@ -256,7 +257,7 @@ impl World {
         Ok(())
     }
 
-    /// Work that piles up behind slow disks unseats nobody, which would make more work.
+    /// Checks that mild faults, such as slow disks, unseat no controller and fence no broker. That would add more work.
     fn stays_steady(&mut self) -> Verdict {
         if !self.plan.is_mild() {
             return Ok(());
@@ -279,7 +280,7 @@ impl World {
         Ok(())
     }
 
-    /// The faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
+    /// Whether the run must still wait, under load after the faults, for replicas to catch up and writes to succeed.
     fn awaits_goodput(&mut self) -> Result<bool, Violation> {
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
         let plain = self
@@ -312,7 +313,7 @@ impl World {
         self.history.begin(phase, self.now_us);
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
         self.release_all();
-        // The network has recovered, and TCP ends the connections that it had given up.
+        // The network has recovered, so TCP now ends the connections that were cut.
         self.break_connections(|it| it.is_cut || phase == Phase::Resting);
         match phase {
             Phase::Minority | Phase::Healed => {
@@ -369,7 +370,7 @@ impl World {
         self.check_only_copy()
     }
 
-    /// A clean stop needs its own disk and threads, and no peer.
+    /// Checks that each clean stop ends in time. A stop may wait for the node's own disk and threads, but for no peer.
     fn stops_end(&self) -> Verdict {
         for node in &self.nodes {
             let Some(asked_us) = node.stopping_since else {
@@ -417,13 +418,13 @@ impl World {
         all.filter(move |(id, _)| image.topic_of(*id).is_some_and(|it| is_shared(it.name())))
     }
 
-    /// Every partition has acknowledged a write of this phase, unless it needs one of the dead for that.
+    /// Checks that every partition has acknowledged a write in this phase, unless it needs a broken node for that.
     fn takes_writes(&self) -> Verdict {
         let lives = |node: &&NodeId| self.history.frozen & 1 << node.0 == 0;
         for (id, state) in self.of_clients() {
             let has_copies =
                 state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);
-            // Min ISR replicas stay eligible whatever happens, unless their folders are lost (KIP-966).
+            // At least min ISR replicas always stay eligible, unless their directories are lost (KIP-966).
             let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
             let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
                 || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
@@ -523,7 +524,7 @@ impl World {
         Ok(())
     }
 
-    /// The controller has nothing left to move.
+    /// Checks that the controller has nothing left to rebalance.
     fn is_balanced(&self) -> Verdict {
         let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
         require!(
@@ -534,7 +535,7 @@ impl World {
         balance::is_reached(self.monitor.newest())
     }
 
-    /// These replicas hold all that is committed, know so, and hold no more.
+    /// Checks that each replica's high watermark, synced end and log end all equal the committed end.
     fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
         let end = match self.monitor.forfeited.contains(&id) {
             true => self

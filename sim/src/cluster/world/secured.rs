@@ -1,5 +1,4 @@
-//! The world's part of a plan with `security`: who connects to which listener, and what the judge of `security/` is
-//! shown.
+//! Connects clients to their listeners in a plan with `security`, and feeds the checker in `check/security/`.
 
 use seedlog_core::api::Request;
 use seedlog_core::contract::{Effects, Input, Origin};
@@ -21,7 +20,7 @@ fn offset_of(shard: &Shard) -> i64 {
 }
 
 impl World {
-    /// The input that tells a shard of this new connection.
+    /// Returns the input that announces this new connection to a shard.
     pub fn accept(&mut self, client: usize, conn: ConnId, node: usize) -> Input {
         if self.plan.security == 0 {
             return Input::Connect { conn };
@@ -72,7 +71,7 @@ impl World {
         }
         let node = &self.nodes[place.node];
         let (shard, now) = (&node.shards[place.shard], node.now(self.now_us));
-        // A node that is the whole cluster can miss nothing.
+        // The only node of a cluster cannot miss a change of the metadata, so it needs no lease.
         let is_whole_cluster = shard.image().is_some_and(|it| it.members().len() <= 1);
         let settled = Settled {
             place,
@@ -91,7 +90,7 @@ impl World {
             .look(&settled, &self.monitor, &self.history, &mut self.findings)
     }
 
-    /// A broker's codec closes a connection. It may do so only for a request that comes before the login.
+    /// Closes a connection that a broker's codec has rejected. Only a request before the login justifies that.
     pub fn rejected(&mut self, node: usize, conn: ConnId, reason: String) -> Verdict {
         require!(
             self.security.has_skipped_login(conn),

@@ -1,4 +1,4 @@
-//! What the judge makes of a shard's turn, its disk operations, its messages to peers and its reports.
+//! Checks each shard's turns, disk operations, datagrams and events.
 
 use bytes::Bytes;
 use seedlog_core::codec::{Form, Reader, Writer};
@@ -23,7 +23,7 @@ use crate::kernel::paths::dir_of;
 use crate::kernel::trace::words;
 use crate::kernel::{self, Host};
 
-/// A shard is in a busy loop if it carries so many tails forward in a second: twenty times all that it has.
+/// The number of tails carried forward in one second that counts as a busy loop: twenty times all tails of a shard.
 const CARRIES_MAX: u32 = 400;
 const NAME_MAX: usize = 255;
 
@@ -36,7 +36,7 @@ impl World {
                 request,
                 held,
             } => self.note_request(place, (*conn, *call), request, *held),
-            // This metadata may remove a replica that has committed earlier in the same turn.
+            // New metadata may remove a replica that has committed earlier in this turn, so its log is read first.
             Input::Neighbour {
                 message: NeighbourMessage::Published { .. },
                 ..
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// Learns what a shard has committed, and folds that.
+    /// Reads what a shard has newly committed, and passes it to the checkers.
     fn look_at_logs(&mut self, place: Place) -> Verdict {
         let shard = &self.nodes[place.node].shards[place.shard];
         let (newest, replaced) = (self.monitor.newest().offset(), self.monitor.unadmitted);
@@ -137,7 +137,7 @@ impl World {
         verdict
     }
 
-    /// Judges the controller's decisions since this offset. `replaced` has a bit for each node that had lost its directory.
+    /// Checks the controller's decisions since offset `from`. `replaced` has a bit for each node that lost its disk.
     fn check_decisions(&mut self, from: i64, replaced: u8) -> Verdict {
         let (Some(old), new) = (self.monitor.images.get(&from), self.monitor.newest()) else {
             return Ok(());
@@ -201,7 +201,7 @@ impl World {
         if !node.disk.fired.is_empty() {
             self.damage.strike_file(place, path);
         }
-        // A full disk stops writes, and not a broker that has started.
+        // A full disk stops writes, but must not halt a broker that has started.
         let is_survivable = error == Some(&DiskError::NoSpace)
             && path.starts_with("journal/")
             && node.shards[place.shard].is_ready();
@@ -236,7 +236,7 @@ impl World {
         self.inside(verdict)
     }
 
-    /// A copy of this datagram arrives at each of these times.
+    /// Encodes a datagram, and schedules the arrival of one copy at each of these times.
     fn transmit(&mut self, datagram: &Datagram, times: &[u64]) {
         let Datagram { from, to, message } = datagram;
         self.observe_datagram(datagram, times);
@@ -267,8 +267,8 @@ impl World {
             node.answered_at = node.answered_at.max(Instant(status.answers));
         }
         let node = &self.nodes[datagram.to.node.0 as usize];
-        // A restored folder that hears only nodes which lag cannot tell what it is: that is beyond the contract.
-        // A removed one has no registration that could tell it, and no vote to misuse.
+        // A restored node that hears only lagging peers cannot detect the restore, so their statuses are dropped.
+        // That case is outside the guarantees. A removed node has no registration to compare, and no vote to misuse.
         let is_removed = self.monitor.newest().is_removed(node.id, node.directory());
         if let (true, Some((_, starts)), PeerMessage::Status(status)) = (
             node.is_restored && !is_removed,
@@ -346,7 +346,7 @@ impl World {
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),
             Note::CannotWrite { dir } | Note::CannotCompact { dir, .. } if has_failed(dir) => {}
-            // Nothing has damaged what is stored there, or taken it back.
+            // No injected fault has damaged or rolled back this data, so each of these events is a violation.
             Note::CannotWrite { .. }
             | Note::CannotCompact { .. }
             | Note::CannotLoad { .. }
@@ -369,7 +369,7 @@ impl World {
         Ok(())
     }
 
-    /// A transaction began after the last record of its id that is not Ongoing, and must get its whole timeout.
+    /// Checks that a transaction got its whole timeout. It began after the last record of its id that is not Ongoing.
     fn check_timeout(&self, place: Place, id: &str) -> Verdict {
         let home = self.history.metadata.coordinator_of(id);
         let Some((commits, versions)) = self
@@ -431,7 +431,7 @@ impl World {
     }
 }
 
-/// The operation is on this directory, or on a file in it.
+/// Whether the operation is on this directory, or on a file in it.
 pub fn touches(request: &DiskRequest, dir: &str) -> bool {
     let is_in = |path: &str| path == dir || dir_of(path) == dir;
     match request {
