@@ -90,6 +90,14 @@ fn a_fault_that_does_not_strike_as_written_is_reported() {
             "{told}"
         );
     }
+    for (line, why) in [
+        ("brokers 1", "n0: the cluster could not spare"),
+        ("at 2s rot n1", "n0: it is left out"),
+    ] {
+        let text = format!("sim 3\n{line}\nat 2s journal-damage n0\n");
+        let (_, told) = run("cluster", text.as_bytes(), &[]);
+        assert!(told.contains(&format!("journal-damage {why}")), "{told}");
+    }
     let (_, told) = run(
         "replay",
         format!("{LONE}at 900000000us pause 1").as_bytes(),

@@ -14,9 +14,12 @@ impl World {
     /// Applies the damage that is planned for this node's next start, if the cluster can survive losing its directory.
     pub fn damage_journal(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let is_due = std::mem::take(&mut node.has_damage_coming) && node.has_served;
-        if !is_due || !self.can_spare(index) {
+        if !std::mem::take(&mut node.has_damage_coming) {
             return;
+        }
+        if !node.has_served || !self.can_spare(index) {
+            let why = format!("journal-damage n{index}: the cluster could not spare that folder");
+            return self.findings.not_as_planned.push(why);
         }
         let (node, mut draw) = (
             &mut self.nodes[index],

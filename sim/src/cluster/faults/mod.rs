@@ -82,11 +82,8 @@ impl World {
                 &format!("no node was found in that role, so it struck n{node}"),
             );
         }
-        if fault.kind == Kind::Restore && self.plan.has_rot() {
-            self.not_as_planned(
-                fault,
-                "no folder is restored in a plan that damages segments",
-            );
+        if matches!(fault.kind, Kind::Restore | Kind::JournalDamage) && self.plan.has_rot() {
+            self.not_as_planned(fault, "it is left out of a plan that damages segments");
         }
         let peer = fault
             .peer
