@@ -123,8 +123,8 @@ pub struct Known {
 }
 
 impl Known {
-    /// Records an offset. Returns whether the producer's records are in send order, except for deleted duplicates.
-    fn keeps_order(&mut self, key: (i64, usize), offset: i64) -> bool {
+    /// Stores the offset of a producer's record. Returns the offset of a record that has overtaken an earlier one.
+    fn find_reordering(&mut self, key: (i64, usize), offset: i64) -> Option<i64> {
         let before = self
             .ordered
             .range((key.0, 0)..key)
@@ -136,10 +136,9 @@ impl Known {
             .next()
             .map(|it| (offset, *it.1));
         self.ordered.insert(key, offset);
-        before
-            .into_iter()
-            .chain(after)
-            .all(|(first, second)| first < second || second < self.restarted_at)
+        let pairs = before.into_iter().chain(after);
+        let reordered = pairs.filter(|(first, second)| first >= second);
+        reordered.map(|(_, second)| second).max()
     }
 
     pub fn end(&self) -> i64 {
@@ -185,6 +184,8 @@ pub struct History {
     /// Whether each write to the first topic was acknowledged, for the writes since the faults ended.
     pub goodput: Vec<bool>,
     pub contradicted: Contradicted,
+    /// The duplicates and reorderings below [`Known::restarted_at`], until the findings count them as excused.
+    pub began_anew: u64,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
 }
@@ -469,7 +470,12 @@ impl History {
             sent.not_before
         );
         let other = sent.offset.replace(offset).unwrap_or(offset);
-        let is_once = other == offset || other.min(offset) < log.restarted_at;
+        let restarted_at = log.restarted_at;
+        let mut is_excused = |offset| {
+            self.began_anew += u64::from(offset < restarted_at);
+            offset < restarted_at
+        };
+        let is_once = other == offset || is_excused(other.min(offset));
         require!(
             self.contradicted
                 .unless(is_once, || Fact::record(id, other)),
@@ -478,7 +484,8 @@ impl History {
         );
         let is_in_order = sent
             .producer
-            .is_none_or(|it| log.keeps_order((it, number), offset));
+            .and_then(|it| log.find_reordering((it, number), offset))
+            .is_none_or(is_excused);
         require!(
             is_in_order,
             "reordered",

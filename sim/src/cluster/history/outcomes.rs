@@ -205,11 +205,9 @@ impl Outcomes {
             return Ok(());
         };
         write.fate = Some(is_commit);
-        if findings.excuses(Excuse::LateWrite, write.is_held && !write.is_acknowledged) {
-            return Ok(());
-        }
         // An abandoned TxnOffsetCommit may arrive after the commit. The next InitProducerId then aborts it.
-        if matches!(written, Written::Offset(_)) && !write.is_acknowledged && !is_commit {
+        let may_be_late = write.is_held || (matches!(written, Written::Offset(_)) && !is_commit);
+        if findings.excuses(Excuse::LateWrite, may_be_late && !write.is_acknowledged) {
             return Ok(());
         }
         let number = write.transaction;

@@ -39,7 +39,7 @@ excuses! {
     SetAside = "set-aside", FailedPassLeavesFiles,
         "A start sets aside a file that it cannot tell from a foreign segment, after damage or a torn write.";
     LateWrite = "late-write-joined", BatchOpensWithoutGrant,
-        "A held v1 Produce or TxnOffsetCommit that was never acknowledged may join a later transaction of its epoch.";
+        "An unacknowledged write may join a later transaction of its epoch: a held v1 request, or a TxnOffsetCommit that then aborts.";
     LateEnd = "late-end-taken", EndTxnFromAnyConnection,
         "A held v1 EndTxn may end a later transaction of its epoch, if the coordinator has changed meanwhile.";
 }
@@ -47,8 +47,12 @@ excuses! {
 impl Findings {
     /// Returns `applies`, and counts the excuse if it does.
     pub(crate) fn excuses(&mut self, excuse: Excuse, applies: bool) -> bool {
-        self.count_many(excuse.counter(), applies.into());
+        self.count_excuses(excuse, applies.into());
         applies
+    }
+
+    pub(crate) fn count_excuses(&mut self, excuse: Excuse, count: u64) {
+        self.count_many(excuse.counter(), count);
     }
 }
 

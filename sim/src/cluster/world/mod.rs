@@ -34,6 +34,7 @@ use super::clients::Client;
 use super::faults::wounds::Damage;
 use super::history::proxy::Proxy;
 use super::history::{History, Phase};
+use super::report::excuses::Excuse;
 use super::report::findings::{readable, Findings, Verdict, Violation};
 use super::report::timeline::Timeline;
 use super::scenario::plan::{Fault, Plan};
@@ -247,6 +248,8 @@ impl World {
                 self.not_as_planned(fault, "its cue never came");
             }
         }
+        let began_anew = std::mem::take(&mut self.history.began_anew);
+        self.findings.count_excuses(Excuse::BeganAnew, began_anew);
         let image = self.monitor.newest();
         self.findings.records = self.history.records(|id| image.partition(id).is_some());
         self.findings.name_topics(&self.monitor.names);
