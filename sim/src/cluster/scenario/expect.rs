@@ -1,10 +1,10 @@
-//! What a scenario requires of its run, beyond the rules that every run keeps.
+//! A scenario's `expect` lines, which add to the rules that every run must keep.
 
 use std::fmt;
 
 use crate::cluster::report::findings::Findings;
 
-/// The counts that a scenario can put a bound on.
+/// The counts that an `expect` line can bound.
 pub const COUNTS: [&str; 31] = [
     "acknowledged",
     "read-back",
@@ -77,7 +77,7 @@ fn count(name: &str, found: &Findings) -> u64 {
 }
 
 impl Expectation {
-    /// What the run came to instead, if it does not meet this.
+    /// Describes the actual result if the run misses this expectation.
     fn miss(self, found: &Findings) -> Option<String> {
         let verdict = || {
             let rule = found.rule();
@@ -103,10 +103,10 @@ impl Expectation {
     }
 }
 
-/// One line for each expectation that the run misses. Unless a failure is expected, every rule must hold.
+/// Returns one line for each expectation that the run misses. Unless a failure is expected, every rule must hold.
 ///
-/// A scenario with expectations also requires that each fault strikes as written. Otherwise it could pass without
-/// telling its story.
+/// A scenario with expectations also requires that each fault strikes as written. Otherwise the scenario could pass
+/// without testing what it describes.
 pub fn unmet(expected: &[Expectation], found: &Findings) -> Vec<String> {
     let is_verdict = |it: &Expectation| !matches!(it, Expectation::Count { .. });
     let implied = (!expected.iter().any(is_verdict)).then_some(&Expectation::Holds);

@@ -1,13 +1,13 @@
-//! Takes the lines of a scenario file apart, for both languages, with errors that name line and column.
+//! Splits the lines of a `sim 2` or `sim 3` file into words, with errors that name the line and the column.
 
-/// What is wrong with a scenario's text, and where.
+/// An error in a scenario's text, with its position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextError {
-    /// Line, from 1 on.
+    /// The line number, counted from 1.
     pub line: usize,
-    /// Column in characters, from 1 on.
+    /// The column in characters, counted from 1.
     pub column: usize,
-    /// What is wrong.
+    /// The description of the error.
     pub what: String,
 }
 
@@ -21,11 +21,11 @@ impl std::fmt::Display for TextError {
     }
 }
 
-/// One line's words, taken from left to right.
+/// A cursor over the words of one line.
 pub(crate) struct Line<'a> {
     number: usize,
     text: &'a str,
-    /// Byte where the next word is looked for, and where the last one began.
+    /// The byte offsets at which the search for the next word starts, and at which the last word began.
     at: usize,
     last: usize,
 }
@@ -40,7 +40,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// It has no further word.
+    /// Whether no word is left.
     pub fn is_over(&self) -> bool {
         self.text[self.at..].trim().is_empty()
     }
@@ -61,17 +61,17 @@ impl<'a> Line<'a> {
         (end > begin).then(|| &self.text[begin..end])
     }
 
-    /// The next word, which stays in the line.
+    /// Returns the next word without consuming it.
     pub fn peek(&self) -> Option<&'a str> {
         self.text[self.at..].split_whitespace().next()
     }
 
-    /// Takes the next word if it is this one.
+    /// Consumes the next word if it equals `word`. Returns whether it did.
     pub fn take(&mut self, word: &str) -> bool {
         self.peek() == Some(word) && self.next().is_some()
     }
 
-    /// An error at the word that was taken last, or where one is missing.
+    /// Returns an error at the last consumed word, or at the place where a word is missing.
     pub fn error(&self, what: impl Into<String>) -> TextError {
         TextError {
             line: self.number,
@@ -103,7 +103,7 @@ impl<'a> Line<'a> {
         Ok(number)
     }
 
-    /// The line's one number, from `-most` to `most`, for a slot that is empty.
+    /// Reads the line's only number, from `-most` to `most`, into `slot`. Fails if `slot` is already set.
     pub fn signed(
         &mut self,
         what: &str,
@@ -123,7 +123,7 @@ impl<'a> Line<'a> {
         self.end()
     }
 
-    /// A word out of some.
+    /// Reads a word that must be one of `known`.
     pub fn one_of(&mut self, what: &str, known: &[&str]) -> Result<&'a str, TextError> {
         let word = self.word(what)?;
         match known.contains(&word) {
@@ -132,7 +132,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// An error at the last word, which is none of the known ones.
+    /// Returns the error for an unknown word. The error suggests a similar known word, or else lists them all.
     pub fn unknown(&self, word: &str, what: &str, known: &[&str]) -> TextError {
         let hint = match nearest(word, known) {
             Some(near) => format!(", did you mean '{near}'?"),
@@ -149,7 +149,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// The known word that takes the fewest edits: at most two, and half of its letters.
+/// Returns the known word with the least edit distance, if that is at most 2 and at most half the known word's length.
 fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     let far = |other: &str| {
         let (a, b): (Vec<char>, Vec<char>) = (word.chars().collect(), other.chars().collect());

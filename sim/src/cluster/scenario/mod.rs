@@ -1,8 +1,8 @@
-//! What decides a run.
+//! Plans, which determine a cluster's run completely.
 //!
-//! - `plan.rs`, `workload.rs`, `expect.rs`: a run as data; `language/`, `line.rs`: as text
-//! - `shape/`: the plan of a seed
-//! - `shrink.rs`, `shrinker/`: a failing plan made small
+//! - `plan.rs`, `workload.rs`, `expect.rs`: a plan as data; `language/`, `line.rs`: a plan as text
+//! - `shape/`: generates the plan of a seed
+//! - `shrink.rs`, `shrinker/`: reduce a failing plan to a small one
 
 pub mod expect;
 pub mod language;

@@ -7,7 +7,7 @@ use super::workload::{TransactionsPlan, Workload};
 use crate::cluster::history::tenancy::is_tenant_topic;
 use crate::cluster::report::findings::Findings;
 
-/// The length of a fault that lasts until all faults end.
+/// The `for_ms` of a fault that lasts until all faults end.
 pub const UNTIL_END: u64 = u32::MAX as u64;
 /// The latest time at which the faults of a run end.
 pub const DURATION_MAX_MS: u64 = 600_000;
@@ -46,7 +46,7 @@ macro_rules! named {
 }
 
 named! {
-    /// What happens to the broker that is struck.
+    /// The kind of a fault. `docs/scenarios.md` describes each.
     Kind {
         Crash = "crash",
         PowerLoss = "power-loss",
@@ -55,20 +55,20 @@ named! {
         Stop = "stop",
         /// A controlled shutdown.
         HandOver = "hand-over",
-        /// All brokers stop and start from this one on, each when all serve.
+        /// All brokers restart in turn, beginning with the target. Each waits until all brokers serve again.
         RollingRestart = "rolling-restart",
-        /// A copy of the world has a blackout, and must come right; this one goes on.
+        /// A copy of the world has a blackout and must recover, while this run continues.
         Oracle = "power-cut-oracle",
-        /// Its wall clock is set, by up to hours.
+        /// The target's wall clock jumps by up to hours.
         ClockJump = "clock-jump",
-        /// It crashes, and starts with another number of shards once: a folder of a cluster must refuse that.
+        /// The target crashes, and restarts with another number of shards.
         Reshard = "reshard",
-        /// It comes back with an empty folder, if the cluster can afford that.
+        /// The target restarts with an empty directory, if the cluster can spare the old one.
         Wipe = "wipe",
-        /// It crashes, and its folder is copied; or put back from such a copy, if the cluster can afford and tell that.
+        /// The target crashes, and its directory is copied. Or a copy is restored, if that is tolerable and detectable.
         Restore = "restore",
         Pause = "pause",
-        /// One of its shards alone takes no turn.
+        /// One of the target's shards freezes.
         PauseShard = "pause-shard",
         SlowDisk = "slow-disk",
         StalledDisk = "stalled-disk",
@@ -76,79 +76,79 @@ named! {
         JournalError = "journal-error",
         /// A read, write or sync of a segment fails once.
         FileError = "file-error",
-        /// A listing, a rename, a removal, a sync of a folder, the growth of a file or a read at a start fails once.
+        /// A listing, a rename, a removal, a directory sync, the growth of a file or a read at startup fails once.
         FolderError = "folder-error",
-        /// It stops, and a journal, checkpoint log or the local store is damaged or lost, if the cluster can afford that.
+        /// The target stops. A journal, checkpoint log or local store is damaged or lost, if the cluster can spare it.
         JournalDamage = "journal-damage",
-        /// Segments are damaged, its own and others', as far as the atlas allows.
+        /// Segments on the target and on other nodes are damaged, within the budget of `faults/atlas.rs`.
         Rot = "rot",
-        /// The sieges of `damage.rs`.
+        /// This and the next three kinds are lasting disk faults that a broker cannot repair. See `faults/damage.rs`.
         StuckFolder = "stuck-folder",
         StuckRot = "stuck-rot",
         StuckFull = "stuck-full",
         Ruin = "ruin",
-        /// The others are told that it is gone.
+        /// The other nodes are wrongly told that the target is gone.
         FalseHint = "false-hint",
         Isolate = "isolate",
-        /// Nobody hears it.
+        /// The target's outgoing links are cut.
         Mute = "mute",
-        /// It hears nobody.
+        /// The target's incoming links are cut.
         Deafen = "deafen",
-        /// Between it and one other broker.
+        /// The link between the target and one other broker is cut.
         Cut = "cut",
         CutOneWay = "cut-one-way",
         CutBulk = "cut-bulk",
         CutControl = "cut-control",
-        /// The largest minority around it is cut off from the rest.
+        /// The largest minority that includes the target is cut off from the rest.
         Split = "split",
         Lose = "lose",
         Duplicate = "duplicate",
         Reorder = "reorder",
-        /// What it sends arrives when the fault ends.
+        /// The target's datagrams arrive only when the fault ends.
         HoldSent = "hold-sent",
-        /// So does the metadata log on its way to it, while it hears all else.
+        /// The metadata log reaches the target only when the fault ends. All other datagrams arrive as usual.
         HoldMetadata = "hold-metadata",
         /// Copies of datagrams arrive seconds later, perhaps at another incarnation.
         Echo = "echo",
-        /// Some of its clients' connections are reset, or die in one direction, at any byte.
+        /// Some of the target's client connections are reset, or die in one direction, at any byte.
         Disconnect = "disconnect",
-        /// About half of the clients cannot reach it.
+        /// About half of the clients cannot reach the target.
         CutClients = "cut-clients",
-        /// Its clients read no responses.
+        /// The target's clients read no responses.
         SlowClients = "slow-clients",
-        /// It crashes, and finds a segment that its journal does not list.
+        /// The target crashes, and at its restart finds a segment that its journal does not list.
         ForeignSegment = "foreign-segment",
-        /// Some of its CPU jobs and reads of segments take long, so that later ones overtake them.
+        /// Some of the target's CPU jobs and segment reads are slow, so that later ones overtake them.
         SlowJobs = "slow-jobs",
-        /// A copy of the world loses most voters, and is recovered; this one goes on.
+        /// A copy of the world loses most voters and goes through quorum recovery, while this run continues.
         LoseQuorum = "lose-quorum",
-        /// Some transactional requests to it arrive only after their clients have given up and gone on.
+        /// Some transactional requests reach the target only after their clients have given up and moved on.
         HoldRequest = "hold-request",
-        /// Datagrams of earlier transactions arrive again, at it or from it, in the middle of later ones.
+        /// Datagrams of earlier transactions, to or from the target, arrive again during later transactions.
         EchoTransactions = "echo-transactions",
-        /// Half of the datagrams of transactions, to it or from it, are late.
+        /// Half of the transactions' datagrams to or from the target are delayed.
         DelayTransactions = "delay-transactions",
-        /// Every answer to a leader's question whether a producer may write is late, so that markers overtake it.
+        /// Every grant that the target sends to a partition's leader is delayed, so that markers overtake it.
         DelayGrants = "delay-grants",
     }
 }
 
 impl Kind {
-    /// The kinds that need no transactions. Seeds draw from this list, so a change of it changes every seed's plan.
+    /// The kinds that need no transactions. Seeds draw from this list, so changing it changes every seed's plan.
     pub const GENERAL: &[Kind] = Kind::ALL.split_at(Kind::HoldRequest as usize).0;
 
     pub fn loses_folder(self) -> bool {
         matches!(self, Kind::Wipe | Kind::Restore | Kind::JournalDamage)
     }
 
-    /// It strikes a copy of the world.
+    /// Whether this kind strikes a copy of the world and leaves the run itself alone.
     pub fn strikes_copy(self) -> bool {
         matches!(self, Kind::Oracle | Kind::LoseQuorum)
     }
 }
 
 named! {
-    /// A moment in a broker's life for which a fault can wait.
+    /// An event on a broker that a fault can wait for. The fault then strikes that broker.
     Cue {
         Votes = "next-voter",
         Controls = "next-controller",
@@ -175,39 +175,39 @@ impl Cue {
     pub const GENERAL: &[Cue] = Cue::ALL.split_at(Cue::Adds as usize).0;
 }
 
-/// Whom a fault strikes.
+/// The node or group member that a fault strikes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     Node(usize),
-    /// The last leader of the quorum.
+    /// The latest leader of the metadata quorum.
     Controller,
-    /// The last leader of the first topic's first partition.
+    /// The latest leader of the first topic's first partition.
     Leader,
-    /// Another of its replicas.
+    /// Another replica of the first topic's first partition.
     Follower,
-    /// The last leader of a partition. `topic` is its topic's place in [`Workload::topic_names`].
+    /// The latest leader of a partition. `topic` is a position in [`Workload::topic_names`].
     LeaderOf {
         topic: usize,
         index: u32,
     },
-    /// Another of that partition's replicas.
+    /// A replica of a partition other than its leader.
     FollowerOf {
         topic: usize,
         index: u32,
     },
-    /// The last coordinator of a group or a transactional id, by its place in [`Workload::coordinator_keys`].
+    /// The latest coordinator of the group or transactional id at this position in [`Workload::coordinator_keys`].
     CoordinatorOf(usize),
     /// A consumer in one of the declared groups.
     Member {
         group: usize,
         index: usize,
     },
-    /// Whom the last fault struck.
+    /// The node that the previous fault struck.
     Same,
     Next(Cue),
 }
 
-/// One line of a plan. `value` seeds whatever else the kind has to choose.
+/// One fault of a plan. `value` seeds any further choice that the fault makes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub at_ms: u64,
@@ -231,7 +231,7 @@ impl Fault {
         }
     }
 
-    /// Without transactions it would strike nothing.
+    /// Whether the fault would have no effect in a run without transactions.
     pub fn needs_transactions(&self) -> bool {
         !Kind::GENERAL.contains(&self.kind)
             || matches!(self.target, Target::Next(cue) if !Cue::GENERAL.contains(&cue))
@@ -240,14 +240,14 @@ impl Fault {
 
 macro_rules! header {
     ($($(#[$doc:meta])* $field:ident = $default:literal, $range:expr;)*) => {
-        /// All that decides a run.
+        /// Everything that determines a run.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct Plan {
             $($(#[$doc])* pub $field: u64,)*
             pub(crate) faults: Vec<Fault>,
             pub(crate) workload: Workload,
             pub(crate) expected: Vec<Expectation>,
-            /// Its text begins with `sim 3`.
+            /// Whether the plan's text begins with `sim 3`.
             pub(crate) is_sim_3: bool,
         }
 
@@ -267,7 +267,7 @@ macro_rules! header {
             /// The keys of the header.
             pub(crate) const KEYS: &[&str] = &[$(stringify!($field)),*];
 
-            /// The field of this key, and the values that it may have.
+            /// Returns the field for this header key, and its allowed range.
             pub(crate) fn setting(&mut self, key: &str) -> Option<(&mut u64, RangeInclusive<u64>)> {
                 match key {
                     $(stringify!($field) => Some((&mut self.$field, $range)),)*
@@ -275,7 +275,7 @@ macro_rules! header {
                 }
             }
 
-            /// Each key of the header with its value.
+            /// Returns each header key with its value.
             pub(crate) fn header(&self) -> Vec<(&'static str, u64)> {
                 vec![$((stringify!($field), self.$field)),*]
             }
@@ -284,95 +284,96 @@ macro_rules! header {
 }
 
 header! {
-    /// The key of all draws.
+    /// The seed of all random draws.
     seed = 0, 0..=u64::MAX;
-    /// Nodes.
+    /// The number of nodes.
     brokers = 3, 1..=7;
-    /// The first so many are not among the founders.
+    /// The number of nodes that start without a vote. They have the lowest ids.
     observers = 0, 0..=6;
-    /// The last so many hold no replicas.
+    /// The number of nodes that hold no replicas. They have the highest ids.
     controllers = 0, 0..=4;
-    /// An operator changes the voters, and unregisters brokers.
+    /// If 1, an operator changes the voters and unregisters brokers.
     operator = 0, 0..=1;
-    /// Shards of a broker at most.
+    /// The most shards of a broker.
     shards = 1, 1..=3;
-    /// The largest size of a journal.
+    /// The largest size of a journal, in KiB.
     journal_kib = 1024, 256..=65_536;
-    /// Memory for a shard's tails.
+    /// The memory for a shard's tails, in KiB.
     tail_kib = 65_536, 8..=65_536;
-    /// Batches are written through from so many bytes on; 0 for never.
+    /// The size in bytes from which batches are written through; 0 for never.
     through_bytes = 0, 0..=65_536;
-    /// No topic has a lower replication factor or `min.insync.replicas`.
+    /// The lowest replication factor and `min.insync.replicas` of the standard topics.
     least_copies = 1, 1..=2;
-    /// Of a hundred deaths of a process, a peer is told of so many.
+    /// The percentage of process deaths that a peer learns of at once.
     hints_percent = 0, 0..=100;
-    /// A datagram takes up to so long while all is well.
+    /// The longest delay of a datagram without faults, in microseconds.
     latency_us = 500, 50..=50_000;
-    /// Clients wait about so long between requests.
+    /// The typical pause of a client between requests, in milliseconds.
     pace_ms = 100, 1..=1_000;
-    /// Groups with names so long get configs, so that a snapshot of the metadata takes several datagrams.
+    /// The length of some group names that get configs, so that a metadata snapshot takes several datagrams.
     ballast_bytes = 0, 0..=2_000;
-    /// All faults end then.
+    /// The time at which all faults end, in milliseconds.
     chaos_ms = 5_000, 0..=DURATION_MAX_MS;
-    /// So many brokers are broken after that, until the others have taken writes. Never more than a minority.
+    /// The number of brokers that stay broken after the faults, until the others have taken writes. At most a minority.
     dead = 0, 0..=3;
-    /// How: crashed, isolated, deaf, mute, linked to one other alone, without bulk links, a stalled disk, a stalled shard.
+    /// The way in which the `dead` brokers are broken: 0 crashed, 1 isolated, 2 deaf, 3 mute, 4 linked to one node
+    /// only, 5 without links for records, 6 a stalled disk, 7 a stalled shard.
     frozen = 0, 0..=7;
-    /// Producers with several requests on a connection.
+    /// The number of producers with several requests in flight on a connection.
     pipeliners = 0, 0..=4;
-    /// Above 0: two groups of three members, who speak the consumer protocol.
+    /// If above 0, two groups of three members use the consumer protocol (KIP-848).
     members = 0, 0..=4;
-    /// An operator reassigns partitions, so many times slower than the pace; 0 for none.
+    /// If above 0, an operator reassigns partitions, this many times slower than `pace_ms`.
     mover = 0, 0..=20;
-    /// Brokers are in so many racks in turn, and consumers read from them in turn; 0 for none.
+    /// The number of racks; 0 for none. Brokers are placed in the racks in turn, and consumers read from them in turn.
     racks = 0, 0..=3;
-    /// Above 0: members of those groups speak the classic protocol, or either one if `members` is set too.
+    /// If above 0, the two groups of `members` use the classic protocol, or both protocols if `members` is set too.
     classic_members = 0, 0..=4;
-    /// A client asks for what cannot be, while the others must be served.
+    /// If 1, a client sends requests that must be refused, while the other clients must still be served.
     abuser = 0, 0..=1;
-    /// Clients keep their pace when the faults end, until nine writes of ten succeed.
+    /// If 1, clients keep their pace after the faults end, until nine of ten writes succeed.
     sustained = 0, 0..=1;
-    /// Clients that use every option of Produce, Fetch and ListOffsets, on topics whose configs the seed draws.
+    /// The number of clients that use every option of Produce, Fetch and ListOffsets, on topics with random configs.
     mixed_clients = 0, 0..=8;
-    /// One of them has a fetch session.
+    /// If 1, one of the `mixed_clients` uses a fetch session.
     sessions = 0, 0..=1;
-    /// Clients use two compacted topics with tombstones, of which one has retention too.
+    /// If 1, clients use two compacted topics with tombstones. One of these topics has retention too.
     tombstones = 0, 0..=1;
-    /// An operator forces unclean elections in a topic of its own.
+    /// If 1, an operator forces unclean elections in a dedicated topic.
     unclean = 0, 0..=1;
-    /// The brokers' memory pools are so small that clients use them up.
+    /// If 1, the brokers' memory pools are so small that clients exhaust them.
     small_pools = 0, 0..=1;
-    /// The brokers' clocks neither drift nor differ, so that rules about retention times can be judged.
+    /// If 1, the brokers' clocks neither drift nor differ, so that rules about retention times can be judged.
     exact_clocks = 0, 0..=1;
-    /// Each client now and then does nothing for up to so long.
+    /// The longest of the pauses that each client takes now and then, in milliseconds.
     nap_ms = 0, 0..=60_000;
-    /// Clients do nothing for so long after the faults. For more than an hour, the brokers are without power.
+    /// The seconds for which clients idle after the faults. Above an hour, the brokers are without power meanwhile.
     idle_s = 0, 0..=200_000;
-    /// An operator decommissions nodes and switches automatic rebalancing, so many times slower than the pace; 0 for none.
+    /// If above 0, an operator decommissions nodes and toggles auto-rebalancing, this many times slower than `pace_ms`.
     balancer = 0, 0..=40;
-    /// The brokers enforce ACLs. Tenants log in and try every API, while an admin changes users, ACLs and quotas.
+    /// If 1, the brokers enforce ACLs. Tenants log in and try every API, while an admin changes users, ACLs and quotas.
     security = 0, 0..=1;
-    /// madsim schedules the shards as its tasks, and kills and starts the processes.
+    /// If 1, madsim schedules the shards as its tasks, and kills and starts the processes.
     tasks = 0, 0..=1;
-    /// Producers that react to errors as librdkafka does.
+    /// The number of producers that react to errors as librdkafka does.
     librdkafka = 0, 0..=4;
-    /// An operator keeps changing `broker.session.timeout.ms` and `replica.lag.time.max.ms`.
+    /// If 1, an operator keeps changing `broker.session.timeout.ms` and `replica.lag.time.max.ms`.
     timeouts = 0, 0..=1;
-    /// An operator keeps lowering and raising the feature level.
+    /// If 1, an operator keeps lowering and raising the feature level.
     upgrader = 0, 0..=1;
-    /// Above 0: a client writes to a topic of one replica that syncs only after so many records.
+    /// If above 0, a client writes to a topic of one replica that has this `flush.messages`.
     flush_messages = 0, 0..=100;
-    /// At the end the brokers are without power for so many days. Producers expire after 1, and offsets after 7.
+    /// The days that the brokers spend without power at the end. Producers expire after 1 day, and offsets after 7.
     expiry_days = 0, 0..=10;
 }
 
 impl Plan {
-    /// How many faults it has.
+    /// Returns the number of faults.
     pub fn fault_lines(&self) -> usize {
         self.faults.len()
     }
 
-    /// The same story under the timing of another seed.
+    /// Returns the same plan with another seed, and so with other timing.
     pub fn with_seed(&self, seed: u64) -> Plan {
         Plan {
             seed,
@@ -380,30 +381,30 @@ impl Plan {
         }
     }
 
-    /// Whether it has an `expect` line.
+    /// Whether the plan has an `expect` line.
     pub fn has_expectations(&self) -> bool {
         !self.expected.is_empty()
     }
 
-    /// One line for each way in which a run of this plan falls short. Without expectations, every rule must hold.
+    /// Returns one line for each expectation that a run has missed. Without expectations, every rule must hold.
     pub fn unmet(&self, found: &Findings) -> Vec<String> {
         unmet(&self.expected, found)
     }
 
-    /// Adds a fault in the order of time.
+    /// Inserts a fault, and keeps the faults sorted by time.
     pub(crate) fn insert(&mut self, fault: Fault) {
         let place = self.faults.partition_point(|it| it.at_ms < fault.at_ms);
         self.faults.insert(place, fault);
     }
 
-    /// It damages what only a scrubber may find.
+    /// Whether a fault damages segments. Such damage may be found only by the scrubber.
     pub(crate) fn has_rot(&self) -> bool {
         self.faults
             .iter()
             .any(|it| matches!(it.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin))
     }
 
-    /// Nothing in it keeps a heartbeat from being heard, or asks for another controller.
+    /// Whether no fault blocks heartbeats, and no operator can cause a change of controller.
     pub(crate) fn is_mild(&self) -> bool {
         use Kind::{ClockJump, Duplicate, SlowDisk};
         self.operator + self.balancer == 0
@@ -412,7 +413,7 @@ impl Plan {
             })
     }
 
-    /// No fault strikes, and no operator moves a leader or a voter.
+    /// Whether no fault strikes the run itself, and no operator moves a leader or a voter.
     pub(crate) fn is_without_faults(&self) -> bool {
         self.operator + self.balancer + self.mover == 0
             && self.faults.iter().all(|it| it.kind.strikes_copy())
@@ -431,7 +432,7 @@ impl Plan {
         }
     }
 
-    /// A counter for each feature that it has, and for each pair of them.
+    /// Returns the counter name of each feature of the plan, and of each pair of its features.
     pub(crate) fn feature_counters(&self) -> impl Iterator<Item = &'static str> + '_ {
         FEATURE_COUNTERS
             .into_iter()
@@ -450,45 +451,45 @@ impl Plan {
         self.workload.transactions.is_some()
     }
 
-    /// The producer epoch that no client gets.
+    /// Returns the lowest producer epoch that no client gets.
     pub(crate) fn epoch_max(&self) -> u64 {
         let transactions = self.workload.transactions;
         transactions.unwrap_or(TransactionsPlan::DEFAULT).epoch_max
     }
 
-    /// A coordinator may forget a transactional id within a run.
+    /// Whether a coordinator may expire a transactional id within the run.
     pub(crate) fn expires_ids(&self) -> bool {
         let transactions = self.workload.transactions;
         transactions
             .is_some_and(|it| it.id_expiration_ms < TransactionsPlan::DEFAULT.id_expiration_ms)
     }
 
-    /// How many internal topics its clients have created. Each keeps the replication factor that it gets then.
+    /// Returns the number of internal topics that clients create. Each keeps its initial replication factor.
     pub(crate) fn internal_topics(&self) -> usize {
         1 + usize::from(self.has_transactions() || self.security > 0)
     }
 
-    /// Every broker's wall clock shows the right time throughout.
+    /// Whether every broker's wall clock is right throughout the run.
     pub(crate) fn has_right_time(&self) -> bool {
         self.exact_clocks > 0 && self.faults.iter().all(|it| it.kind != Kind::ClockJump)
     }
 
-    /// Only the client that has created this topic uses it, or the members do.
+    /// Whether this topic is used only by the client that created it, or by the group members.
     pub(crate) fn is_private(&self, topic: &str) -> bool {
         self.workload.is_standard() && topic.starts_with("topic-")
     }
 
-    /// Only the tenants use this topic.
+    /// Whether only the tenants use this topic.
     pub(crate) fn is_of_tenants(&self, topic: &str) -> bool {
         self.security > 0 && is_tenant_topic(topic)
     }
 
-    /// How many nodes hold replicas: the first ones.
+    /// Returns the number of nodes that hold replicas. They have the lowest ids.
     pub(crate) fn holders(&self) -> u64 {
         self.brokers - self.controllers
     }
 
-    /// Folders are lost in it. The last three nodes then stay voters: fewer could not spare one.
+    /// Whether a fault may lose a data directory. The last three nodes then stay voters: fewer could not spare one.
     pub(crate) fn loses_folders(&self) -> bool {
         self.faults.iter().any(|it| it.kind.loses_folder())
     }

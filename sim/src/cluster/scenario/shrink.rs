@@ -1,4 +1,4 @@
-//! Gives a cluster's failing plan to the shrinker.
+//! Applies the shrinker to a cluster's failing plan.
 
 use super::expect::Expectation;
 use super::plan::Plan;
@@ -10,7 +10,7 @@ impl Shrinkable for Plan {
     const TICK_US: u64 = 1_000;
     const HAS_OPAQUE_NUMBERS: bool = true;
 
-    /// As a scenario in which every time is in milliseconds, so that times can be compared.
+    /// Writes the plan as a scenario with every time in milliseconds, so that the shrinker can compare times.
     fn write(&self) -> String {
         let in_ms = |word: &str| match word.strip_suffix('s').map(str::parse::<u64>) {
             Some(Ok(seconds)) => format!("{}ms", seconds * 1_000),
@@ -28,14 +28,14 @@ impl Shrinkable for Plan {
     }
 }
 
-/// A small plan that breaks the same rule, if this one breaks any. No attempt runs much longer than the original.
+/// Returns a small plan that breaks the same rule as `plan`, if any. No attempt runs much longer than the original.
 pub fn shrink_failure(plan: Plan, options: Options) -> Option<Plan> {
     shrink_while(plan, options, || true)
 }
 
 /// Like [`shrink_failure`], but returns the smallest plan so far once `has_time` is false.
 ///
-/// With a planted bug, it keeps only plans that hold without the bug, if the original does.
+/// If the original plan passes without the planted bug, the small plan must pass without it too.
 pub fn shrink_while(mut plan: Plan, options: Options, has_time: impl Fn() -> bool) -> Option<Plan> {
     let found = run(&plan, options);
     let until_us = found.now_us + 2_000_000;
@@ -52,7 +52,7 @@ pub fn shrink_while(mut plan: Plan, options: Options, has_time: impl Fn() -> boo
     let first = if fails(&plan) { plan } else { whole };
     let mut small = smallest(&first, &mut fails, &has_time);
     small.is_sim_3 = first.is_sim_3;
-    // An expectation also requires that each fault strikes as written.
+    // An expectation also requires that each fault strikes as written, so add one only if they all do.
     let is_as_planned = run(&small, Options { bug: 0, ..options })
         .not_as_planned
         .is_empty();

@@ -18,7 +18,7 @@ pub const IMPORTED: &str = "topic-imported";
 /// The topic that opts out of syncing, and its `flush.ms`.
 pub const UNSYNCED: &str = "topic-unsynced";
 pub const FLUSH_MS: u64 = 300;
-/// The mixed clients add a topic with retention, and one whose batches the broker may stamp and compress anew.
+/// The topics of the mixed clients: one with retention, and one whose batches the broker may restamp and recompress.
 pub const EXPIRING: &str = "expiring";
 pub const STAMPED: &str = "stamped";
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -28,24 +28,24 @@ pub const LATEST: i64 = -1;
 pub const EARLIEST: i64 = -2;
 pub const MAX_TIMESTAMP: i64 = -3;
 pub const EARLIEST_LOCAL: i64 = -4;
-/// No log reaches this offset.
+/// An offset that no log reaches.
 pub const FAR_OFFSET: i64 = 1 << 40;
-/// The config in which the admin numbers its changes. It counts from so much that no record expires.
+/// The config in which the admin numbers its changes. The numbers start at `FIRST_TAG`, so that no record expires.
 pub const TAG: &str = RETENTION_MS;
 pub const FIRST_TAG: u64 = 1_000_000_000;
 pub const RETENTION_MS: &str = "retention.ms";
 pub const RETENTION_BYTES: &str = "retention.bytes";
 pub const BROKER_SESSION_MS: &str = "broker.session.timeout.ms";
-/// Partitions of `__consumer_offsets`.
+/// The number of partitions of `__consumer_offsets`.
 pub const OFFSETS_PARTITIONS: u32 = 2;
 /// The groups without members that commit offsets of the standard topics.
 pub const COMMITTER_GROUPS: [&str; 2] = ["a", "b"];
 /// The session timeout of the groups that a scenario declares.
 pub const SESSION_MS: u64 = 10_000;
-/// Their heartbeat interval.
+/// The heartbeat interval of the groups that a scenario declares.
 pub const HEARTBEAT_MS: u64 = 1_000;
 
-/// Partitions of `__transaction_state`.
+/// The number of partitions of `__transaction_state`.
 pub const TRANSACTION_PARTITIONS: u32 = 2;
 /// The groups of the transactional clients: the writers', and the copiers' in the consumer and the classic protocol.
 pub const TRANSACTION_GROUPS: [&str; 3] = ["writers", "copiers", "classic-copiers"];
@@ -55,10 +55,10 @@ pub const SHORT_SESSION_MS: u64 = 1_000;
 /// A key of a `with` line, its field, and the lowest and the highest value.
 pub type Setting<'a> = (&'static str, &'a mut u64, u64, u64);
 
-/// The line `with http`.
+/// The settings of the line `with http`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HttpPlan {
-    /// Each has an identity of its own.
+    /// The number of clients. Each has its own identity.
     pub clients: u64,
     /// The most requests that the producer has open at the brokers.
     pub connections: u64,
@@ -86,15 +86,15 @@ impl HttpPlan {
     }
 }
 
-/// The line `with transactions`.
+/// The settings of the line `with transactions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionsPlan {
     pub writers: u64,
-    /// Copiers in a group of the consumer protocol, and in one of the classic protocol.
+    /// The numbers of copiers in a group of the consumer protocol, and in a group of the classic protocol.
     pub copiers: u64,
     pub classic_copiers: u64,
     pub readers: u64,
-    /// The producer epoch that no client gets.
+    /// The lowest producer epoch that no client gets.
     pub epoch_max: u64,
     pub id_expiration_ms: u64,
 }
@@ -109,7 +109,7 @@ impl TransactionsPlan {
         id_expiration_ms: 604_800_000,
     };
 
-    /// The last two writers of each five share a transactional id.
+    /// Returns the transactional id of the `nth` writer. The last two of every five writers share an id.
     pub fn writer_id(nth: u64) -> String {
         format!("writer-{}", nth - u64::from(nth % 5 == 4))
     }
@@ -159,7 +159,7 @@ impl TopicPlan {
         }
     }
 
-    /// The value of a numeric config, if the scenario sets it.
+    /// Returns the value of a numeric config, if the scenario sets it.
     pub fn number(&self, config: &str) -> Option<u64> {
         let found = self.configs.iter().find(|it| it.0 == config)?;
         found.1.parse().ok()
@@ -178,11 +178,11 @@ pub struct GroupPlan {
     pub name: String,
     pub topic: String,
     pub members: usize,
-    /// When its members first join.
+    /// The time at which the members first join, in milliseconds.
     pub start_ms: u64,
 }
 
-/// What FindCoordinator looks up.
+/// The key of a FindCoordinator request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CoordinatorKey {
     Group(String),
@@ -196,13 +196,13 @@ impl CoordinatorKey {
     }
 }
 
-/// What clients do in a run. Without declared topics they use the standard ones, and create and delete others.
+/// The clients and topics of a run. Without declared topics, clients use the standard ones and create and delete more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
     pub topics: Vec<TopicPlan>,
-    /// Idempotent producers.
+    /// The number of idempotent producers.
     pub producers: u64,
-    /// Consumers outside any group.
+    /// The number of consumers outside any group.
     pub consumers: u64,
     pub groups: Vec<GroupPlan>,
     pub transactions: Option<TransactionsPlan>,
@@ -227,7 +227,7 @@ impl Workload {
         self.topics.is_empty()
     }
 
-    /// The topics that last through the whole run.
+    /// Returns the topics that last through the whole run.
     pub fn topic_names(&self) -> Vec<&str> {
         match self.is_standard() {
             true => vec![PLAIN, TRIMMED, KEYED],
@@ -235,7 +235,7 @@ impl Workload {
         }
     }
 
-    /// The groups and transactional ids that a fault can name.
+    /// Returns the groups and transactional ids that a fault can name.
     pub fn coordinator_keys(&self) -> Vec<CoordinatorKey> {
         let group = |name: &str| CoordinatorKey::Group(name.into());
         let mut keys = Vec::from_iter(self.groups.iter().map(|it| group(&it.name)));
@@ -260,12 +260,12 @@ impl Workload {
         keys
     }
 
-    /// The topic that is meant where a fault names none.
+    /// Returns the default topic for lines that name none.
     pub fn first_topic(&self) -> &str {
         self.topics.first().map_or(PLAIN, |it| &it.name)
     }
 
-    /// Its log start moves, by DeleteRecords or by retention.
+    /// Whether DeleteRecords or retention moves this topic's log start.
     pub fn is_trimmed(&self, topic: &str) -> bool {
         let mut declared = self.topics.iter();
         (self.is_standard() && [TRIMMED, EXPIRING].contains(&topic))

@@ -10,7 +10,7 @@ use crate::cluster::scenario::workload::{
     RETENTION_MS, TRANSACTION_GROUPS,
 };
 
-/// These bounds keep a run within the hundred clients that the world can tell apart.
+/// These bounds keep a run within the hundred clients that the world can distinguish.
 const TOPICS_MAX: usize = 8;
 const GROUPS_MAX: usize = 4;
 const CLIENTS_MAX: u64 = 8;
@@ -27,7 +27,7 @@ const CONFIGS: [(&str, u64, u64); 8] = [
     ("min.compaction.lag.ms", 0, u32::MAX as u64),
     ("max.compaction.lag.ms", 1, u32::MAX as u64),
 ];
-/// The others, with their values.
+/// The other topic configs, with their allowed values.
 const CHOICES: [(&str, &[&str]); 2] = [
     ("cleanup.policy", &["delete", "compact"]),
     (
@@ -71,7 +71,7 @@ impl<'k> Pairs<'k> {
     }
 }
 
-/// Reads the name of a new topic or group. A target such as `billing/2` must be able to name it.
+/// Reads the name of a new topic or group. The name must be usable in a target such as `billing/2`.
 fn new_name(line: &mut Line, plan: &Plan, reserved: &[&str]) -> Result<String, TextError> {
     let name = line.word("a name")?;
     let is_legal = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
@@ -201,7 +201,7 @@ pub fn group(line: &mut Line, plan: &mut Plan, end_ms: u64) -> Result<(), TextEr
     Ok(())
 }
 
-/// Takes one of the `known` words, and returns it with their lifetime.
+/// Reads one of the `known` words, and returns it with the `'static` lifetime.
 fn choice(line: &mut Line, what: &str, known: &[&'static str]) -> Result<&'static str, TextError> {
     let word = line.word(&format!("the {what}"))?;
     let found = known.iter().copied().find(|it| *it == word);

@@ -62,7 +62,7 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
             kind: Kind::Blackout,
             ..fault
         }],
-        // These strike all nodes by themselves.
+        // These kinds affect the whole cluster, so one fault is enough.
         Kind::Blackout | Kind::RollingRestart | Kind::Oracle | Kind::LoseQuorum => vec![fault],
         _ => (0..plan.brokers as usize).map(on_node).collect(),
     })
@@ -156,7 +156,7 @@ fn member(line: &Line, plan: &Plan, name: &str, index: &str) -> Result<Target, T
     Ok(Target::Member { group, index })
 }
 
-/// Reads `TOPIC/N`, and returns the topic's place among the lasting ones with the partition's index.
+/// Reads `TOPIC/N`. Returns the topic's position in `Workload::topic_names`, and the partition's index.
 fn partition(line: &mut Line, plan: &Plan) -> Result<(usize, u32), TextError> {
     let word = line.word("a partition such as orders/0")?;
     let (name, index) = word.split_once('/').unwrap_or((word, ""));
@@ -166,7 +166,7 @@ fn partition(line: &mut Line, plan: &Plan) -> Result<(usize, u32), TextError> {
     if index.is_empty() {
         return Err(line.error(format!("name a partition, such as {name}/0")));
     }
-    // The seed decides whether a standard topic has more than one.
+    // Only partition 0 of a standard topic can be named, because the seed decides whether there are more.
     let partitions = plan
         .workload
         .topics

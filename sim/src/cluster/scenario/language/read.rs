@@ -1,6 +1,6 @@
 //! Reads a scenario's lines in the order in which they depend on each other: header, topics, groups, faults.
 //!
-//! A line that would not do what it says is an error with its place and cause.
+//! A line that could not take effect as written is an error, reported with its position and cause.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -10,9 +10,9 @@ use crate::cluster::scenario::line::{Line, TextError};
 use crate::cluster::scenario::plan::{Plan, DURATION_MAX_MS, UNTIL_END};
 use crate::cluster::scenario::workload::RETENTION_MS;
 
-/// The words that begin a line in `sim 3`, beside the header keys and `at`.
+/// The words that can begin a line in `sim 3`, besides the header keys and `at`.
 const WORDS: [&str; 6] = ["duration", "topic", "clients", "group", "with", "expect"];
-/// Header keys that add clients of the standard topics.
+/// The header keys that add clients of the standard topics.
 const STANDARD_CLIENTS: [&str; 8] = [
     "flush_messages",
     "pipeliners",
@@ -23,7 +23,7 @@ const STANDARD_CLIENTS: [&str; 8] = [
     "tombstones",
     "unclean",
 ];
-/// Without a `duration`, clients go on for so long after the last fault.
+/// The time that clients keep running after the last fault, if the scenario has no `duration`.
 const AFTERMATH_MS: u64 = 2_000;
 
 impl FromStr for Plan {
@@ -34,7 +34,7 @@ impl FromStr for Plan {
     }
 }
 
-/// The lines that are not blank, without their comments.
+/// Returns the lines that are not blank, without their comments.
 fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     let lines = text.lines().zip(1..).map(|(text, number)| {
         let before_comment = text.split('#').next().unwrap_or_default();
@@ -43,7 +43,7 @@ fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     lines.filter(|it| !it.is_over())
 }
 
-/// The rest of each line that begins with `word`.
+/// Returns the rest of each line that begins with `word`.
 fn lines_of<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = Line<'a>> {
     lines(text).filter_map(move |mut line| line.take(word).then_some(line))
 }
@@ -140,7 +140,7 @@ fn read_version(line: &mut Line) -> Result<bool, TextError> {
     }
 }
 
-/// Refuses header keys that do not go with the declared topics and groups.
+/// Refuses header keys that conflict with the declared topics and groups.
 fn check_header(text: &str, plan: &Plan) -> Result<(), TextError> {
     if !plan.workload.is_standard() {
         for key in STANDARD_CLIENTS {
@@ -164,7 +164,7 @@ fn check_header(text: &str, plan: &Plan) -> Result<(), TextError> {
     Ok(())
 }
 
-/// Clients can judge `retention.ms` only if every broker knows the right time.
+/// Turns on `exact_clocks` if a topic sets `retention.ms`, which clients can judge only if all clocks are right.
 fn set_clocks_for_retention(text: &str, plan: &mut Plan) -> Result<(), TextError> {
     let mut topics = plan.workload.topics.iter();
     if topics.all(|it| it.number(RETENTION_MS).is_none()) {

@@ -1,4 +1,4 @@
-//! The reader refuses what would not do what it says, and reads back what the writer prints.
+//! Tests that the reader refuses lines that could not take effect, and reads back what the writer prints.
 
 use super::faults::ROLES;
 use super::format_scenario;

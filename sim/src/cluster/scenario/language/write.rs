@@ -7,7 +7,7 @@ use crate::cluster::scenario::line::Line;
 use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target, UNTIL_END};
 use crate::cluster::scenario::workload::{HttpPlan, Setting, TransactionsPlan, Workload};
 
-/// Prints a plan in the form that it was read in. A seed's plan is a `.plan`, with every header key.
+/// Prints a plan in the form that it was read in. A seed's plan is a `.plan` with every key, unless it needs `sim 3`.
 impl fmt::Display for Plan {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_sim_3 {
@@ -22,7 +22,7 @@ impl fmt::Display for Plan {
 }
 
 impl Plan {
-    /// The plan as a `sim 3` scenario, without the header keys that have their defaults.
+    /// Returns the plan as a `sim 3` scenario, without the header keys that have their defaults.
     pub fn to_scenario(&self) -> String {
         let mut lines = vec!["sim 3".to_string()];
         for ((key, value), default) in self.header().into_iter().zip(Plan::default().header()) {
@@ -37,7 +37,7 @@ impl Plan {
         lines.join("\n") + "\n"
     }
 
-    /// A fault as the plan's own text has it.
+    /// Formats a fault in the plan's own syntax: `sim 3` or `.plan`.
     pub(in crate::cluster) fn fault_text(&self, fault: &Fault) -> String {
         if self.is_sim_3 {
             return self.fault_line(fault);
@@ -83,7 +83,7 @@ impl Plan {
     }
 }
 
-/// A `with` line, without the keys that have their defaults.
+/// Formats a `with` line, without the keys that have their defaults.
 fn feature(name: &str, settings: &[Setting], defaults: &[Setting]) -> String {
     let settings = settings.iter().zip(defaults);
     let set = settings.filter(|(it, default)| *it.1 != *default.1);

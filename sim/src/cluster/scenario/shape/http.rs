@@ -1,4 +1,4 @@
-//! The seeds in which the HTTP API's producer writes too.
+//! Adds the HTTP API's producer to the plan of a seed.
 
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
@@ -14,7 +14,7 @@ impl Plan {
         });
         // Only `sim 3` has a line for this workload.
         self.is_sim_3 = true;
-        // The connections look for work so often that they would nap most of the time.
+        // The producer's connections poll for work so often that they would nap most of the time.
         self.nap_ms = 0;
         self.pace_ms = self.pace_ms.min(200);
     }

@@ -1,5 +1,5 @@
-//! The plan of a seed. Each seed has only some kinds of faults (swarm testing), and they come in bursts: what breaks a
-//! protocol is the second fault, while it deals with the first.
+//! Generates the plan of a seed. Each seed has only some kinds of faults (swarm testing). The faults come in bursts,
+//! because protocols tend to break when a second fault strikes during the recovery from the first.
 
 mod http;
 mod rare;
@@ -8,7 +8,7 @@ mod transactions;
 use super::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::choices::Choices;
 
-/// One seed in so many runs its shards as madsim's tasks.
+/// One in this many seeds runs its shards as madsim's tasks.
 const TASKS_ONE_IN: u64 = 16;
 /// The faults that need no second node. The first six stop the broker.
 const LOCAL: &[Kind] = {
@@ -37,7 +37,7 @@ const LOCAL: &[Kind] = {
     ]
 };
 
-/// Draws whether a seed has something, independently of all else.
+/// Draws whether a seed has the feature `what`, independently of all other draws.
 fn has(seed: u64, what: &str, one_in: u64) -> bool {
     Choices::new(seed, what, 0).chance(1, one_in)
 }
@@ -81,7 +81,7 @@ impl Plan {
         }
     }
 
-    /// Draws which further clients a seed has, and what they meet. One broker is cheap, so it has more of them.
+    /// Draws a seed's additional clients and their conditions. A single broker is cheap to run, so it gets more.
     fn with_clients(seed: u64, brokers: u64) -> Plan {
         let mut draw = Choices::new(seed, "cluster-clients", 0);
         let times = if brokers == 1 { 3 } else { 1 };
@@ -93,7 +93,7 @@ impl Plan {
             classic_members: draw.chance(times, 6).into(),
             tombstones: draw.chance(times, 6).into(),
             flush_messages: draw.pick(&[5, 20, 100]) * u64::from(draw.chance(times, 8)),
-            // Few of these seeds come to an abort by hand.
+            // Few seeds with transactions reach an operator's manual abort, so they get `unclean` twice as often.
             unclean: draw
                 .chance(if has_transactions(seed) { 2 } else { 1 }, 4)
                 .into(),
@@ -116,7 +116,7 @@ impl Plan {
         }
     }
 
-    /// Availability is then judged throughout the run.
+    /// Removes all faults and disruptive operators, so that availability is judged throughout the run.
     fn remove_faults(&mut self) {
         self.faults.clear();
         (self.operator, self.balancer, self.mover) = (0, 0, 0);
@@ -127,7 +127,7 @@ impl Plan {
     fn draw_kinds(&self, draw: &mut Choices) -> Vec<Kind> {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
-        // Where one copy may be the only one, no folder can be spared.
+        // Kinds that lose a directory are added below, only if every record has a second copy.
         kinds.retain(|kind| !kind.loses_folder() && !kind.strikes_copy());
         if self.brokers == 1 {
             kinds = Vec::from_iter((0..draw.between(3, 9)).map(|_| draw.pick(LOCAL)));
@@ -147,7 +147,7 @@ impl Plan {
         kinds
     }
 
-    /// The plan of this seed.
+    /// Generates the plan of this seed.
     pub fn of_seed(seed: u64) -> Plan {
         let mut draw = Choices::new(seed, "cluster-plan", 0);
         let mut plan = Plan::without_faults(seed, &mut draw);
@@ -169,7 +169,7 @@ impl Plan {
             for _ in 0..draw.between(1, 5) {
                 let (kind, target) = (draw.pick(&kinds), target(&mut draw, brokers));
                 let for_ms = up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]);
-                // Nothing happens while the only broker is down.
+                // Keep outages of the only broker short, because nothing happens during them.
                 let for_ms = if brokers == 1 && LOCAL[..6].contains(&kind) {
                     for_ms.min(300)
                 } else {
@@ -182,7 +182,7 @@ impl Plan {
             at_ms += draw.between(200, 4_000);
         }
         plan.add_kinds_in_turn(&mut draw);
-        // A burst seldom leaves a folder that the cluster can spare.
+        // A burst seldom leaves a directory that the cluster can spare, so add wipes at other times.
         if kinds.contains(&Kind::Wipe) {
             plan.add_twice(Kind::Wipe, &mut Choices::new(seed, "cluster-wipes", 0));
         }
@@ -207,7 +207,7 @@ impl Plan {
         plan
     }
 
-    /// Each of the local faults strikes once, and errors of the disk more often. Some changes of the shards are interrupted.
+    /// Adds nearly every local fault once, and disk errors more often. Some reshardings are interrupted by a restart.
     fn add_local_faults(&mut self, draw: &mut Choices) {
         for kind in [
             LOCAL,
@@ -242,7 +242,7 @@ impl Plan {
         }
     }
 
-    /// Half of the seeds strike a copy of the world once.
+    /// Adds, in half of the seeds, one fault that strikes a copy of the world.
     fn add_fork(&mut self, draw: &mut Choices) {
         let kind = if self.brokers > 1 && draw.chance(1, 3) {
             Kind::LoseQuorum
@@ -255,7 +255,7 @@ impl Plan {
         }
     }
 
-    /// Seeds take the kinds of faults in turn, so that a short campaign has each.
+    /// Adds kinds of faults round-robin by seed, so that even a short campaign has every kind.
     fn add_kinds_in_turn(&mut self, draw: &mut Choices) {
         for turn in [self.seed, self.seed / 2] {
             let kind = Kind::GENERAL[turn as usize % Kind::GENERAL.len()];
@@ -266,7 +266,7 @@ impl Plan {
     }
 
     fn add_twice(&mut self, kind: Kind, draw: &mut Choices) {
-        // Transactions may yet shorten the plan.
+        // `add_transactions` may shorten the plan later.
         let end_ms = self.chaos_ms.min(transactions::CHAOS_MAX_MS);
         for _ in 0..2 {
             let (at_ms, node) = (draw.between(1_000, end_ms), draw.below(self.brokers));
@@ -281,19 +281,19 @@ impl Plan {
         }
     }
 
-    /// A disk fills up just as a journal grows, or a broker dies while it removes the files of a partition.
+    /// May add a disk that fills up just as a journal grows, and a broker that dies as it removes a partition's files.
     fn aim_at_files(&mut self, draw: &mut Choices) {
         let end = draw.pick(&[Kind::Crash, Kind::PowerLoss]);
         for (kind, cue) in [(Kind::FullDisk, Cue::Grows), (end, Cue::Removes)] {
             if draw.chance(1, 4) {
-                // With this value it strikes at once.
+                // With a multiple of 4 as its value, a fault strikes at its cue without delay.
                 let value = 4 * draw.below(2_500);
                 self.insert(Fault::new(0, kind, Target::Next(cue), 300, value));
             }
         }
     }
 
-    /// A controller appends records that no voter gets, and is replaced. It may crash as it truncates them.
+    /// Makes a controller append records that no voter gets, and replaces it. It may crash as it truncates them.
     fn depose_controller(&mut self, draw: &mut Choices) {
         if self.brokers == 1 || draw.chance(1, 4) {
             return;
@@ -319,7 +319,7 @@ impl Plan {
         }
     }
 
-    /// In a secured cluster, some broker decides by old ACLs: once while it still reaches the controller, and once not.
+    /// Makes brokers of a secured cluster use stale ACLs: once while still reaching the controller, and once not.
     fn delay_revocations(&mut self, draw: &mut Choices) {
         if self.security == 0 {
             return;
@@ -334,7 +334,7 @@ impl Plan {
         }
     }
 
-    /// n0 leaves every ISR, and n1 goes before n0 has caught up. Only an unclean election can then make n0 lead.
+    /// Makes n0 leave every ISR, and stops n1 before n0 has caught up. Only an unclean election can then make n0 lead.
     fn strand_first_replica(&mut self, draw: &mut Choices) {
         let at_ms = draw.between(1_500, self.chaos_ms.min(transactions::CHAOS_MAX_MS) - 3_000);
         self.faults.retain(|it| it.at_ms > at_ms + 2_000);
@@ -348,14 +348,14 @@ impl Plan {
 
     fn vary(&mut self, draw: &mut Choices) {
         self.take_rare_shape(draw);
-        // Its topic may be down to one copy, and must stay on its two brokers.
+        // The topic for unclean elections may be down to one copy, and must stay on its two brokers.
         self.unclean &=
             u64::from(!self.loses_folders() && self.holders() > 1 && self.balancer == 0);
         self.flush_messages *= u64::from(!self.loses_folders() && self.balancer == 0);
         if self.unclean > 0 && self.faults.len() > 4 && draw.chance(2, 3) {
             self.strand_first_replica(draw);
         }
-        // Those move leaders all the time, and writes fail for that.
+        // These operators keep moving leaders, which makes writes fail.
         self.sustained &= u64::from(self.operator + self.mover + self.balancer == 0);
         if self.seed % 25 == 7 {
             (self.operator, self.balancer) = (0, 0);
@@ -372,23 +372,23 @@ impl Plan {
     }
 }
 
-/// Three brokers can spare none, so larger clusters have a balancer more often.
+/// Draws `Plan::balancer`. Three brokers can spare none, so larger clusters have a balancer more often.
 fn balancer(seed: u64, brokers: u64) -> u64 {
     let mut draw = Choices::new(seed, "cluster-balancer", 0);
     let has_one = draw.chance(if brokers > 3 { 4 } else { 1 }, 8);
     draw.pick(&[5, 20]) * u64::from(has_one)
 }
 
-/// In some seeds disks rot more than anything else happens.
+/// Returns, in one seed of five, the kinds that make bit rot a frequent fault.
 fn rot(draw: &mut Choices) -> Vec<Kind> {
     let beside = draw.pick(&[Kind::FileError, Kind::StuckRot, Kind::Ruin]);
     [Kind::Rot, Kind::Rot, beside].repeat(draw.chance(1, 5).into())
 }
 
-/// A fault of a motif: ms after the one before, what, whom, and for how many ms.
+/// One fault of a motif: its delay after the previous one in ms, its kind, its target, and its length in ms.
 type Step = (u64, Kind, Target, u64);
 
-/// Faults that chance would seldom bring together, for so many brokers.
+/// Generates a sequence of faults that chance would seldom produce, for this number of brokers.
 type Motif = fn(&mut Choices, usize) -> Vec<Step>;
 
 fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
@@ -410,7 +410,7 @@ fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
     }
 }
 
-/// An older folder is put back, and an election comes before it is admitted.
+/// Restores an older directory, and forces an election before the restored node is admitted.
 fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let node = Target::Node(draw.below(brokers as u64) as usize);
     vec![
@@ -421,7 +421,7 @@ fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     ]
 }
 
-/// Some miss changes of the voters, and controllers go in the middle of one (Ongaro, 2015).
+/// Makes some nodes miss changes of the voters, and controllers fail in the middle of a change (Ongaro, 2015).
 fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
     let (end, changer) = (
         draw.pick(&[Kind::PowerLoss, Kind::Isolate, Kind::Blackout]),
@@ -434,7 +434,7 @@ fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
     ]
 }
 
-/// Leaders change while little is replicated, so that each log gets a tail of its own (Raft's figure 8, KIP-279).
+/// Changes leaders while little is replicated, so that each log gets a diverging tail (Raft's figure 8, KIP-279).
 fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let (cut, leader) = draw.pick(&[
         (Kind::HoldMetadata, Target::Controller),
@@ -449,7 +449,7 @@ fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     steps
 }
 
-/// A controller appends much that nobody gets, and is back when its successor has committed little (Raft, 5.4.1).
+/// Makes a controller append many unreplicated records, and return when its successor has committed few (Raft, 5.4.1).
 fn long_tail(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let nodes = || (0..brokers).map(Target::Node);
     let mut steps: Vec<Step> = nodes()
@@ -462,7 +462,7 @@ fn long_tail(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     steps
 }
 
-/// A leadership goes to a replica that lags and comes back, while a third hears of neither.
+/// Moves a leadership to a lagging replica and back, while a third replica learns of neither change.
 fn round_trip(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let (first, step) = (
         draw.below(brokers as u64) as usize,
@@ -477,7 +477,7 @@ fn round_trip(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     ]
 }
 
-/// A replica comes back while leaders change, and what is proposed for it arrives late, or again.
+/// Restarts a replica while leaders change, and delays or repeats the ISR change that is proposed for it.
 fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let node = Target::Node(draw.below(brokers as u64) as usize);
     let late = draw.pick(&[Kind::HoldMetadata, Kind::HoldSent, Kind::Stop]);
@@ -507,7 +507,7 @@ fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     ]
 }
 
-/// A leader is replaced, and does not hear of it for longer than its lease.
+/// Replaces a leader, and keeps it from learning so for longer than its lease.
 fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
     let cut = draw.pick(&[Kind::HoldMetadata, Kind::Isolate, Kind::Deafen]);
     vec![
@@ -517,7 +517,7 @@ fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
     ]
 }
 
-/// A former leader still has its own tail when the others ask it for what has rotted at those offsets.
+/// Leaves a former leader with a diverging tail while the others request copies to repair rot at those offsets.
 fn stale_lender(draw: &mut Choices, _: usize) -> Vec<Step> {
     let mut steps = vec![
         (0, Kind::HoldMetadata, Target::Leader, 9_000),

@@ -1,4 +1,4 @@
-//! The seeds that are built for one kind of bug.
+//! Gives some seeds a plan that is built to find one kind of bug.
 
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target};
@@ -7,7 +7,7 @@ use crate::cluster::scenario::plan::{Fault, Kind, Plan, Target};
 type TimedFault = (u64, Kind, Target, u64);
 
 impl Plan {
-    /// Some bugs show only in a cluster of one shape, and without other faults.
+    /// Replaces the faults and settings of some seeds. Some bugs show only in one cluster shape, without other faults.
     pub(super) fn take_rare_shape(&mut self, draw: &mut Choices) {
         let Some(faults) = self.take_rare_state().or_else(|| self.take_rare_race()) else {
             return;
@@ -19,16 +19,16 @@ impl Plan {
         self.faults = faults.into_iter().map(fault).collect();
     }
 
-    /// One seed in 50 brings its cluster into each of these states.
+    /// Sets up a rare state, and returns the faults that lead to it. One seed in 50 gets each state.
     fn take_rare_state(&mut self) -> Option<Vec<TimedFault>> {
         Some(match self.seed % 50 {
-            // A leader cannot write its folder, and its journal is too large to fill.
+            // A leader cannot write a partition's directory, and its journal is too large to fill up.
             13 => {
                 (self.journal_kib, self.pace_ms, self.chaos_ms, self.mover) =
                     (8_192, 200, 12_000, 0);
                 vec![(1_500, Kind::StuckFolder, Target::Leader, 0)]
             }
-            // A full leader has nobody to give way to, until it cannot store the metadata any more.
+            // A leader with a full disk has no replica to hand over to, until it cannot even store the metadata.
             23 => {
                 (self.brokers, self.observers, self.controllers) = (5, 3, 2);
                 (
@@ -44,7 +44,7 @@ impl Plan {
                     (1_500, Kind::StuckFull, Target::Node(0), 0),
                 ]
             }
-            // Controllers are replaced before they know it, while clients ask them for what changes nothing.
+            // Controllers are replaced before they know it, while clients send them requests that change nothing.
             49 => {
                 (self.pace_ms, self.chaos_ms, self.abuser, self.mover) = (100, 9_000, 1, 0);
                 let depose = |at_ms| {
@@ -61,8 +61,8 @@ impl Plan {
                 (self.dead, self.frozen, self.sustained, self.chaos_ms) = (2, 0, 0, 6_000);
                 vec![(5_950, Kind::Crash, Target::Controller, 50)]
             }
-            // An only broker's shards learn of new topics at different times. Its disk then stalls beyond a timeout, and
-            // in the end it is idle until it trusts its clock.
+            // The shards of a single broker learn of new topics at different times. The disk then stalls beyond a
+            // timeout. At the end the broker idles until it trusts its clock.
             33 => {
                 self.use_one_broker();
                 (self.shards, self.pace_ms, self.chaos_ms) = (3, 40, 12_000);
@@ -76,7 +76,7 @@ impl Plan {
         })
     }
 
-    /// One seed in 100 tries each of these races every two seconds.
+    /// Sets up a rare race, and returns the faults that try it every two seconds. One seed in 100 gets each race.
     fn take_rare_race(&mut self) -> Option<Vec<TimedFault>> {
         let round = match self.seed % 100 {
             // A compaction replaces a segment while a fetch reads it.
@@ -88,7 +88,7 @@ impl Plan {
                 self.use_busy_clients(self.workload.producers, 8);
                 vec![(0, Kind::SlowJobs, Target::Node(0), 2_000)]
             }
-            // A new controller loads the metadata log before that is repaired, and the copies arrive out of order.
+            // A new controller loads the metadata log before its repair, and the repair's copies arrive out of order.
             28 => {
                 self.use_three_voters();
                 (self.ballast_bytes, self.journal_kib, self.pace_ms) = (1_500, 256, 100);

@@ -1,4 +1,4 @@
-//! The transactions of a seed: its clients, its topics, and the faults that aim at them.
+//! Adds transactions to the plan of a seed: their clients, their topics, and the faults that aim at them.
 
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::{Cue, Fault, Kind, Plan, Target};
@@ -32,7 +32,7 @@ impl Plan {
             self.pace_ms.clamp(100, 200),
         );
         self.faults.retain(|it| it.at_ms < self.chaos_ms);
-        // Open transactions then reach the segments.
+        // With little memory for tails, open transactions reach the segments.
         self.tail_kib = draw.pick(&[self.tail_kib, 16]);
         if draw.chance(1, 3) {
             self.declare_topics(draw);
@@ -40,7 +40,7 @@ impl Plan {
         if self.unclean == 0 && draw.chance(1, 3) {
             self.calm_down();
         }
-        // A partition with an open transaction loses its only replica, while the coordinators go on.
+        // A partition with an open transaction loses its only replica, while the coordinators keep running.
         if self.least_copies == 1 && self.brokers > 1 {
             let at_ms = draw.between(1_000, self.chaos_ms - 1_000) / 2;
             let leader = Target::Next(Cue::WritesUnreplicated);
@@ -51,14 +51,14 @@ impl Plan {
         }
     }
 
-    /// Few transactions end in a cluster that is mostly broken, and a late message needs a next one to harm.
+    /// Removes the general faults. Few transactions end under them, and a late message only harms a next transaction.
     fn calm_down(&mut self) {
         self.faults.clear();
         (self.chaos_ms, self.pace_ms, self.nap_ms, self.dead) = (5_000, 100, 0, 0);
         self.latency_us = self.latency_us.min(1_000);
     }
 
-    /// In place of the standard topics: small segments, retention, and a compaction that soon removes markers.
+    /// Replaces the standard topics by ones with small segments, retention, and a compaction that soon removes markers.
     fn declare_topics(&mut self, draw: &mut Choices) {
         (self.pipeliners, self.members, self.classic_members) = (0, 0, 0);
         (self.abuser, self.tombstones, self.unclean) = (0, 0, 0);
@@ -90,7 +90,7 @@ impl Plan {
         }
     }
 
-    /// Late requests and datagrams for all nodes, and a fault that waits for a step of a transaction.
+    /// May add late requests and datagrams on all brokers, and a fault that waits for a step of a transaction.
     fn add_transaction_faults(&mut self, draw: &mut Choices) {
         use Kind::*;
         let at_ms = draw.between(500, self.chaos_ms - 1_000);
@@ -107,7 +107,7 @@ impl Plan {
         if draw.chance(2, 3) {
             let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::Marks]));
             let kind = draw.pick(&[Crash, PowerLoss, HandOver, FalseHint]);
-            // The longer absence lets the others compact twice.
+            // The longest outage lets the other replicas compact twice.
             let (at_ms, for_ms) = (draw.below(self.chaos_ms), draw.pick(&[100, 600, 3_000]));
             self.insert(Fault::new(at_ms, kind, cue, for_ms, draw.below(10_000)));
         }

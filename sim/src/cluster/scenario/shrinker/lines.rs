@@ -1,23 +1,23 @@
-//! A plan as lines, and what can be made less of them.
+//! A plan as lines of text, with the edits that the shrinker tries.
 
 /// The lines of a plan's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lines(Vec<String>);
 
-/// These say what the text is and where its draws come from: they are left alone.
+/// The first words of the lines that are never shrunk: the language's version and the seed.
 const FIXED: [&str; 2] = ["sim", "seed"];
-/// What is made smaller first.
+/// The first words of the lines that are shrunk first, in that order.
 const FIRST: [&str; 4] = ["duration", "clients", "operations", "topic"];
-/// A fault's line begins with it; its time is its first number.
+/// The first word of a fault's line. The line's first number is the fault's time.
 const FAULT: &str = "at";
 
 impl Lines {
-    /// The lines of a plan, in the one way it is written.
+    /// Splits a plan's canonical text into lines.
     pub fn of(text: &str) -> Lines {
         Lines(text.lines().map(str::to_string).collect())
     }
 
-    /// The same with its faults by time.
+    /// Returns a copy with the faults sorted by time.
     pub fn by_time(&self) -> Lines {
         let faults = self.faults();
         let mut sorted = faults.clone();
@@ -29,12 +29,12 @@ impl Lines {
         lines
     }
 
-    /// The text a plan is read from.
+    /// Joins the lines into the plan's text.
     pub fn text(&self) -> String {
         self.0.join("\n") + "\n"
     }
 
-    /// How many lines there are.
+    /// Returns the number of lines.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -44,12 +44,12 @@ impl Lines {
         line.split_whitespace().next().unwrap_or("")
     }
 
-    /// This line is left alone.
+    /// Whether this line is never shrunk.
     pub fn is_fixed(&self, at: usize) -> bool {
         FIXED.contains(&self.word(at))
     }
 
-    /// The same with another number in the line that begins with `word`, if there is one.
+    /// Applies `new` to the first number of the line that begins with `word`, if there is such a line.
     pub fn with_value(self, word: &str, new: impl Fn(u64) -> u64) -> Lines {
         let at = (0..self.len()).find(|at| self.word(*at) == word);
         match at.and_then(|at| Some((at, *self.numbers(at).first()?))) {
@@ -58,12 +58,12 @@ impl Lines {
         }
     }
 
-    /// When the fault of this line strikes.
+    /// Returns the time of the fault on this line.
     pub fn time(&self, at: usize) -> u64 {
         self.numbers(at).first().copied().unwrap_or(0)
     }
 
-    /// The same with no faults but those of these lines, each at the time beside it.
+    /// Returns a copy with only the given faults. Each pair is a line index and the fault's new time.
     pub fn with_faults(&self, timed: &[(usize, u64)]) -> Lines {
         let faults = self.faults();
         let moved = |(at, time): &(usize, u64)| self.with_number(*at, 0, *time).0.swap_remove(*at);
@@ -73,13 +73,13 @@ impl Lines {
         lines
     }
 
-    /// Which lines are faults.
+    /// Returns the indexes of the fault lines.
     pub fn faults(&self) -> Vec<usize> {
         let all = 0..self.len();
         all.filter(|at| self.word(*at) == FAULT).collect()
     }
 
-    /// Which lines are neither faults nor fixed, in the order they are made smaller.
+    /// Returns the indexes of the lines that are neither faults nor fixed, in the order in which they are shrunk.
     pub fn shape(&self) -> Vec<usize> {
         let rank = |at: &usize| {
             let word = self.word(*at);
@@ -93,14 +93,14 @@ impl Lines {
         found
     }
 
-    /// All lines but these.
+    /// Returns a copy without these lines.
     pub fn without(&self, gone: &[usize]) -> Lines {
         let kept = self.0.iter().enumerate();
         let kept = kept.filter(|(at, _)| !gone.contains(at));
         Lines(kept.map(|(_, line)| line.clone()).collect())
     }
 
-    /// The line's list without this entry; `None` if there is no such entry, or it is the only one.
+    /// Returns a copy without this entry of the line's comma-separated list. `None` if it is absent or the only one.
     pub fn without_entry(&self, at: usize, entry: usize) -> Option<Lines> {
         let line = self.0.get(at)?;
         let list = line.split_whitespace().find(|word| word.contains(','))?;
@@ -114,7 +114,7 @@ impl Lines {
         Some(lines)
     }
 
-    /// Where the numbers of a line are, after its first word.
+    /// Returns the byte ranges of the numbers after a line's first word.
     fn spans(&self, at: usize) -> Vec<(usize, usize)> {
         let Some(line) = self.0.get(at) else {
             return Vec::new();
@@ -136,7 +136,7 @@ impl Lines {
         spans
     }
 
-    /// The numbers of a line, after its first word.
+    /// Returns the numbers after a line's first word.
     pub fn numbers(&self, at: usize) -> Vec<u64> {
         let spans = self.spans(at).into_iter();
         spans
@@ -144,7 +144,7 @@ impl Lines {
             .collect()
     }
 
-    /// The same with another number there.
+    /// Returns a copy in which the `number`-th number of this line is `value`.
     pub fn with_number(&self, at: usize, number: usize, value: u64) -> Lines {
         let mut lines = self.clone();
         if let Some((from, to)) = self.spans(at).get(number).copied() {
@@ -153,8 +153,8 @@ impl Lines {
         lines
     }
 
-    /// Fewer faults, or as many and fewer lines, or as many and fewer or smaller or rounder numbers. What
-    /// a plan's reader fills in for a line that is missing is no gain.
+    /// Whether this plan is simpler. Compares the counts of faults, lines, numbers and significant digits, and then
+    /// the sum of the numbers. Removing a line gains nothing if the plan's reader fills it in again.
     pub fn is_smaller_than(&self, other: &Lines) -> bool {
         self.weight() < other.weight()
     }

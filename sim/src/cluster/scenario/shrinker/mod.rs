@@ -1,8 +1,7 @@
-//! A failing plan made small while it fails in the same way.
+//! Reduces a failing plan to a small one that fails in the same way.
 //!
-//! It knows plans only as lines of words and numbers that a plan can be read from: lines are left out,
-//! numbers made smaller, and what no plan can be read from, or what does not come out smaller, is
-//! passed over. So a plan may gain fields without a word here.
+//! The shrinker sees a plan only as lines of words and numbers. It removes lines and lowers numbers, and skips every
+//! candidate that does not parse or is not smaller. A plan can therefore gain fields without a change here.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +10,16 @@ mod variants;
 
 use lines::Lines;
 
-/// A small plan has no more faults than this.
+/// The most faults of a plan that counts as small.
 pub const FAULTS_MAX: usize = 10;
-/// Variants that are tried in a round while more stay.
+/// The number of variants that a round tries while the plan has more than `FAULTS_MAX` faults.
 const VARIANTS: u64 = 1_500;
 
 /// A plan that can be written as lines of words and numbers, and read back.
 pub(crate) trait Shrinkable: Clone {
     /// The unit of a fault's time, in microseconds.
     const TICK_US: u64;
-    /// A fault's other numbers only key random draws, so that none but 0 is simpler than another.
+    /// Whether a fault's other numbers only seed random draws, so that no value but 0 is simpler than another.
     const HAS_OPAQUE_NUMBERS: bool;
 
     fn write(&self) -> String;
@@ -28,7 +27,7 @@ pub(crate) trait Shrinkable: Clone {
 }
 
 struct Shrinker<'a, P> {
-    /// Whether a plan fails as the first one does.
+    /// Returns whether a candidate fails in the same way as the original plan.
     fails: &'a mut dyn FnMut(&P) -> bool,
     has_time: &'a dyn Fn() -> bool,
     best: Lines,
@@ -36,7 +35,7 @@ struct Shrinker<'a, P> {
     tried: BTreeSet<String>,
 }
 
-/// The smallest plan that still `fails`, as far as it can be found while `has_time`.
+/// Returns the smallest plan that still `fails`, among those found while `has_time` is true.
 pub(crate) fn smallest<P: Shrinkable>(
     plan: &P,
     fails: &mut dyn FnMut(&P) -> bool,
@@ -49,7 +48,7 @@ pub(crate) fn smallest<P: Shrinkable>(
         plan: plan.clone(),
         tried: BTreeSet::new(),
     };
-    // Fewer operations let more faults go, and the other way round: until no line goes any more.
+    // Fewer operations make more faults removable, and vice versa. Repeat until a round removes no line.
     let mut rounds = 0;
     loop {
         let before = shrinker.best.len();
@@ -70,7 +69,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         !(self.has_time)()
     }
 
-    /// Take these lines if a smaller plan can be read from them that fails in the same way.
+    /// Adopts these lines if they parse to a smaller plan that fails in the same way. Returns whether it did.
     fn accept(&mut self, lines: &Lines) -> bool {
         let Some(plan) = P::read(&lines.by_time().text()) else {
             return false;
@@ -89,7 +88,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         same
     }
 
-    /// Delta debugging over the fault lines: leave out ever smaller parts of them.
+    /// Removes ever smaller chunks of the fault lines (delta debugging).
     fn fewer_faults(&mut self) {
         let mut parts = 1;
         loop {
@@ -98,7 +97,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
                 return;
             }
             let size = faults.len().div_ceil(parts);
-            // From the last on: what comes after the failure goes at once.
+            // Start at the end, because the faults after the failure can all be removed.
             let mut chunks = faults.chunks(size).rev();
             if chunks.any(|chunk| {
                 let lines = self.best.without(chunk);
@@ -113,7 +112,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         }
     }
 
-    /// Still too many faults: under another seed, fewer of them may do. Each round tries other variants.
+    /// Tries variants with other seeds while too many faults remain. Each round tries different variants.
     fn other_seeds(&mut self, round: u64) {
         for nth in round * VARIANTS..(round + 1) * VARIANTS {
             if self.best.faults().len() <= FAULTS_MAX || self.is_late() {
@@ -125,7 +124,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         }
     }
 
-    /// Lines that are no faults and may be missing.
+    /// Tries to remove each line that is neither a fault nor fixed.
     fn fewer_lines(&mut self) {
         let mut at = 0;
         while at < self.best.len() && !self.is_late() {
@@ -137,7 +136,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         }
     }
 
-    /// Clients, operations, topics, then whatever else has a number.
+    /// Shortens the lists and lowers the numbers in the lines that are not faults, in the order of `Lines::shape`.
     fn smaller_shape(&mut self) {
         for at in self.best.shape() {
             let mut entry = 0;
@@ -152,7 +151,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         }
     }
 
-    /// Times to round numbers, values to small ones.
+    /// Rounds the faults' times, and simplifies their other numbers.
     fn rounder_faults(&mut self) {
         for at in self.best.faults() {
             for number in 0..self.best.numbers(at).len() {
@@ -170,7 +169,7 @@ impl<P: Shrinkable> Shrinker<'_, P> {
         }
     }
 
-    /// 0 or 1 at once; else closer and closer from below.
+    /// Lowers one number. Tries 0, 1 and 2 first, and then bisects.
     fn smaller_number(&mut self, at: usize, number: usize) {
         let mut low = 0;
         loop {

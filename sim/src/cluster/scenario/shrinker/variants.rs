@@ -1,21 +1,21 @@
-//! Plans with few faults that resemble a failing one.
+//! Generates plans that resemble a failing one but have few faults.
 //!
-//! A failure that needs two events to meet does not survive delta debugging: any fault that is left out moves
-//! them apart. But under its shape and the faults just before it, it is far more likely than in a plan drawn at
-//! random. So it is looked for anew there, under other seeds.
+//! Delta debugging cannot shrink a failure that needs two events to coincide, because removing any fault moves them
+//! apart. But the failure is far more likely with the same settings and the faults just before it than in a random
+//! plan. So the shrinker searches for it again among such plans, under other seeds.
 
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::lines::Lines;
 
-/// Time that clients get before the first fault of a variant whose faults were moved, at most.
+/// The most time that clients get before the first fault, in a variant whose faults were moved earlier.
 const LEAD_US: u64 = 600_000;
-/// Faults at the end of a plan that a variant repeats, at most.
+/// The most faults from the end of a plan that a variant repeats.
 const REPEATED: u64 = 5;
 
-/// The `nth` variant of a plan with more than `most` faults: it has no more than that, and another seed. The plan
-/// counts time in units of `tick_us`.
+/// Returns the `nth` variant of a plan with more than `most` faults. The variant has at most `most`, and another seed.
+/// The plan counts time in units of `tick_us`.
 pub fn variant(plan: &Lines, nth: u64, most: usize, tick_us: u64) -> Lines {
     let lead = LEAD_US / tick_us;
     let mut stream = ChaCha8Rng::seed_from_u64(nth);
@@ -25,7 +25,7 @@ pub fn variant(plan: &Lines, nth: u64, most: usize, tick_us: u64) -> Lines {
     if repeats {
         faults.drain(..faults.len().saturating_sub(1 + below(REPEATED) as usize));
     }
-    // The last ones, or any: an early fault may have left what the failure needs.
+    // Keep either the last faults or random ones: an early fault may have left a state that the failure needs.
     let any = below(2) == 0;
     while faults.len() > most {
         let among = if any { below(faults.len() as u64) } else { 0 };
@@ -47,12 +47,12 @@ pub fn variant(plan: &Lines, nth: u64, most: usize, tick_us: u64) -> Lines {
     let end = timed.last().map_or(0, |(_, time)| *time) + lead;
     let mut lines = plan.with_faults(&timed).with_value("seed", |_| nth);
     if end < last && below(4) > 0 {
-        // Shorter runs, and so more of them.
+        // Shorter runs let the shrinker try more variants.
         let share = |all: u64| all.saturating_mul(end).div_ceil(last);
         lines = lines.with_value("operations", share);
     }
     if below(3) == 0 {
-        // All clients meet in one journal and one set of pools.
+        // With one shard, all clients contend for one journal and one set of pools.
         lines = lines.with_value("shards", |_| 1);
     }
     lines
