@@ -1,7 +1,7 @@
-//! No value in a field of replication's messages makes a shard panic.
+//! Tests that no value in a field of a replication message makes a shard panic.
 //!
-//! Random bytes would never find a session. So datagrams of real runs are altered just before a shard takes them, and
-//! given to a copy of it, which goes on for some turns. What it then believes is not judged: peers are trusted.
+//! Random bytes would never match a session. So the test alters a real run's datagrams just before a shard gets them,
+//! and gives them to a copy of the shard for some turns. The copy's state is not judged, because peers are trusted.
 
 use std::collections::BTreeMap;
 use std::panic::{catch_unwind, AssertUnwindSafe};
@@ -46,7 +46,7 @@ fn int(value: &mut i32, draw: &mut Choices) {
     }
 }
 
-/// The first batch's offset and epoch, which no checksum covers, and where the bytes end.
+/// May alter the first batch's base offset and leader epoch, which no checksum covers, and may truncate the bytes.
 fn batches(pieces: &mut Vec<Bytes>, draw: &mut Choices) {
     let mut bytes = pieces.concat();
     if let Ok(mut head) = seedlog_core::batch::header_alone(&bytes) {
@@ -59,7 +59,7 @@ fn batches(pieces: &mut Vec<Bytes>, draw: &mut Choices) {
     *pieces = vec![bytes.into()];
 }
 
-/// Returns its kind, and of how many such one is tried; `None` if there is nothing to alter.
+/// Alters a message. Returns its kind, and N if one in N of that kind is tried. `None` if there is nothing to alter.
 fn alter(message: &mut PeerMessage, draw: &mut Choices) -> Option<(&'static str, u64)> {
     let (mut longs, mut ints, mut counts) = (Vec::new(), Vec::new(), Vec::new());
     let kind = match message {

@@ -1,4 +1,4 @@
-//! Seeds and kept plans hold, and checkers that no planted bug reaches first are seen rejecting a doctored world.
+//! Tests that seeds pass, and that the checkers which no planted bug reaches first reject a tampered world.
 
 mod hostile;
 mod rejections;
@@ -28,7 +28,7 @@ fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
     verdict.err().map_or("none", |(rule, _)| rule)
 }
 
-/// The rule that a run without faults breaks if this is done to it when that phase begins.
+/// Runs a plan without faults, and applies `doctor` when `phase` begins. Returns the rule that the run breaks.
 fn doctored(phase: Phase, doctor: impl FnOnce(&mut World)) -> &'static str {
     let plan = Plan {
         chaos_ms: 1_500,
@@ -257,7 +257,7 @@ fn holds(plan: &Plan) -> Findings {
     found
 }
 
-/// Runs the seeds, and adds up their counters.
+/// Checks that all these seeds pass, and returns the sums of their counters.
 fn all_hold(seeds: impl Iterator<Item = u64>) -> BTreeMap<&'static str, u64> {
     let (mut counters, mut acknowledged) = (BTreeMap::new(), 0);
     for found in seeds.map(|seed| holds(&Plan::of_seed(seed))) {

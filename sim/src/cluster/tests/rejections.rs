@@ -1,4 +1,4 @@
-//! Rules that no planted bug reaches first, each seen rejecting a doctored world.
+//! Tests each rule that no planted bug reaches first, by tampering with a world until the rule rejects it.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ fn world_at(header: &str, phase: Phase) -> World {
     world
 }
 
-/// The rule that a run without faults breaks if this is done to it before each step of that phase.
+/// Runs a plan without faults, and applies `doctor` before each step of `phase`. Returns the rule that the run breaks.
 fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
     let mut world = new_world(header);
     while !world.is_over() {
@@ -49,7 +49,7 @@ fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str
     "none"
 }
 
-/// The same, where this is done to an answer that is due next.
+/// Like `rule`, but applies `doctor` to each response just before its client receives it.
 fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -> &'static str {
     rule(header, phase, |world| {
         if let Some(Event::Answer(_, Some((_, response)))) = world.queue.first_mut() {
@@ -58,7 +58,7 @@ fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -
     })
 }
 
-/// The rule that n0 breaks if it responds so to this request.
+/// Returns the rule that n0 breaks if it sends this response to this request.
 fn rule_of_exchange(
     world: &mut World,
     request: &Request,
@@ -77,7 +77,7 @@ const ONE: &str = "brokers 1";
 #[test]
 fn wrong_answers_about_logs_are_rejected() {
     assert_eq!(rule_of_answers(ONE, Phase::Chaos, |_| {}), "none");
-    // Only the answer to a lookup by time has a timestamp.
+    // Only the response to a lookup by time has a timestamp.
     let tells = |by_time: bool, offset: i64| {
         move |it: &mut Response| {
             if let Response::ListOffsets(it) = it {
@@ -215,7 +215,7 @@ fn only_a_power_cut_shows_what_was_never_synced() {
         let plan = format!("chaos_ms 2000\n{faults}")
             .parse()
             .expect("it is a plan");
-        // The local store is not synced.
+        // Bug 411 leaves the local store unsynced.
         crate::cluster::run(
             &plan,
             Options {

@@ -1,4 +1,4 @@
-//! Stories of leaders that reach the controller, and too few of their replicas.
+//! Stories of leaders that reach the controller, but too few of their replicas.
 
 use super::{plan_of, without_clients};
 use crate::cluster::scenario::plan::Kind;

@@ -8,10 +8,10 @@ use super::{answer, plan_of, request, without_clients};
 use crate::cluster::world::{Event, World};
 
 const COMMITS: u64 = 100;
-/// Below the 20 ms after which an idle shard attests its journal.
+/// The time between commits. It is below the 20 ms after which an idle shard attests its journal.
 const PACE_US: u64 = 15_000;
 
-/// Three replicas, whose leader n0 has committed a record.
+/// Returns a world with a partition of three replicas, whose leader n0 has committed a record.
 fn replicated() -> World {
     let mut world = without_clients(&plan_of("shards 1\nlatency_us 200\njournal_kib 65536"), 0);
     world.verbs(&["wait", "create n0 n1 n2", "produce n0"], 2_000);
@@ -19,7 +19,7 @@ fn replicated() -> World {
 }
 
 impl World {
-    /// The turns of all shards with partitions.
+    /// Returns the total number of turns of the shards that hold partitions.
     fn turns(&self) -> u64 {
         self.nodes.iter().map(|it| it.threads[0].turns).sum()
     }
@@ -51,7 +51,7 @@ impl World {
         datagrams
     }
 
-    /// How far the high watermark of this node is behind the leader's.
+    /// Returns the number of offsets by which this node's high watermark trails the leader's.
     fn watermark_lag(&self, node: usize) -> i64 {
         self.replica_at(0).high_watermark() - self.replica_at(node).high_watermark()
     }
@@ -66,8 +66,8 @@ fn a_small_commit_takes_four_datagrams_and_few_turns() {
     let datagrams = world.commit_slowly(conn, COMMITS);
     let turns = world.turns() - before;
     assert_eq!(datagrams, 4 * COMMITS);
-    // The leader has five: for the request, its sync, two reports and the sent response. Each follower has two: for
-    // the batch and its sync. The simulator adds the rest: it splits requests, and takes a turn for a postponed timer.
+    // The leader takes five turns: the request, its sync, two reports and the sent response. Each follower takes two:
+    // the batch and its sync. The simulator adds the rest by splitting requests and by firing postponed timers.
     assert!(turns <= 13 * COMMITS, "{turns} turns");
 }
 

@@ -1,4 +1,4 @@
-//! A group coordinator that cannot commit.
+//! Stories of a group coordinator that cannot commit to its log.
 
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
@@ -48,7 +48,7 @@ fn fetch(require_stable: bool) -> Request {
 
 #[test]
 fn a_former_coordinator_serves_no_stable_offset() {
-    // n0 is no voter, so it is never the controller.
+    // n0 is not a voter, so it is never the controller.
     let plan = plan_of("brokers 5\nobservers 2");
     let stable_offset = |bug| {
         let mut world = without_clients(&plan, bug);
@@ -92,7 +92,7 @@ fn a_coordinator_below_min_isr_keeps_no_request() {
         }
         assert_eq!(ask(&mut world, 0, &commit(1)), "answered NONE");
         world.verbs(&["crash n1"], 0);
-        // The commit waits from before the ISR shrinks. The fetch reads its uncommitted offset afterwards.
+        // The OffsetCommit starts to wait before the ISR shrinks. The OffsetFetch then reads its uncommitted offset.
         let answers = [commit(2), fetch(false)]
             .map(|it| ask(&mut world, 0, &it) + &world.verb("wait", 6_000).concat());
         (answers, world.nodes[0].shards[0].pools().requests.held())

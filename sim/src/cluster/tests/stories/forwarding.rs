@@ -12,7 +12,7 @@ fn a_creation_that_was_undone_is_not_sent_again() {
         world.verbs(&["wait"], 2_000);
         let controller = world.monitor.newest().controller().expect("one is elected");
         let [leader, sender, other] = [0, 1, 2].map(|it| (controller.node.0 + it) % 3);
-        // The sender never hears that its request has succeeded, nor that the topic is deleted again.
+        // The forwarding broker never learns that its request succeeded, nor that the topic was deleted afterwards.
         world.verbs(&[&format!("deafen n{sender}")], 1);
         world.verbs(&[&format!("create n{sender} n{other}")], 200);
         assert_eq!(

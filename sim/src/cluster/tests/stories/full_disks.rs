@@ -27,7 +27,7 @@ fn retention_frees_a_journal_whose_tail_is_larger_than_the_room_on_the_disk() {
 
 #[test]
 fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
-    // The scrubber hurries in a plan with rot.
+    // The late `rot` fault is there only because it makes the scrubber run faster.
     let plan = plan_of("brokers 5\nobservers 2\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
     let leaders = |(bug, batches)| {
         let mut world = without_clients(&plan, bug);
@@ -47,7 +47,7 @@ fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
         let after = state(&world);
         (after.1 != leader, after.2 - epoch)
     };
-    // After 20 the journal has no room to mark the damage.
+    // After 20 batches, the journal has no space left to record the damage.
     for batches in [8, 20] {
         assert_eq!(
             [(0, batches), (742, batches)].map(leaders),
@@ -59,7 +59,7 @@ fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
 
 #[test]
 fn a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk() {
-    // The scrubber hurries in a plan with rot.
+    // The late `rot` fault is there only because it makes the scrubber run faster.
     let plan = plan_of("brokers 5\nobservers 2\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
     let changes_of_leader = |bug| {
         let mut world = without_clients(&plan, bug);

@@ -1,4 +1,4 @@
-//! Stories of nodes that leave the cluster, and of directories that must not come back as they are.
+//! Stories of nodes that leave the cluster, and of data directories that must not rejoin unchanged.
 
 use seedlog_core::ids::NodeId;
 
@@ -18,7 +18,7 @@ fn a_decommissioning_broker_gets_no_new_partition() {
     let plan = plan_of("brokers 5\nobservers 2");
     let answers = |bug| {
         let mut world = without_clients(&plan, bug);
-        // Its only replica cannot leave n0 while no broker can copy it.
+        // The only replica cannot move off n0 while no broker can copy it.
         world.verbs(&["wait", "create n0", "produce n0", "cut-bulk n0"], 1_000);
         world.verb("decommission n1 n0", 2_000);
         world.verb("grow n1", 500)
@@ -51,7 +51,7 @@ fn a_decommissioned_directory_cannot_register_again() {
         world.verbs(&["wait", "create n0 n1", "crash n0"], 2_000);
         world.history.decommissioned.insert(NodeId(0));
         world.verb("decommission n1 n0", 3_000);
-        // An old copy that knows of no registration asks for one before it reads of its removal.
+        // An old directory without a registration tries to register before it reads of its own removal.
         assert!(!world.monitor.newest().members().contains_key(&NodeId(0)));
         world.nodes[0].disk = Default::default();
         world.monitor.wiped(0, world.nodes[0].directory());
@@ -68,7 +68,7 @@ fn a_copy_from_the_last_run_loses_its_vote_and_its_eligibility() {
     let outcome = |bug| {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n4 n3"], 1_000);
-        // No start counter tells this copy from its original.
+        // The start counter does not distinguish this copy from its original.
         world.nodes[4].backup = Some((world.nodes[4].disk.clone(), -1));
         world.verbs(&["produce n4", "crash n3", "crash n4"], 2_000);
         world.nodes[4].is_restored = true;

@@ -1,8 +1,8 @@
-//! Golden stories of a cluster (`sim/tests/cluster`): a few verbs, and below `----` what each has changed.
-//! `REWRITE=1 cargo test -p seedlog-sim stories` writes what happens now; read the diff before you keep it.
+//! Scripted tests of a cluster. A golden file in `sim/tests/cluster` has verbs, and below `----` the effects of each.
+//! `REWRITE=1 cargo test -p seedlog-sim stories` rewrites the golden files. Read the diff before you keep it.
 //!
-//! There are no other clients, and the white box watches. A verb is a request, `start`, `heal`, `wait`, or a fault that lasts until
-//! `heal`; half a second passes after each, and six after `wait`.
+//! No other clients run, and the checkers look inside the brokers. A verb is a request, `start`, `heal`, `wait`, or a
+//! fault that lasts until `heal`. In a golden file, 0.5 s passes after each verb, and 6 s after `wait`.
 
 mod blocked_leaders;
 mod commit_cost;
@@ -230,7 +230,7 @@ fn answer(response: &Response) -> String {
 }
 
 impl World {
-    /// A request goes to the first node that it names. Returns the answers that come within that time.
+    /// Carries out a verb on the first node that it names, and runs for `for_ms`. Returns the responses that arrive.
     fn verb(&mut self, line: &str, for_ms: u64) -> Vec<String> {
         let mut words = line.split(' ');
         let verb = words.next().unwrap_or_default();
@@ -255,7 +255,7 @@ impl World {
             }
         }
         let until_us = self.now_us + for_ms * 1_000;
-        // Time passes only from event to event: this one does nothing.
+        // Time advances only from event to event, so schedule one that does nothing.
         self.queue.push(until_us, Event::Answer(ConnId(0), None));
         let mut answers = Vec::new();
         while self.now_us < until_us {
@@ -307,13 +307,14 @@ impl World {
     }
 }
 
-/// Its chaos does not end, and with an operator the judge does not take it for a mild one.
+/// Sends a request to this node, and returns the responses that arrive within 200 ms, as text.
 fn ask(world: &mut World, node: usize, request: &Request) -> String {
     let conn = world.connect(0, node).expect("the node is up");
     world.send_request(conn, request, None);
     world.verb("wait", 200).concat()
 }
 
+/// Returns a plan whose fault phase outlasts the story. `operator 1` turns off the rule that mild faults unseat nobody.
 fn plan_of(header: &str) -> Plan {
     format!("{header}\nchaos_ms 600000\noperator 1")
         .parse()
@@ -332,12 +333,12 @@ fn without_clients(plan: &Plan, bug: u16) -> World {
     world
 }
 
-/// A script is the header of a plan, an empty line, and verbs.
+/// Runs a script, which is a plan's header, an empty line, and verbs. Returns each verb with its effects.
 fn tell(script: &str, bug: u16) -> String {
     let (header, verbs) = script.split_once("\n\n").expect("it has both");
     let plan = plan_of(header);
     let mut world = without_clients(&plan, bug);
-    // To the white box, every loss is a broken rule.
+    // An unclean election may lose records, which the checkers inside the brokers would report as a broken rule.
     world.options.clients_only = verbs.contains("elect-unclean");
     let (mut told, mut before) = (String::new(), Vec::new());
     for line in ["wait"].into_iter().chain(verbs.lines()) {
@@ -435,10 +436,10 @@ fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
     assert_eq!([(0, 0), (0, 1), (727, 0)].map(deletes), [true, true, false]);
 }
 
-/// Seeds seldom show bug 722: rot has to strike the few offsets of such a tail, and its fenced broker is asked last.
+/// Seeds seldom find bug 722: rot must hit the few offsets of such a tail, and a repair tries a fenced broker last.
 #[test]
 fn a_repair_takes_nothing_of_a_former_leaders_tail() {
-    // The scrubber hurries in a plan with rot.
+    // The late `rot` fault is there only because it makes the scrubber run faster.
     let plan = plan_of("observers 1\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
     let broken_rule = |bug| {
         let mut world = without_clients(&plan, bug);
@@ -476,7 +477,7 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
 }
 
 impl World {
-    /// Verbs of which none may break a rule, with so long after each.
+    /// Carries out each verb, and runs for `for_ms` after it. Panics if a rule is broken.
     fn verbs(&mut self, lines: &[&str], for_ms: u64) {
         for line in lines {
             let answers = self.verb(line, for_ms).concat();
@@ -484,7 +485,7 @@ impl World {
         }
     }
 
-    /// This node's replica of the story's topic.
+    /// Returns this node's replica of the story's topic.
     fn replica_at(&self, node: usize) -> &Replica {
         let mut replicas = self.nodes[node].replicas();
         replicas
@@ -552,7 +553,7 @@ fn a_replica_that_is_back_after_a_blackout_leads_though_the_other_is_not() {
     assert_eq!([0, 738].map(takes_writes), [true, false]);
 }
 
-/// Else an answer for each of its partitions would stay in its journal, and fill that.
+/// Otherwise the last fetched batches of each partition would stay uncommitted in the follower's journal, and fill it.
 #[test]
 fn a_throttled_follower_hears_that_what_it_has_is_committed() {
     let plan = plan_of("journal_kib 256");

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn a_copy_does_not_restart_retention() {
     let plan = plan_of("");
-    // Retention is 10 s, and is looked at every 5 s. The copy is made after 9 s.
+    // Retention is 10 s, and is checked every 5 s. The replica is copied after 9 s.
     let start = |level: &[&str]| {
         let mut world = without_clients(&plan, 0);
         world.verbs(&["wait", "create n0", "retain-briefly n0"], 2_000);

@@ -1,4 +1,4 @@
-//! Stories of batches that are written through, in which something happens that no seed's clients do.
+//! Stories of write-through in situations that the clients of seeds never cause.
 
 use super::*;
 use crate::cluster::check::commits::Commits;
@@ -6,7 +6,7 @@ use crate::cluster::world::node::Place;
 
 const PLAN: &str = "journal_kib 256\nthrough_bytes 1";
 
-/// Three replicas, each with a segment that its last batches are written through to.
+/// Returns a world with three replicas, each of which has written its last batches through to a segment.
 fn writing_through(plan: &Plan, bug: u16) -> World {
     let mut world = without_clients(plan, bug);
     world.verbs(&["wait", "create n0 n1 n2"], 2_000);
@@ -16,7 +16,7 @@ fn writing_through(plan: &Plan, bug: u16) -> World {
     world
 }
 
-/// How many of the brokers would find an extent if they started now.
+/// Returns the number of brokers that would find an extent in their journal if they restarted now.
 fn with_extents(world: &World) -> usize {
     let nodes = world.nodes.iter();
     nodes
@@ -43,7 +43,7 @@ fn a_topic_that_is_compacted_from_now_on_keeps_what_was_written_through() {
     let plan = plan_of(PLAN);
     let outcome = |bug| {
         let mut world = writing_through(&plan, bug);
-        // This one stays uncommitted, and so in the tail, while compaction is overdue.
+        // This batch stays uncommitted, and so in the tail, while compaction is overdue.
         world.verbs(&["need-three n0", "cut-bulk n2", "produce n0"], 100);
         world.verbs(&["compact n0", "compact-soon n0"], 6_000);
         let log = world.replica_at(0).log();
