@@ -1,5 +1,5 @@
-//! What happens to a disk behind the broker's back: operations that a dead process had under way, a power
-//! cut, and decay. Draws are keyed by file: what becomes of one is moved by no other.
+//! Damage that the broker does not see happen: operations interrupted by a crash, power loss, and bit rot.
+//! Random draws are keyed by file, so the fate of one file does not depend on any other.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use super::{path_of, SimDisk};
 use crate::choices::Choices;
 use crate::draws::{number_of, Draws};
 
-/// A file that has decayed, what it held before, and which bytes cannot be had any more.
+/// A damaged file: its path, its content before the damage, and the range of bytes that is lost.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "the fields are what the line above says")]
 pub struct Decayed {
@@ -24,23 +24,23 @@ pub struct Decayed {
     pub bytes: Range<usize>,
 }
 
-/// What became of an operation whose process died.
+/// The outcome of an operation that was in flight when its process died.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Fate {
-    /// The kernel was never given it.
+    /// The operation never reached the kernel.
     Nothing,
-    /// A part of it happened.
+    /// A part of the operation took effect.
     Torn,
-    /// It happened, but for making it durable.
+    /// The operation took effect, but was not synced.
     Unsynced,
-    /// It happened.
+    /// The operation completed.
     Done,
 }
 
 impl SimDisk {
-    /// The process is gone that had these operations under way, in the order asked for. Of each file's
-    /// the first few happened, then perhaps a part of the next, and of those after it nothing. The page
-    /// cache lives: a block that was written and not synced is torn only if power is cut as well.
+    /// Decides the fate of the operations that a dead process had in flight. `requests` are in submission order.
+    /// For each file, the first few complete, the next may take effect in part, and the rest do nothing.
+    /// The page cache survives, so a block that was written but not synced is torn only if power is lost as well.
     pub fn abandon(&mut self, requests: &[DiskRequest], draws: &mut Draws) {
         let mut ended: BTreeSet<&str> = BTreeSet::new();
         for request in requests {
@@ -72,7 +72,7 @@ impl SimDisk {
         }
     }
 
-    /// As much of an operation as its fate says. What has no parts happens or does not.
+    /// Applies as much of an operation as its fate says. An indivisible operation takes effect fully or not at all.
     fn happened(&mut self, request: &DiskRequest, fate: Fate, choices: &mut Choices) {
         let part = |whole: usize, choices: &mut Choices| {
             let parts = whole.div_ceil(SECTOR) as u64;
@@ -112,7 +112,7 @@ impl SimDisk {
             (DiskRequest::SyncMany { .. } | DiskRequest::SyncDir { .. }, Fate::Unsynced) => {}
             (DiskRequest::Sync { .. } | DiskRequest::SyncDir { .. }, Fate::Torn) => {}
             (DiskRequest::Sync { .. }, Fate::Unsynced) => {}
-            // An error would have been told to nobody.
+            // Errors are ignored, because no process is left to receive them.
             (request, _) => {
                 let _ = self.store.apply(request);
             }
@@ -142,7 +142,7 @@ impl SimDisk {
                 .is_none_or(|room| more <= room || !self.full.holds(file))
     }
 
-    /// Power is cut: what was not synced survives in part, in any order, torn at sectors.
+    /// Cuts the power. Unsynced writes survive in part, in any order, and torn at sector boundaries.
     pub fn power_loss(&mut self, draws: &mut Draws) {
         self.names_lost(draws);
         let (mut first_lost, mut last_kept) = (u64::MAX, 0);
@@ -168,7 +168,7 @@ impl SimDisk {
         }
     }
 
-    /// Names that were not made durable, or whose removal was not.
+    /// Undoes some of the renames, removals and file creations that no directory sync has made durable.
     fn names_lost(&mut self, draws: &mut Draws) {
         let mut kept = |site, path: &str| draws.of(site, number_of(path)).chance(1, 2);
         let store = &mut self.store;
@@ -198,7 +198,7 @@ impl SimDisk {
         });
     }
 
-    /// Change a file's bytes behind the broker's back.
+    /// Syncs a file and then edits its bytes, without the broker's knowledge.
     pub fn change(&mut self, name: &str, change: &mut dyn FnMut(&mut [u8])) {
         if let Ok(file) = self.store.existing(name) {
             file.write_back();
@@ -209,7 +209,7 @@ impl SimDisk {
         }
     }
 
-    /// These bytes of a file, as far as it goes, if they can be read.
+    /// Returns this range of a file, cut at the file's end. `None` if the file is absent or the range is unreadable.
     pub fn peek(&self, name: &str, bytes: std::ops::Range<usize>) -> Option<Bytes> {
         self.store
             .files
@@ -218,7 +218,7 @@ impl SimDisk {
             .ok()
     }
 
-    /// Synced bytes of a file become these, and can be read. What is not synced stays so.
+    /// Overwrites bytes in the cache and on the device, and makes the sector at `at` readable. Syncs nothing else.
     pub fn patch(&mut self, name: &str, at: usize, bytes: &[u8]) {
         let file = self.store.made(name);
         file.device.write(at, bytes);
@@ -227,17 +227,17 @@ impl SimDisk {
         file.named = true;
     }
 
-    /// The sector with this byte cannot be read from now on.
+    /// Makes the sector that holds this byte unreadable.
     pub fn spoil(&mut self, name: &str, at: usize) {
         self.store.made(name).bad.insert(at / SECTOR);
     }
 
-    /// A file is gone.
+    /// Deletes a file durably.
     pub fn lose(&mut self, name: &str) {
         self.store.files.remove(name);
     }
 
-    /// A file that was synced and whose name ends so.
+    /// Picks a nonempty, fully synced file outside `journal/` whose name has this suffix.
     fn synced(&self, ending: &str, choices: &mut Choices) -> Option<Arc<str>> {
         let synced = |(path, file): &(&Arc<str>, &Arc<File>)| {
             is_of_topic(path)
@@ -259,7 +259,7 @@ impl SimDisk {
         Some(found.swap_remove(at))
     }
 
-    /// A sector of a synced segment cannot be read from now on.
+    /// Makes one sector of a synced segment unreadable.
     pub fn spoil_sector(&mut self, value: u64) -> Option<Decayed> {
         let mut choices = Choices::new(value, "sector", 0);
         let path = self.synced(".log", &mut choices)?;
@@ -267,7 +267,7 @@ impl SimDisk {
         let sector = choices.below(file.device.len() as u64) as usize / SECTOR;
         let before = file.cache.all();
         file.bad.insert(sector);
-        // A read that ends where the sector begins touches it.
+        // In this model, a read that ends exactly where the sector begins fails too.
         let bytes = (sector * SECTOR).saturating_sub(1)..(sector + 1) * SECTOR;
         Some(Decayed {
             path,
@@ -276,7 +276,7 @@ impl SimDisk {
         })
     }
 
-    /// A synced file whose name ends so is gone.
+    /// Deletes a synced file whose name has this suffix.
     pub fn lose_one(&mut self, ending: &str, value: u64) -> Option<Decayed> {
         let mut choices = Choices::new(value, "lost", 0);
         let path = self.synced(ending, &mut choices)?;
@@ -290,7 +290,7 @@ impl SimDisk {
         })
     }
 
-    /// Flip a bit of a synced file whose name ends so.
+    /// Flips a bit of a synced file whose name has this suffix.
     pub fn rot(&mut self, ending: &str, value: u64) -> Option<Decayed> {
         let mut choices = Choices::new(value, "rot", 0);
         let path = self.synced(ending, &mut choices)?;
@@ -309,7 +309,7 @@ impl SimDisk {
     }
 }
 
-/// Nothing, everything, a prefix, any sectors, or garbage in some of them. Returns which.
+/// Persists nothing, all, a prefix or random sectors of a change, or garbage in some sectors. Returns the case's name.
 fn keep_in_part(device: &mut Pages, change: Change, choices: &mut Choices) -> &'static str {
     let shape = choices.below(5);
     let (at, data) = match change {
@@ -359,7 +359,7 @@ mod tests {
         }
     }
 
-    /// A disk with a durable block of two sectors in a file.
+    /// Returns a disk on which this file has a durable block of two sectors.
     fn disk(file: &str) -> SimDisk {
         let mut disk = SimDisk::default();
         disk.run(&write(file, 0, 2, OLD, true)).expect("written");
@@ -384,7 +384,7 @@ mod tests {
             let gone = disk.store.removed.contains_key("d/f");
             *seen.entry((len, gone)).or_insert(0) += 1;
         }
-        // Nothing; its name; a sector; the first; a sector more; both; and then the file is gone.
+        // The outcomes: no file, an empty file, one sector, the first write, one more sector, both writes, the unlink.
         for (len, gone) in [
             (None, false),
             (Some(0), false),

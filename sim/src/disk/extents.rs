@@ -1,4 +1,4 @@
-//! What a journal on the disk holds, for stories.
+//! Inspects a journal on the simulated disk, for the story tests.
 
 use seedlog_core::config::Config;
 use seedlog_core::log::frame::Fact;
@@ -9,7 +9,7 @@ use seedlog_core::log::recovery::{recover, Recovery};
 use super::SimDisk;
 
 impl SimDisk {
-    /// A start would find an extent in the first journal of this broker.
+    /// Whether recovery would find an extent in this broker's first journal.
     pub(crate) fn has_an_extent(&self, config: &Config) -> bool {
         let mut file = Pieces::default();
         file.push(self.bytes("journal/shard-0.ring").expect("a ring"));

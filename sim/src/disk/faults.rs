@@ -1,6 +1,6 @@
-//! What can go wrong, by kind. Each kind has one name, in plans, marks and scenarios.
+//! The kinds of faults of the disk and of a single broker. Each has one name in plans, counters and scenarios.
 
-/// An enum whose kinds have names in plans and reports.
+/// Defines an enum whose variants have names in plans and reports.
 macro_rules! kinds {
     ($(#[$doc:meta])* $kind:ident { $($(#[$what:meta])* $name:ident = $text:literal;)* }) => {
         $(#[$doc])*
@@ -10,9 +10,9 @@ macro_rules! kinds {
         impl $kind {
             /// Every kind.
             pub const ALL: &'static [$kind] = &[$($kind::$name),*];
-            /// Its name in plans and reports.
+            /// Returns the kind's name in plans and reports.
             pub fn name(self) -> &'static str { match self { $($kind::$name => $text),* } }
-            /// The kind of this name.
+            /// Returns the kind with this name.
             pub fn from_name(name: &str) -> Option<$kind> {
                 $kind::ALL.iter().copied().find(|kind| kind.name() == name)
             }
@@ -21,13 +21,13 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// What can go wrong.
+    /// The kind of a fault.
     FaultKind {
-    /// The process dies; the page cache lives.
+    /// The process dies, and the page cache survives.
     Crash = "crash";
     /// Power is lost: unsynced bytes survive in part, torn at sectors, in any order.
     PowerLoss = "power-loss";
-    /// The process stands still for a while.
+    /// The process freezes for a while.
     Pause = "pause";
     /// A client's connection breaks.
     Disconnect = "disconnect";
@@ -35,77 +35,77 @@ kinds! {
     WriteError = "write-error";
     /// A sync fails once; afterwards the pages count as clean.
     SyncError = "sync-error";
-    /// A write takes only part of the bytes.
+    /// A write stores only some of its bytes.
     ShortWrite = "short-write";
-    /// No space for a while.
+    /// The disk is full for a while.
     DiskFull = "disk-full";
-    /// The disk answers late.
+    /// The disk completes operations late.
     Stall = "stall";
     /// A bit of a segment flips.
     BitRot = "bit-rot";
     /// A read of a segment fails.
     ReadError = "read-error";
-    /// A read of a segment brings fewer bytes.
+    /// A read of a segment returns too few bytes.
     ShortRead = "short-read";
-    /// A read of a segment brings another segment's bytes.
+    /// A read of a segment returns another segment's bytes.
     MisdirectedRead = "misdirected-read";
     /// A sector of a segment cannot be read until it is written again.
     LatentSector = "latent-sector-error";
     /// A write to a segment lands in another segment.
     MisdirectedWrite = "misdirected-write";
-    /// A folder cannot be listed, once.
+    /// The listing of a directory fails once.
     ListError = "list-error";
-    /// A file cannot be renamed, once.
+    /// The rename of a file fails once.
     RenameError = "rename-error";
-    /// A folder's entries are not made durable, once.
+    /// The sync of a directory fails once.
     SyncDirError = "sync-dir-error";
-    /// A file cannot be removed, once.
+    /// The removal of a file fails once.
     UnlinkError = "unlink-error";
-    /// A folder cannot be removed, once.
+    /// The removal of a directory fails up to four times in a row.
     RemoveDirError = "remove-dir-error";
-    /// A file cannot be made longer, once.
+    /// The growth of a file fails once.
     GrowthError = "growth-error";
     /// Every operation takes many times as long for a while.
     SlowDisk = "slow-disk";
-    /// A bit of a segment's side file flips.
+    /// A bit of a segment's index file (`.seal`) flips.
     SealRot = "seal-rot";
-    /// A segment's side file is gone.
+    /// A segment's index file (`.seal`) is lost.
     SealLost = "seal-lost";
-    /// The next start cannot read a journal, once.
+    /// At the next start, one read of a journal, a checkpoint log or the local store fails.
     BootReadError = "boot-read-error";
     /// The files of one partition cannot be written for a while.
     BrokenFolder = "broken-folder";
-    /// The broker is stopped, and when it starts again a segment lies in a partition's folder that no
-    /// journal lists: as if the journal were older than it.
+    /// The broker is stopped. At its restart, a partition's directory has a segment that no journal lists, as if
+    /// the journal were older than the segment.
     ForeignSegment = "foreign-segment";
     /// The broker is stopped, and started with another number of shards from now on.
     Reshard = "reshard";
     /// The operator stops the broker, and starts it again.
     CleanStop = "clean-stop";
-    /// The broker's wall clock is set minutes to days off, and put right seconds later.
+    /// The broker's wall clock jumps by minutes to days, and is corrected seconds later.
     ClockJump = "clock-jump";
-    /// The disk answers nothing for longer than requests wait.
+    /// The disk completes nothing for longer than the timeout of requests.
     LongStall = "long-stall";
-    /// A write, sync or read of a segment that compaction makes fails, once.
+    /// A write, sync or read of a segment that compaction creates fails once.
     CompactedError = "compacted-error";
-    /// For a while some reads of the compacted topic are overtaken by whatever follows them, a removal too.
+    /// For a while, later operations overtake some reads of the compacted topic. Even a removal may do so.
     LateReads = "late-reads";
     }
 }
 
 kinds! {
-    /// Damage beyond what one replica can bear, placed after the last reader is done: the broker
-    /// must refuse loudly, or still have everything.
+    /// Damage that a single replica cannot repair, applied after the last reader has finished. The broker must either
+    /// refuse with an error, or still have every record.
     Ending {
     /// A bit of a journal flips.
     JournalRot = "journal-rot";
-    /// A bit of a journal flips while the broker runs on it; it is stopped a while later.
+    /// A bit of a journal flips while the broker runs. The broker is stopped a while later.
     JournalRotInUse = "journal-rot-in-use";
-    /// A journal is gone.
+    /// A journal is lost.
     JournalLost = "journal-lost";
-    /// The folder of all journals is empty, as where its disk is not mounted.
+    /// The directory of all journals is empty, as if its disk were not mounted.
     JournalsLost = "journals-lost";
-    /// A journal was cut short.
+    /// A journal is truncated.
     JournalCut = "journal-cut";
     /// A journal was written by a newer build.
     NewerFormat = "newer-format";

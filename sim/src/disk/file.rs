@@ -1,4 +1,4 @@
-//! One file: what the page cache holds, what the device holds, and what lies between.
+//! One simulated file: its content in the page cache and on the device, and its unsynced changes.
 
 use std::collections::BTreeSet;
 
@@ -7,30 +7,30 @@ use seedlog_core::disk::DiskError;
 
 use super::pages::Pages;
 
-/// Bytes that reach the device together or not at all.
+/// The number of bytes that the device writes atomically.
 pub const SECTOR: usize = 512;
 
 /// A change in the cache that no sync has covered.
 #[derive(Clone, Debug, Hash)]
 pub enum Change {
-    /// Bytes at an offset.
+    /// A write of these bytes at this offset.
     Write(usize, Bytes),
-    /// Cut to this length.
+    /// A truncation to this length.
     Truncate(usize),
 }
 
-/// A file. A copy shares its pages.
+/// A simulated file. A clone shares its pages.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct File {
-    /// As processes see it.
+    /// The content that processes see.
     pub cache: Pages,
-    /// As a power cut leaves it, but for what is on its way.
+    /// The content that is certain to survive a power loss, unless an unsynced change replaces it.
     pub device: Pages,
-    /// On its way, numbered over all files in the order asked for.
+    /// The unsynced changes. Each has a number that gives its order among the changes of all files.
     pub unsynced: Vec<(u64, Change)>,
-    /// The name survives a power cut.
+    /// Whether the file's directory entry is durable.
     pub named: bool,
-    /// Sectors that cannot be read until they are written again.
+    /// The sectors that cannot be read until they are written again.
     pub bad: BTreeSet<usize>,
 }
 
@@ -42,7 +42,7 @@ fn apply(pages: &mut Pages, change: &Change) {
 }
 
 impl File {
-    /// Change the cache.
+    /// Applies a change to the cache, and records it as unsynced.
     pub fn change(&mut self, number: u64, change: Change) {
         apply(&mut self.cache, &change);
         if let Change::Write(at, data) = &change {
@@ -52,21 +52,21 @@ impl File {
         self.unsynced.push((number, change));
     }
 
-    /// What the cache holds reaches the device.
+    /// Applies all unsynced changes to the device.
     pub fn write_back(&mut self) {
         for (_, change) in std::mem::take(&mut self.unsynced) {
             apply(&mut self.device, &change);
         }
     }
 
-    /// Extend it with zeroes, durably.
+    /// Extends the file with zeroes, durably.
     pub fn grow(&mut self, len: usize) {
         for pages in [&mut self.cache, &mut self.device] {
             pages.resize(pages.len().max(len));
         }
     }
 
-    /// Read, from the cache or from the device.
+    /// Reads from the cache, or from the device if `past_cache` is set.
     pub fn read(&self, offset: u64, len: u64, past_cache: bool) -> Result<Bytes, DiskError> {
         let from = offset as usize;
         let to = from.saturating_add(len as usize);
@@ -76,7 +76,7 @@ impl File {
         if !past_cache {
             return Ok(self.cache.read(from, to));
         }
-        // Dirty pages are written back first; what a failed sync lost is not dirty any more.
+        // A direct read writes dirty pages back first. Pages that a failed sync has lost are no longer dirty.
         let mut device = self.device.clone();
         for (_, change) in &self.unsynced {
             apply(&mut device, change);

@@ -1,4 +1,4 @@
-//! Damage to the files that a start reads: the journals, their checkpoint logs and the local store.
+//! Damages the files that recovery reads: the journals, their checkpoint logs and the local store.
 
 use seedlog_core::log::journal::{FILE_HEADER, FILE_PRELUDE, PAGE};
 use seedlog_core::shard::LOCAL_STORE;
@@ -7,13 +7,13 @@ use super::SimDisk;
 use crate::choices::Choices;
 use crate::disk::faults::Ending;
 
-/// A header page: where the version stands, and the checksums, each over all bytes before it.
+/// The offsets of the version and of the checksums in a journal's header. Each checksum covers all bytes before it.
 const VERSION_AT: usize = 11;
 const CRCS_AT: [usize; 2] = [FILE_PRELUDE, FILE_HEADER];
 
 impl SimDisk {
-    /// Damages one of those files, or all journals, and returns the file's name. It may be a segment of the metadata
-    /// log, unless that `has_copies` from which it would be repaired.
+    /// Damages one file that recovery reads, or all journals, and returns the file's name. A segment of the metadata
+    /// log is spared if `has_copies` is set, because a peer would repair it.
     pub(crate) fn damage_journal(
         &mut self,
         kind: Ending,
@@ -53,7 +53,7 @@ impl SimDisk {
         file
     }
 
-    /// A journal. Where a stopped broker's file rots or is lost, it is one of the other files half of the time.
+    /// Picks a journal. For `JournalRot` and `JournalLost`, picks another file that recovery reads half of the time.
     fn file_to_damage(&self, kind: Ending, has_copies: bool, choices: &mut Choices) -> String {
         let other =
             matches!(kind, Ending::JournalRot | Ending::JournalLost) && choices.chance(1, 2);

@@ -1,5 +1,5 @@
-//! The broker's disk: what the page cache holds, what the device holds, and what a cut leaves. The store does
-//! what is asked; here faults get in its way.
+//! A broker's simulated disk, with a page cache, a device, and the effects of power loss.
+//! `store.rs` carries out the operations, and this module injects faults into them.
 
 mod damage;
 #[cfg(test)]
@@ -22,18 +22,18 @@ pub use damage::Decayed;
 pub use file::SECTOR;
 use store::Store;
 
-/// Bytes of the name of a file or a folder, at most (`NAME_MAX` of Linux).
+/// The most bytes in the name of a file or a directory (`NAME_MAX` of Linux).
 const NAME_MAX: usize = 255;
 
-/// Files that share their room.
+/// A set of files that share their free space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum FileSystem {
-    /// There is only one.
+    /// A single file system that holds all files.
     #[default]
     All,
-    /// One that is mounted at `journal/`.
+    /// A separate file system mounted at `journal/`.
     Journals,
-    /// The one with all the rest then.
+    /// The file system that holds everything outside `journal/`.
     Data,
 }
 
@@ -43,29 +43,29 @@ impl FileSystem {
     }
 }
 
-/// A disk with faults to come. A copy shares what neither side changes.
+/// A simulated disk with its pending faults. A clone shares all data that neither side changes.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct SimDisk {
     store: Store,
-    /// Calls that fail once: the next one of this kind on a path that ends so.
+    /// The pending faults. Each strikes the next matching operation on a path with this suffix.
     armed: Vec<(FaultKind, &'static str)>,
-    /// The same for the next one on a segment that compaction makes.
+    /// The pending faults that wait for an operation on a segment that compaction creates.
     armed_for_compacted: Vec<FaultKind>,
-    /// Writes to the segments below this folder fail.
+    /// The directory below which all writes fail.
     pub broken: Option<String>,
-    /// Bytes that files can still grow by; `None` if there is no end to them.
+    /// The free space in bytes; `None` for unlimited.
     pub room: Option<u64>,
-    /// The file system that this holds for.
+    /// The file system to which `room` applies.
     pub full: FileSystem,
-    /// Faults that really happened since last asked.
+    /// The names of the faults that have struck since the caller last took this list.
     pub fired: Vec<&'static str>,
-    /// Files damaged since last asked.
+    /// The files that misdirected writes have damaged since the caller last took this list.
     pub damaged: Vec<String>,
-    /// Files of which a power cut left garbage.
+    /// The files in which a power loss has left garbage.
     pub garbage: BTreeSet<String>,
 }
 
-/// How the paths end on which a fault of this kind strikes.
+/// Returns the suffix of the paths that a fault of this kind strikes. `value` chooses among the possible ones.
 fn reach(kind: FaultKind, value: u64) -> &'static str {
     let endings: &[&str] = match kind {
         FaultKind::MisdirectedRead | FaultKind::MisdirectedWrite => &[".log"],
@@ -79,13 +79,13 @@ fn reach(kind: FaultKind, value: u64) -> &'static str {
     endings[value as usize % endings.len()]
 }
 
-/// The file is of a segment that compaction has made.
+/// Whether the file belongs to a segment that compaction has created.
 pub fn is_compacted(path: &str) -> bool {
     let name = path.rsplit('/').next().and_then(SegmentName::of_file);
     name.is_some_and(|it| it.cleaning > 0)
 }
 
-/// What an operation is on: those of one name end in the order asked for.
+/// Returns the path that an operation works on. Operations on one path complete in submission order.
 pub fn path_of(request: &DiskRequest) -> &str {
     match request {
         DiskRequest::List { dir }
@@ -98,13 +98,13 @@ pub fn path_of(request: &DiskRequest) -> &str {
         | DiskRequest::Truncate { file, .. }
         | DiskRequest::Unlink { file } => file,
         DiskRequest::Rename { from, .. } => from,
-        // Asked for only when the writes of all its files have ended.
+        // This needs no ordering: a shard submits it only after the writes to all its files have completed.
         DiskRequest::SyncMany { .. } => "",
     }
 }
 
-/// An operation is on this file or folder, or on the folder it is in. A journal that is being made has a
-/// name of its own until it is whole.
+/// Whether an operation works on this file or directory, or syncs its parent.
+/// A journal also matches under the temporary `.new` name that it has until it is complete.
 pub fn concerns(request: &DiskRequest, name: &str) -> bool {
     let is = |path: &str| path.strip_suffix(".new").unwrap_or(path) == name;
     let holds = |dir: &str| dir == name || store::is_in(name, dir);
@@ -119,7 +119,7 @@ pub fn concerns(request: &DiskRequest, name: &str) -> bool {
 }
 
 impl SimDisk {
-    /// The next call of this kind fails, or goes wrong; `value` says on which kind of file, or how many do.
+    /// Makes the next matching operation fail or misbehave. `value` chooses the kind of file, or how many fail.
     pub fn arm(&mut self, kind: FaultKind, value: u64) {
         if kind == FaultKind::CompactedError {
             use FaultKind::{ReadError, ShortWrite, SyncError, WriteError};
@@ -128,7 +128,7 @@ impl SimDisk {
                 .armed_for_compacted
                 .push(kinds[value as usize % kinds.len()]);
         }
-        // Who has a file open in a folder keeps it there for a while.
+        // A process with an open file in the directory blocks the removal for a while, so several attempts fail.
         let times = match kind {
             FaultKind::RemoveDirError => 1 + value % 4,
             _ => 1,
@@ -137,12 +137,12 @@ impl SimDisk {
         self.armed.extend((0..times).map(|_| armed));
     }
 
-    /// A fault of this kind is to come, wherever it strikes.
+    /// Whether a fault of this kind is pending for any path.
     fn is_armed(&self, kind: FaultKind) -> bool {
         self.armed.iter().any(|(armed, _)| *armed == kind)
     }
 
-    /// A fault of this kind was to come, and strikes here.
+    /// Consumes a pending fault of this kind that matches this path. Returns whether there was one.
     fn struck(&mut self, kind: FaultKind, path: &str) -> bool {
         let strikes =
             |(armed, ending): &(FaultKind, &str)| *armed == kind && path.ends_with(ending);
@@ -159,7 +159,7 @@ impl SimDisk {
         true
     }
 
-    /// Carry out one operation, with the faults that are to come.
+    /// Carries out one operation, subject to the pending faults.
     pub fn run(&mut self, request: &DiskRequest) -> DiskResult {
         let fails = match request {
             DiskRequest::List { dir } => self.struck(FaultKind::ListError, dir),
@@ -215,7 +215,7 @@ impl SimDisk {
         }
     }
 
-    /// The file is to grow to `end`. Where there is no room, the error says how many bytes are missing.
+    /// Takes the free space that the file needs to grow to `end`. The error is the number of missing bytes.
     fn take_room(&mut self, name: &str, end: usize) -> Result<(), usize> {
         let Some(room) = self.room.as_mut().filter(|_| self.full.holds(name)) else {
             return Ok(());
@@ -267,7 +267,7 @@ impl SimDisk {
         }
         let len = data.len();
         if let Err(missing) = self.take_room(name, offset + len) {
-            // What still fits is there.
+            // The bytes that still fit are written.
             let taken = len.saturating_sub(missing);
             self.room = Some(0);
             self.store.write(name, offset, data.slice(..taken));
@@ -305,34 +305,34 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Faults that wait for a compaction do not come any more.
+    /// Cancels the pending faults that wait for a compaction.
     pub fn spare_compaction(&mut self) {
         self.armed_for_compacted.clear();
     }
 
-    /// No more faults from here on; the damage done stays.
+    /// Cancels all pending and lasting faults. Damage that is already done stays.
     pub fn heal(&mut self) {
         self.armed.clear();
         self.spare_compaction();
         (self.room, self.broken) = (None, None);
     }
 
-    /// The files directly in a folder, and how long they are.
+    /// Returns the names and sizes of the files directly in a directory.
     pub fn list(&self, dir: &str) -> Vec<(String, u64)> {
         self.store.list(dir)
     }
 
-    /// There is such a file.
+    /// Whether this file exists.
     pub fn has(&self, name: &str) -> bool {
         self.store.files.contains_key(name)
     }
 
-    /// The files there are.
+    /// Returns the paths of all files.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.store.files.keys().map(|path| &**path)
     }
 
-    /// Somebody else made a file.
+    /// Writes a durable file, as another program would.
     pub fn put(&mut self, name: &str, bytes: Bytes) {
         self.store.write(name, 0, bytes);
         let file = self.store.made(name);
@@ -340,12 +340,12 @@ impl SimDisk {
         file.named = true;
     }
 
-    /// The bytes of a file as the page cache holds them.
+    /// Returns a file's content as the page cache holds it.
     pub fn bytes(&self, name: &str) -> Option<Bytes> {
         self.store.files.get(name).map(|file| file.cache.all())
     }
 
-    /// The folder of some partition that has a segment, with the slash.
+    /// Returns the directory of some partition that has a segment, with a trailing slash.
     pub fn some_folder(&self, value: u64) -> Option<String> {
         let paths = self.store.files.keys();
         let segments = paths.filter(|path| path.ends_with(".log"));

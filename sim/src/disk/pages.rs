@@ -1,22 +1,22 @@
-//! The content of a file as pages that copies share: a copy costs nothing, a change only the page it is in.
+//! A file's content as copy-on-write pages. A clone is cheap, and a change copies only the pages that it touches.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// Bytes of a page.
+/// The size of a page in bytes.
 pub const PAGE: usize = 4096;
 
 type Page = [u8; PAGE];
 
-/// A page of zeroes is not stored. What a page holds beyond `len` is zero, so that growing writes nothing.
+/// A file's content. Unwritten pages are not stored. Bytes beyond `len` are zero, so growing writes nothing.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Pages {
     pages: Arc<Vec<Option<Arc<Page>>>>,
     len: usize,
 }
 
-/// A page for a reader, without a copy.
+/// A page that is lent to a reader without a copy.
 struct Shared(Arc<Page>);
 
 impl AsRef<[u8]> for Shared {
@@ -26,17 +26,17 @@ impl AsRef<[u8]> for Shared {
 }
 
 impl Pages {
-    /// Bytes of the content.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// It holds nothing.
+    /// Whether the length is 0.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Make it so long: with zeroes at its end, or without what is beyond.
+    /// Sets the length, by appending zeroes or by truncating.
     pub fn resize(&mut self, len: usize) {
         if len == self.len {
             return;
@@ -50,7 +50,7 @@ impl Pages {
         self.len = len;
     }
 
-    /// Write at an offset, growing as needed; a gap reads as zeroes.
+    /// Writes at an offset, and grows the content as needed. A gap reads as zeroes.
     pub fn write(&mut self, mut at: usize, mut data: &[u8]) {
         if data.is_empty() {
             return;
@@ -61,7 +61,7 @@ impl Pages {
             let from = at % PAGE;
             let (now, later) = data.split_at(data.len().min(PAGE - from));
             match &mut pages[at / PAGE] {
-                // Neither zeroes nor a copy are made only to be overwritten.
+                // A full page is replaced directly, without zeroing or copying the old one first.
                 page if now.len() == PAGE => *page = Arc::<[u8]>::from(now).try_into().ok(),
                 page => {
                     let page = page.get_or_insert_with(|| Arc::new([0; PAGE]));
@@ -72,7 +72,7 @@ impl Pages {
         }
     }
 
-    /// The bytes `from..to`, as far as they exist.
+    /// Returns the bytes `from..to`, cut at the end of the content.
     pub fn read(&self, from: usize, to: usize) -> Bytes {
         let (from, to) = (from.min(self.len), to.min(self.len));
         if from >= to {
@@ -100,19 +100,19 @@ impl Pages {
         Bytes::from(bytes)
     }
 
-    /// All of it.
+    /// Returns the file's whole content.
     pub fn all(&self) -> Bytes {
         self.read(0, self.len)
     }
 
-    /// Flip bits of one byte, if it exists.
+    /// Flips bits of one byte, if that byte exists.
     pub fn flip(&mut self, at: usize, bits: u8) {
         if let [byte] = self.read(at, at + 1)[..] {
             self.write(at, &[byte ^ bits]);
         }
     }
 
-    /// Pages that are stored, and are not shared with this copy.
+    /// Counts the stored pages that are not shared with `other`.
     #[cfg(test)]
     pub fn own_pages(&self, other: &Pages) -> usize {
         let shared = |(index, page): &(usize, &Option<Arc<Page>>)| {

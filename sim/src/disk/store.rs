@@ -1,4 +1,4 @@
-//! What is on the disk, and what each operation does to it where nothing goes wrong.
+//! The files on a simulated disk, and the effect of each operation when no fault strikes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,31 +9,31 @@ use seedlog_core::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 
 use super::file::{Change, File};
 
-/// Files and what is known of their names. A copy shares what neither side changes.
+/// The files, and the changes of directories that are not durable yet. A clone shares all unchanged data.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Store {
-    /// By path.
+    /// The files by path.
     pub files: BTreeMap<Arc<str>, Arc<File>>,
-    /// Changes so far, over all files.
+    /// The number of changes so far, over all files.
     changes: u64,
-    /// Removed files whose removal is not durable.
+    /// The removed files whose removal is not durable yet.
     pub removed: BTreeMap<Arc<str>, Arc<File>>,
-    /// Removed folders whose removal is not durable.
+    /// The removed directories whose removal is not durable yet.
     pub removed_dirs: BTreeSet<String>,
-    /// Renamed files whose new name is not durable: from, to, and what was called so before.
+    /// The renames that are not durable yet: the old path, the new path, and the file that was replaced.
     pub renamed: Vec<(Arc<str>, Arc<str>, Option<Arc<File>>)>,
 }
 
-/// The path is an entry of this folder.
+/// Whether the path is directly in this directory.
 pub fn is_in(path: &str, dir: &str) -> bool {
     path.rsplit_once('/').map_or("", |(folder, _)| folder) == dir
 }
 
-/// Where the paths below this folder stand among others.
+/// Returns the range of sorted paths that lie below this directory.
 fn below(dir: &str) -> (Bound<String>, Bound<String>) {
     match dir {
         "" => (Bound::Unbounded, Bound::Unbounded),
-        // A `0` follows a slash.
+        // In ASCII, `0` directly follows `/`.
         dir => (
             Bound::Included(format!("{dir}/")),
             Bound::Excluded(format!("{dir}0")),
@@ -49,7 +49,7 @@ fn borrowed((from, to): &(Bound<String>, Bound<String>)) -> (Bound<&str>, Bound<
 }
 
 impl Store {
-    /// Carry out one operation.
+    /// Carries out one operation.
     pub fn apply(&mut self, request: &DiskRequest) -> DiskResult {
         match request {
             DiskRequest::List { dir } => return Ok(DiskDone::Listing(self.list(dir))),
@@ -118,13 +118,13 @@ impl Store {
         self.changes
     }
 
-    /// The file of this name, to be changed.
+    /// Returns an existing file for modification.
     pub fn existing(&mut self, name: &str) -> Result<&mut File, DiskError> {
         let file = self.files.get_mut(name).ok_or(DiskError::NotFound)?;
         Ok(Arc::make_mut(file))
     }
 
-    /// The file of this name, made if there is none.
+    /// Returns a file for modification, and creates it if it is absent.
     pub fn made(&mut self, name: &str) -> &mut File {
         self.removed.remove(name);
         self.removed_dirs.retain(|dir| !is_in(name, dir));
@@ -132,18 +132,18 @@ impl Store {
         Arc::make_mut(file)
     }
 
-    /// Bytes of a file; 0 if there is none.
+    /// Returns a file's size in bytes; 0 if it is absent.
     pub fn len_of(&self, name: &str) -> usize {
         self.files.get(name).map_or(0, |file| file.cache.len())
     }
 
-    /// Write into the cache.
+    /// Writes into a file's cache.
     pub fn write(&mut self, name: &str, offset: usize, data: Bytes) {
         let number = self.next_change();
         self.made(name).change(number, Change::Write(offset, data));
     }
 
-    /// What the cache holds of a file reaches the device.
+    /// Makes a file's content durable.
     pub fn sync(&mut self, name: &str) -> Result<(), DiskError> {
         let file = self.files.get(name).ok_or(DiskError::NotFound)?;
         if !file.unsynced.is_empty() {
@@ -152,7 +152,7 @@ impl Store {
         Ok(())
     }
 
-    /// The entries of a folder are durable.
+    /// Makes a directory's entries durable.
     pub fn sync_dir(&mut self, dir: &str) {
         let below = below(dir);
         let inside = self.files.range_mut::<str, _>(borrowed(&below));
@@ -161,7 +161,7 @@ impl Store {
             Arc::make_mut(file).named = true;
         }
         self.renamed.retain(|(_, to, _)| !is_in(to, dir));
-        // A folder that is durably gone takes along what was in it.
+        // Once the removal of a directory is durable, so are the removals of its files.
         let gone = std::mem::take(&mut self.removed_dirs);
         let (gone, open) = gone.into_iter().partition(|path| is_in(path, dir));
         self.removed_dirs = open;
@@ -170,7 +170,7 @@ impl Store {
         self.removed.retain(|path, _| back(path));
     }
 
-    /// The files directly in a folder, and how long they are.
+    /// Returns the names and sizes of the files directly in a directory.
     pub fn list(&self, dir: &str) -> Vec<(String, u64)> {
         let prefix = format!("{dir}/");
         let below = below(dir);
@@ -182,13 +182,13 @@ impl Store {
         names.collect()
     }
 
-    /// Another segment.
+    /// Returns any segment other than `name`, as the source of a misdirected read.
     pub fn another_segment(&self, name: &str) -> Option<Arc<str>> {
         let other = |path: &&Arc<str>| path.ends_with(".log") && &***path != name;
         self.files.keys().find(other).cloned()
     }
 
-    /// Another segment that holds something, for a segment.
+    /// Returns another nonempty segment of a topic as the target of a misdirected write, if `name` is such a segment.
     pub fn other_segment(&self, name: &str) -> Option<Arc<str>> {
         let other = |(path, file): &(&Arc<str>, &Arc<File>)| {
             is_of_topic(path)
@@ -201,8 +201,8 @@ impl Store {
     }
 }
 
-/// Lasting damage to this file is within what one broker must bear. The metadata log's segments have no other copy,
-/// so they are damaged only after a run's end, as journals are (`world/endings.rs`).
+/// Whether the file is outside `journal/`, so that a single broker must tolerate lasting damage to it. That broker's
+/// metadata segments have no other copy, so they are damaged only at the end of a run, as journals are.
 pub fn is_of_topic(path: &str) -> bool {
     !path.starts_with("journal/")
 }
