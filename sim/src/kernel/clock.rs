@@ -1,40 +1,40 @@
-//! A node's clocks, as far as they are even: faults make them jump (`world/clock.rs`).
+//! A node's clocks, with constant skew and drift. The worlds add jumps as faults.
 
 use seedlog_core::time::Instant;
 
-/// The right time when a run begins, ms since 1970.
+/// The true time at which a run begins, in milliseconds since 1970.
 const WALL_START_MS: i64 = 1_700_000_000_000;
 const MILLION: i64 = 1_000_000;
 
-/// How a node's clocks differ from the world's time. The default ones do not.
+/// The difference between a node's clocks and the world's time. The default is no difference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
-    /// What the monotonic clock shows when the run begins, seconds.
+    /// The monotonic clock's value when the run begins, in seconds.
     pub uptime_s: u64,
-    /// By how much the wall clock is ahead then, ms.
+    /// The wall clock's lead when the run begins, in milliseconds.
     pub skew_ms: i64,
-    /// By how much both run fast, in millionths.
+    /// The rate at which both clocks run fast, in parts per million.
     pub drift_ppm: i64,
 }
 
 impl Clock {
-    /// How long so many of the world's microseconds seem.
+    /// Converts a duration in the world's microseconds to this node's.
     pub fn span_us(&self, us: u64) -> u64 {
         us.saturating_add_signed(us as i64 * self.drift_ppm / MILLION)
     }
 
-    /// The monotonic clock at this time of the world. It is never 0, which is "at once" to a shard.
+    /// Returns the monotonic clock at this world time. It is never 0, because a shard takes 0 for "at once".
     pub fn mono(&self, now_us: u64) -> Instant {
         Instant((self.uptime_s * MILLION as u64 + self.span_us(now_us) + 1) * 1_000)
     }
 
-    /// The world's time when the monotonic clock shows this, to a microsecond.
+    /// Returns the world time at which the monotonic clock shows `at`, to within a microsecond.
     pub fn when_us(&self, at: Instant) -> u64 {
         let span_us = (at.0 / 1_000).saturating_sub(self.uptime_s * MILLION as u64);
         span_us.saturating_mul(MILLION as u64) / (MILLION + self.drift_ppm) as u64
     }
 
-    /// The wall clock at this time of the world, ms since 1970.
+    /// Returns the wall clock at this world time, in milliseconds since 1970.
     pub fn wall_ms(&self, now_us: u64) -> i64 {
         WALL_START_MS + self.skew_ms + (self.span_us(now_us) / 1_000) as i64
     }

@@ -19,7 +19,7 @@ fn link_between(from: ShardId, to: ShardId) -> ConnId {
 }
 
 impl super::Machine {
-    /// The first shard hears nothing from the metadata shard before then.
+    /// Delays the metadata shard's messages to the first shard until this time.
     pub fn hold_metadata(&mut self, until_us: u64) {
         if let Some(shard) = self.shards.first() {
             let free_us = self
@@ -88,7 +88,7 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     }
 }
 
-/// The disk takes its time over each operation, and those of one file end in their order.
+/// Returns the time at which a disk operation completes. Operations on one file complete in order.
 fn disk_done_us(host: &mut impl Host, request: &DiskRequest) -> u64 {
     if let Some(done_us) = host.overtaken_until(request) {
         return done_us;
@@ -105,7 +105,7 @@ fn disk_done_us(host: &mut impl Host, request: &DiskRequest) -> u64 {
     let done_us = machine.last_done.entry(path).or_default();
     *done_us = (now_us.max(machine.stalled_until) + took_us).max(*done_us + 1);
     if times > 1 {
-        // Behind a stall it ends long after the disk was slow.
+        // An operation that is queued behind a stall may complete long after the slow period has ended.
         machine.slow_end = machine.slow_end.max(*done_us);
     }
     *done_us
@@ -129,14 +129,14 @@ pub fn end_disk_op(host: &mut impl Host, shard: usize, op: &DiskOp) {
     host.deliver(shard, Input::Disk { op: op.op, result });
 }
 
-/// Counts the faults that the disk has met.
+/// Counts the disk faults that have struck since the last call.
 pub fn count_fired(host: &mut impl Host) {
     for name in std::mem::take(&mut host.parts().machine.disk.fired) {
         host.count(name);
     }
 }
 
-/// Encodes a response, and gives it to its socket.
+/// Encodes a response, and queues it on its connection.
 fn reply(host: &mut impl Host, (conn, call): (ConnId, CallId), response: Response) {
     let Parts { machine, trace, .. } = host.parts();
     let Some(link) = machine.links.get_mut(&conn) else {

@@ -1,4 +1,4 @@
-//! The files of a broker at rest are those that its shards know.
+//! Checks that the files of an idle broker are exactly those that its shards know.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,8 @@ use seedlog_core::shard::{Shard, LOCAL_STORE};
 
 use crate::disk::SimDisk;
 
-/// A file that nobody knows, or one that is known and not there. What a crash left in a folder is looked
-/// for before the partition is written behind again, and not earlier.
+/// Describes a file that no shard knows, or a known file that is missing. A crash may leave orphan files in a
+/// partition's directory. They are excused for a while, because a shard scans for them only before a write-behind.
 pub fn unknown_file(
     shards: &[Shard],
     disk: &SimDisk,
@@ -37,7 +37,7 @@ pub fn unknown_file(
     let names = (1..shards.len()).map(|n| format!("shard-{}", n - 1));
     for name in names.chain(["metadata".into()]) {
         known.insert(format!("journal/{name}.ring"));
-        // They are made when they are first needed.
+        // Checkpoint logs are created on first use.
         let checkpoints = (0..2).map(|n| format!("journal/{name}.checkpoints{n}"));
         known.extend(checkpoints.filter(|path| disk.has(path)));
     }

@@ -1,7 +1,7 @@
-//! Segments that no journal lists, put into a partition's directory while its broker is down.
+//! Plants segments that no journal lists in a partition's directory while its broker is down.
 //!
-//! Such a segment stands for acknowledged records that an older journal has never heard of. The broker may rename it, and
-//! must never remove or overwrite it.
+//! Such a segment stands for acknowledged records that an older journal does not know. The broker may rename the
+//! segment, but must never remove or overwrite it.
 
 use bytes::Bytes;
 use seedlog_core::batch::parse_header;
@@ -11,7 +11,7 @@ use super::paths::dir_of;
 use crate::choices::Choices;
 use crate::disk::SimDisk;
 
-/// Where a foreign segment is to appear, and the segment that it is a copy of.
+/// The directory and base offset of a foreign segment, and the segment that it is copied from.
 pub struct Placement {
     dir: String,
     base: i64,
@@ -19,7 +19,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Chooses a name at an offset in a log's tail, or at one that the log will reach. The broker must still run.
+    /// Chooses a base offset in a log's tail, or one that the log will reach. The broker must still be running.
     pub fn draw(machine: &Machine, choices: &mut Choices) -> Option<Placement> {
         let logs = Vec::from_iter(machine.topic_replicas().map(|it| it.log()));
         let segments = Vec::from_iter(machine.disk.paths().filter(|it| it.ends_with(".log")));
@@ -27,7 +27,7 @@ impl Placement {
             return None;
         }
         let log = logs[choices.below(logs.len() as u64) as usize];
-        // While a manifest is under way, the journal may soon list segments up to the log end.
+        // While a manifest is being written, the journal may soon list segments up to the log end.
         let front = log.tail().front().filter(|_| log.is_idle());
         let (first, end) = (front.map_or(log.end(), |it| it.row.base), log.end());
         let base = match choices.below(4) {
@@ -48,7 +48,7 @@ impl Placement {
         let [path, index] =
             ["log", "seal"].map(|it| format!("{}/{:020}.{it}", self.dir, self.base));
         let bytes = disk.bytes(&self.source).unwrap_or_default();
-        // With the same base offset it might be a true copy of what the journal holds, which the broker may remove.
+        // With the same base offset, the file might be a true copy of journaled batches, which the broker may remove.
         let is_foreign = parse_header(&bytes).is_ok_and(|it| it.base_offset != self.base);
         if !is_foreign || disk.has(&path) || disk.has(&index) {
             return None;
@@ -58,7 +58,7 @@ impl Placement {
     }
 }
 
-/// The disk has these bytes under this path, or under the name to which the broker has set them aside.
+/// Whether the disk still has these bytes under this path, or under the name to which the broker has set them aside.
 pub fn is_kept(disk: &SimDisk, path: &str, bytes: &Bytes) -> bool {
     let dir = dir_of(path);
     let mut paths = disk

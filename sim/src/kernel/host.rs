@@ -1,4 +1,4 @@
-//! What the kernel needs from the world around one machine.
+//! The interface through which the kernel uses the world around one machine.
 
 use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
@@ -11,78 +11,78 @@ use super::trace::Trace;
 use crate::choices::Choices;
 use crate::draws::Draws;
 
-/// What the kernel changes, borrowed together.
+/// The state that the kernel changes, borrowed together.
 pub struct Parts<'a> {
     pub machine: &'a mut Machine,
     pub draws: &'a mut Draws,
     pub trace: &'a mut Trace,
 }
 
-/// A world as one of its machines sees it, for the time of one event.
+/// A world as one of its machines sees it during one event.
 pub trait Host: Sized {
     fn machine(&self) -> &Machine;
     fn parts(&mut self) -> Parts<'_>;
     fn now_us(&self) -> u64;
-    /// The time by the machine's clocks.
+    /// Returns the time on the machine's clocks.
     fn now(&self) -> Now;
     fn schedule(&mut self, at_us: u64, event: Event);
-    /// The machine's events that are yet to happen, in order.
+    /// Returns the machine's pending events, in order.
     fn events(&self) -> impl Iterator<Item = &Event>;
 
     fn count(&mut self, name: &'static str);
     fn violate(&mut self, rule: &'static str, text: String);
-    /// The checks that look into shards are on.
+    /// Whether the checks that look inside shards are on.
     fn looks_inside(&self) -> bool;
-    /// When a fetch at this isolation level could first read this offset here, from `from_us` on.
+    /// Returns the first time from `from_us` on at which a fetch at this isolation level could read this offset here.
     fn readable_us(&self, isolation: i8, at: (PartitionId, i64), from_us: u64) -> Option<u64>;
 
-    /// When the broker last removed a partition of this name.
+    /// Returns the time at which the broker last removed this partition.
     fn removed_us(&self, topic: &str, index: i32) -> Option<u64>;
 
-    /// When the broker last learned of a new topic of this name, if that is known.
+    /// Returns the time at which the broker last learned of a new topic with this name, if known.
     fn created_us(&self, _topic: &str) -> Option<u64> {
         None
     }
 
-    /// The base offset and the size of each known batch from this offset on.
+    /// Returns the base offset and the size of each known batch from this offset on.
     fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)>;
-    /// For how long the broker has stood still since then. `None` if a fault may explain any delay.
+    /// Returns how long faults have held up the broker since `since_us`. `None` if a fault may explain any delay.
     fn stood_still_us(&self, since_us: u64) -> Option<u64>;
 
-    /// The disk carries out an operation, with the faults that wait for it.
+    /// Carries out a disk operation, subject to the pending faults.
     fn run_disk(&mut self, shard: usize, request: &DiskRequest) -> DiskResult;
-    /// When this operation ends, if a fault lets later ones overtake it.
+    /// Returns the completion time of this operation if a fault lets later operations overtake it.
     fn overtaken_until(&mut self, _request: &DiskRequest) -> Option<u64> {
         None
     }
-    /// How long a CPU job takes, if a fault makes that long.
+    /// Returns the duration of a CPU job if a fault makes the job slow.
     fn long_job_us(&mut self, _draw: &mut Choices) -> Option<u64> {
         None
     }
 
-    /// A shard is about to handle this input.
+    /// Called just before a shard handles this input.
     fn handling(&mut self, _shard: usize, _input: &Input) {}
 
-    /// A shard has settled, and its effects are about to be carried out.
+    /// Called after a shard has settled, and before its effects are carried out.
     fn settled(&mut self, shard: usize, out: &Effects);
-    /// The shard's turn is over.
+    /// Called at the end of a shard's turn.
     fn turned(&mut self, shard: usize);
     fn send_to_peer(&mut self, datagram: &Datagram);
     fn noted(&mut self, shard: usize, note: &Note);
     fn closed(&mut self, shard: usize, conn: ConnId, why: CloseReason);
-    /// The broker's codec refuses what a client has sent.
+    /// Called when the broker's codec refuses a client's bytes.
     fn rejected(&mut self, _conn: ConnId, reason: String) {
         self.violate("wire", reason);
     }
     fn halted(&mut self, shard: usize, halt: Halt);
-    /// Bytes of responses have reached the client's socket.
+    /// Called when response bytes reach the client's socket.
     fn reached_client(&mut self, conn: ConnId);
 
     fn deliver(&mut self, shard: usize, input: Input) {
         queue_input(self, shard, input);
     }
 
-    /// When a message arrives that is sent now. Those of one `link` keep their order.
+    /// Draws the arrival time of a message that is sent now. Messages on one `link` keep their order.
     fn in_order(&mut self, site: &'static str, link: (ConnId, bool), delay_us: (u64, u64)) -> u64 {
         let now_us = self.now_us();
         let Parts { machine, draws, .. } = self.parts();
@@ -94,7 +94,7 @@ pub trait Host: Sized {
     }
 }
 
-/// Gives a shard an input, and wakes it.
+/// Queues an input for a shard, and schedules a turn unless one is already scheduled.
 pub fn queue_input(host: &mut impl Host, shard: usize, input: Input) {
     let Parts { machine, draws, .. } = host.parts();
     let (life, delay_us) = (

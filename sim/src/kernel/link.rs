@@ -8,73 +8,73 @@ use seedlog_net::server::Connection as Server;
 
 use crate::choices::Choices;
 
-/// Bytes of answers that are in a client's socket at most.
+/// The most response bytes that a client's socket holds.
 pub const SOCKET_BYTES: usize = 16 << 10;
-/// Another connection reads on if the one that may has read nothing for so long (`sockets.rs`).
+/// The time without a read after which a connection loses its `Lent` permit to another (see `sockets.rs`).
 pub const LENT_FOR_US: u64 = 500_000;
 
-/// The connection that is read although no more may arrive at its shard.
+/// The permit for one connection to finish reading its request although its shard has no budget for more bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Lent {
     pub to: ConnId,
-    /// When it last read something.
+    /// The time at which the connection last read something.
     pub at: u64,
-    /// Its request is whole, and waits to be decoded.
+    /// Whether the connection's request is complete, and waits to be decoded.
     pub whole: bool,
 }
 
 impl Lent {
-    /// It begins.
+    /// Gives the permit to this connection at this time.
     pub fn new(to: ConnId, at: u64) -> Lent {
         let whole = false;
         Lent { to, at, whole }
     }
 
-    /// It makes nothing of it.
+    /// Whether the connection has left the permit unused for so long that another may take it.
     pub fn is_left(&self, now_us: u64) -> bool {
         !self.whole && now_us >= self.at + LENT_FOR_US
     }
 }
 
-/// An answer on its way out, and what the core holds for it and has not been told of.
+/// The unsent bytes of a response, and the memory that the core holds for it until `Input::Sent` releases that.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub bytes: Bytes,
     pub held: u64,
 }
 
-/// A connection, as the network and the broker's end of it see it.
+/// The state of a connection in the network and at the broker's end.
 #[derive(Clone, Debug)]
 pub struct Link {
     pub client: usize,
     pub shard: usize,
     pub server: Server,
-    /// On their way to the broker; whether some are about to arrive.
+    /// The bytes in flight to the broker, and whether an arrival is scheduled.
     pub to_server: BytesMut,
     pub carries_up: bool,
-    /// In the broker's socket.
+    /// The unread bytes in the broker's socket.
     pub arrived: BytesMut,
     pub answers: VecDeque<Answer>,
     pub unsent: usize,
-    /// In the client's socket or on their way there.
+    /// The bytes in the client's socket or in flight to it, and whether an arrival is scheduled.
     pub to_client: BytesMut,
     pub carries_down: bool,
-    /// The client reads nothing before this time.
+    /// The time before which the client reads nothing.
     pub reads_from: u64,
-    /// The client has closed its side, or the connection is reset.
+    /// Whether the client has closed its side, or the connection was reset.
     pub closed: bool,
     pub told_leaving: bool,
     pub told: usize,
     pub told_whole: bool,
-    /// Its next request waits for room in its pool.
+    /// Whether the next request waits for memory in its pool.
     pub blocked: bool,
-    /// It is not read, as no more bytes may arrive.
+    /// Whether the broker has stopped reading because the shard has no budget for more bytes.
     pub starved: bool,
-    /// When that was last seen.
+    /// The time at which `starved` was last seen set.
     pub starved_us: u64,
-    /// Bytes to the broker, and to the client, vanish.
+    /// Whether bytes to the broker, and bytes to the client, are silently dropped.
     pub dead: [bool; 2],
-    /// Calls that came after the operator had stopped the broker: it answers none of them.
+    /// The number of requests that arrived after the broker was asked to stop. They get no response.
     pub too_late: usize,
 }
 
@@ -104,17 +104,17 @@ impl Link {
         }
     }
 
-    /// Its client reads nothing now.
+    /// Whether the client is not reading at this time.
     pub fn reads_nothing(&self, now_us: u64) -> bool {
         self.reads_from > now_us
     }
 
-    /// Answers wait for its socket.
+    /// Whether responses wait for space in the socket.
     pub fn is_full(&self) -> bool {
         self.unsent > 0
     }
 
-    /// The client reads bytes from its socket: mostly all, otherwise any number.
+    /// Returns the bytes that the client reads from its socket: usually all, otherwise a random prefix.
     pub fn take_for_client(&mut self, choice: &mut Choices) -> Bytes {
         self.carries_down = false;
         let all = self.to_client.len();
@@ -125,8 +125,8 @@ impl Link {
         self.to_client.split_to(some.min(all)).freeze()
     }
 
-    /// The socket takes some of what was answered. Returns bytes as the core counts them, if any answer
-    /// moved.
+    /// Moves queued responses into the socket as far as they fit. Returns the bytes of the core's memory that this
+    /// releases, if any.
     pub fn flush(&mut self) -> Option<u64> {
         let mut sent = None;
         while let Some(answer) = self.answers.front_mut() {
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(link.flush(), Some(SOCKET_BYTES as u64));
         assert_eq!(link.flush(), None, "it is full");
         link.to_client.advance(12);
-        // The rest of the first is counted with its last byte; the second has begun.
+        // The first response's last byte releases the rest of its memory. Two bytes of the second fit as well.
         assert_eq!(link.flush(), Some(500 + 2));
         link.to_client.clear();
         assert_eq!((link.flush(), link.unsent), (Some(62), 0));

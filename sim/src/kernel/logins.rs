@@ -4,7 +4,7 @@ use seedlog_core::contract::{LoginCheck, LoginResult, TokenClaims};
 
 use crate::wire::token;
 
-/// Passwords are really hashed. Tokens have no signature.
+/// Checks a password or a token. Passwords are really hashed, but tokens have no signature.
 pub fn run(check: LoginCheck) -> LoginResult {
     match check {
         LoginCheck::Password {

@@ -1,4 +1,4 @@
-//! One machine with its clock and its disk, and the broker's process on it while there is one.
+//! One simulated machine: its clock, its disk, and the broker's process if one is running.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,7 +16,7 @@ use super::pending::Prompt;
 use super::trace::Actor;
 use crate::disk::SimDisk;
 
-/// What can be due on a connection.
+/// An event on a client connection.
 #[derive(Clone, Copy, Debug)]
 pub enum LinkEvent {
     ToServer,
@@ -25,7 +25,7 @@ pub enum LinkEvent {
     Dies,
 }
 
-/// What can be due on a machine. An event of a past `life` is void.
+/// An event on a machine. The event is ignored if its `life` is an earlier incarnation.
 #[derive(Clone, Debug)]
 pub enum Event {
     Turn {
@@ -60,66 +60,66 @@ pub enum Event {
     Link(ConnId, LinkEvent),
 }
 
-/// What the driver keeps for a shard.
+/// The driver's state for one shard.
 #[derive(Clone, Debug, Default)]
 pub struct Thread {
     pub inbox: VecDeque<Input>,
-    /// A turn is in the queue.
+    /// Whether a turn is in the event queue.
     pub is_scheduled: bool,
-    /// When its timer fires. Any other timer in the queue is void.
+    /// The time at which the shard's timer fires. Any other timer event in the queue is ignored.
     pub timer_us: Option<u64>,
     pub paused_until: u64,
-    /// It takes no more turns.
+    /// Whether the shard has halted, and takes no more turns.
     pub has_halted: bool,
     pub turns: u64,
-    /// Turns in a row that did nothing, and asked for the next at once.
+    /// The number of consecutive turns that did nothing and asked for another turn at once.
     pub spins: u32,
-    /// Turns in a row after which something waited for room that was there.
+    /// The number of consecutive turns after which something waited although there was space for it.
     pub in_vain: u32,
-    /// When a turn last began without room for some requests.
+    /// The last time at which a turn began without memory for some requests.
     pub full_us: u64,
-    /// The operations that a fault has made fail. The shard may halt for these.
+    /// The disk operations that a fault has made fail. These may justify a halt of the shard.
     pub failed: Vec<DiskRequest>,
-    /// The index files that it has read, until their entries are checked.
+    /// The index files that the shard has read, and whose entries are not checked yet.
     pub rows_given: Vec<String>,
-    /// The connection that is read although the shard has no budget.
+    /// The connection that may be read although the shard has no budget.
     pub lent: Option<Lent>,
 }
 
-/// A machine. It has no shards while no process runs. Times are microseconds of the world.
+/// A simulated machine. It has no shards while no process runs. Times are in the world's microseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Machine {
-    /// Its place in its cluster, which keys its random draws.
+    /// The machine's position in its cluster, which keys its random draws.
     pub index: usize,
     pub id: NodeId,
     pub clock: Clock,
     pub disk: SimDisk,
-    /// Its named listeners. Without any, it has one that is open.
+    /// The broker's named listeners. Without any, the broker has one listener that needs no login.
     pub listeners: Vec<ClientListener>,
-    /// The longest that a healthy disk takes for an operation.
+    /// The longest time that a healthy disk takes for an operation.
     pub disk_us: u64,
-    /// Rises when a process starts, and when it ends.
+    /// The incarnation number, which rises when a process starts and when it ends.
     pub life: u64,
     pub shards: Vec<Shard>,
     pub threads: Vec<Thread>,
     pub links: BTreeMap<ConnId, Link>,
-    /// When the process was asked to stop.
+    /// The time at which the process was asked to stop.
     pub stopping_since: Option<u64>,
-    /// The inputs that all its processes have handled.
+    /// The number of inputs that all incarnations have handled.
     pub inputs: u64,
-    /// madsim's tasks take its shards' turns, and these shards have one due.
+    /// Whether madsim's tasks take the shards' turns. `owed` then holds the shards that have a turn due.
     pub has_tasks: bool,
     pub owed: BTreeSet<usize>,
-    /// When the last operation on each path ends, by the path's number.
+    /// The completion time of the last operation on each path, by the path's hash.
     pub last_done: BTreeMap<u64, u64>,
-    /// When the last message arrives in each direction of a connection, or between two shards.
+    /// The arrival time of the last message in each direction of a connection, or between two shards.
     pub link_free: BTreeMap<(ConnId, bool), u64>,
-    /// The whole machine stands still until then.
+    /// The time until which the whole machine is frozen.
     pub paused_until: u64,
     pub stalled_until: u64,
-    /// Until then, disk operations take so many times as long.
+    /// The time until which the disk is slow, and the factor by which it is slower.
     pub slow: (u64, u64),
-    /// When the last of those operations ends.
+    /// The completion time of the last slow disk operation.
     pub slow_end: u64,
     /// The files whose bytes a fault has changed.
     pub changed: BTreeSet<String>,
@@ -135,12 +135,12 @@ impl Machine {
         self.is_up() && self.shards.iter().all(Shard::is_ready)
     }
 
-    /// The replicas of topics on all its shards.
+    /// Returns the replicas of topics on all shards.
     pub fn topic_replicas(&self) -> impl Iterator<Item = &Replica> {
         self.shards.iter().flat_map(Shard::replicas)
     }
 
-    /// The present process's disk operations among these events.
+    /// Returns the running incarnation's disk operations among these events.
     pub fn disk_requests<'a>(&self, events: impl Iterator<Item = &'a Event>) -> Vec<DiskRequest> {
         let request = |event: &Event| match event {
             Event::Disk { life, op, .. } if *life == self.life => Some(op.request.clone()),
@@ -149,7 +149,7 @@ impl Machine {
         events.filter_map(request).collect()
     }
 
-    /// A shard's number among all shards of the cluster.
+    /// Returns a number for this shard that is unique in the cluster.
     pub fn key(&self, shard: usize) -> u64 {
         (self.index << 8 | shard) as u64
     }

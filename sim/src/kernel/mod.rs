@@ -1,7 +1,7 @@
-//! Runs a broker on a simulated machine, as `node` does on a real one. Every run uses it for each of its nodes.
+//! Runs a broker on a simulated machine, as `node` does on a real one. Every run uses this module for each node.
 //!
-//! - `machine.rs`: a node's state and events; `host.rs`: what a world must supply; `queue.rs`: its events by time
-//! - `process.rs`, `effects.rs`: starts, deaths, turns and their effects
+//! - `machine.rs`: a node's state and events; `host.rs`: the interface to the world; `queue.rs`: the event queue
+//! - `process.rs`, `effects.rs`: starts, crashes, turns and their effects
 //! - `clock.rs`: a machine's clocks; `tasks.rs`: shards as madsim's tasks; `trace/`: the hash of a run
 //! - `link.rs`, `sockets.rs`, `logins.rs`: clients' connections
 //! - `pending.rs`, `prompt.rs`, `rows.rs`, `rest.rs`, `files.rs`, `foreign.rs`, `paths.rs`: the checks of one node
@@ -38,7 +38,7 @@ pub use rest::unrest;
 pub use rows::wrong_entry;
 pub use sockets::Sockets;
 
-/// Pools so small that a few clients use them up.
+/// Limits with memory pools so small that a few clients exhaust them.
 pub const SMALL_POOLS: Limits = Limits {
     request_max_bytes: 1 << 20,
     produce_bytes: 8 << 10,

@@ -1,4 +1,4 @@
-//! Fetches and produces that are not answered yet: see `prompt.rs`.
+//! Tracks the Fetch and Produce requests that have no response yet, for the checks in `prompt.rs`.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,21 @@ use seedlog_core::contract::Input;
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::shard::Shard;
 
-/// Fetches that are not answered yet, and what may have held up each.
+/// A broker's pending Fetch and Produce requests, and the events that may have delayed them.
 #[derive(Clone, Debug, Default)]
 pub struct Prompt {
-    /// When a shard was given each, and what it asks for.
+    /// Each pending Fetch, with the time at which its shard received it.
     pub open: BTreeMap<(ConnId, CallId), (u64, FetchRequest)>,
-    /// When a shard was given each Produce that is to be answered, and its `timeout_ms`.
+    /// The time at which a shard received each pending Produce that needs a response, and its `timeout_ms`.
     pub produces: BTreeMap<(ConnId, CallId), (u64, i32)>,
-    /// When a connection's last answer went out, or its socket last took something: its calls wait for
-    /// each other, and for that.
+    /// The last time at which each connection sent a response, or its socket took bytes. A request waits for both.
     pub moved: BTreeMap<ConnId, u64>,
-    /// When a shard last had no room for answers, or did not serve yet: calls wait for that as well.
+    /// The last time at which each shard had no memory for responses, or was not ready. Requests wait for that too.
     pub full: BTreeMap<usize, u64>,
 }
 
 impl Prompt {
-    /// A shard is given this.
+    /// Records an input that a shard is about to handle.
     pub fn given(&mut self, now_us: u64, input: &Input) {
         match input {
             Input::Client {
@@ -50,7 +49,7 @@ impl Prompt {
         }
     }
 
-    /// A shard's turn begins or is over.
+    /// Records whether a shard lacks memory for responses or is not ready. Called before and after each turn.
     pub fn look(&mut self, now_us: u64, number: usize, shard: &Shard) {
         let pools = shard.pools();
         let replies = pools.replies.spare() > 0 && pools.large_replies.has_room();
@@ -67,12 +66,12 @@ impl Prompt {
         open.iter().for_each(|call| drop(self.open.remove(call)));
     }
 
-    /// The broker is gone, and its connections with it.
+    /// Forgets all requests, because the broker has died with its connections.
     pub fn clear(&mut self) {
         *self = Prompt::default();
     }
 
-    /// Since when a call of this connection that was given to its shard then could have been begun.
+    /// Returns the earliest time at which the shard could have begun a request that it received at `given_us`.
     pub fn begun(&self, shard: usize, conn: ConnId, given_us: u64) -> u64 {
         let waits = self
             .moved
@@ -82,7 +81,7 @@ impl Prompt {
         waits.copied().fold(given_us, u64::max)
     }
 
-    /// An answer goes out: since when it could have been begun, and what was asked, if it is a Fetch's.
+    /// Records a response. For a Fetch, returns the earliest time at which it could have begun, and its request.
     pub fn answered(
         &mut self,
         now_us: u64,

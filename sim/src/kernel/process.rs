@@ -1,4 +1,4 @@
-//! A broker's process starts, takes turns, and dies.
+//! Starts and kills a broker's process, and runs the turns of its shards.
 
 use std::any::Any;
 
@@ -16,31 +16,31 @@ use super::{logins, rows};
 use crate::choices::Choices;
 use crate::draws::Draws;
 
-/// A shard's indexes are built anew and compared every so many turns. A wrong entry stays until then.
+/// The number of turns between full checks, which rebuild and compare a shard's indexes. A wrong entry lasts that long.
 const CHECK_ALL_EVERY: u64 = 16;
-/// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
+/// A shard is in a busy loop after `SPINS_MAX` idle turns in a row that each want the next within `SPIN_US`.
 const SPINS_MAX: u32 = 100;
 const SPIN_US: u64 = 1_000;
-/// A shard's task takes its turn at most about this late.
+/// The approximate longest delay before a shard's task takes a turn that is due.
 const TASK_LATE_US: u64 = 300;
 
-/// How far a step got.
+/// The result of one step of a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The run is over.
     Over,
-    /// Nothing is due before a shard's task has taken its turn.
+    /// No event can happen until a shard's task has taken its turn.
     Idle,
-    /// An event happened after so many microseconds.
+    /// An event happened, after this many microseconds.
     Passed(u64),
 }
 
-/// A task on this machine must take its turn before the event that is due at `next_us`.
+/// Whether a task on this machine must take its turn before the event that is due at `next_us`.
 pub fn waits_for_tasks(machine: &Machine, now_us: u64, next_us: Option<u64>) -> bool {
     !machine.owed.is_empty() && next_us.is_none_or(|it| it > now_us + TASK_LATE_US)
 }
 
-/// Boots a shard for each config. `seed` is the run's.
+/// Boots a shard for each config. `seed` is the run's seed.
 pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
     let Parts { machine, trace, .. } = host.parts();
     machine.life += 1;
@@ -61,7 +61,7 @@ pub fn start(host: &mut impl Host, seed: u64, configs: Vec<Config>) {
     }
 }
 
-/// The process dies. `draws` decide what becomes of the disk operations that it had under way.
+/// Kills the process. `draws` decide the fate of the disk operations that it had in flight.
 pub fn kill(host: &mut impl Host, draws: &mut Draws) {
     let open = host.machine().disk_requests(host.events());
     let machine = host.parts().machine;
@@ -78,7 +78,7 @@ pub fn kill(host: &mut impl Host, draws: &mut Draws) {
     machine.life += 1;
 }
 
-/// An event of this machine is due.
+/// Handles an event of this machine that is due.
 pub fn take(host: &mut impl Host, event: Event) {
     let present = host.machine().life;
     match event {
@@ -117,7 +117,7 @@ fn turn_or_owe(host: &mut impl Host, shard: usize) {
     }
 }
 
-/// One turn of a shard: it handles some of its inputs, settles, and is checked. Then its effects are carried out.
+/// Runs one turn: the shard handles some inputs, settles, and is checked. Then its effects are carried out.
 pub fn turn(host: &mut impl Host, shard: usize) {
     let (machine, now_us) = (host.machine(), host.now_us());
     let Some(thread) = machine.threads.get(shard).filter(|it| !it.has_halted) else {
@@ -178,7 +178,7 @@ fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
     out
 }
 
-/// The shard's own invariants hold, and nothing waits in it without need.
+/// Checks the shard's own invariants, and that nothing in the shard waits needlessly.
 fn check(host: &mut impl Host, index: usize, out: &Effects) {
     let (now_us, looks_inside) = (host.now_us(), host.looks_inside());
     let machine = host.parts().machine;
@@ -231,7 +231,7 @@ fn schedule_next(host: &mut impl Host, shard: usize, was_idle: bool) {
     }
 }
 
-/// What a panic said.
+/// Returns the message of a panic.
 pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());

@@ -1,7 +1,7 @@
-//! A Fetch is answered as soon as there is enough for it: when it is begun, when the high watermarks of its
-//! partitions pass so many bytes as it waits for, or when one is removed (`DelayedFetch.scala`). A broker
-//! that does not wake it answers at `max_wait_ms`, which clients only notice as slowness. Nor does it hold
-//! more than was asked for.
+//! Checks that Fetch and Produce responses come on time, and that a Fetch response keeps its size limits.
+//! A Fetch is due once enough data is there: at its start, when high watermarks expose `min_bytes`, or when one of its
+//! partitions is removed (`DelayedFetch.scala`). A broker that misses the wake-up responds at `max_wait_ms`, which
+//! clients notice only as slowness.
 
 use seedlog_core::api::*;
 use seedlog_core::batch::parse_header;
@@ -11,17 +11,17 @@ use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use super::host::Host;
 use super::trace::words;
 
-/// A response that nothing holds up comes within the time of so many disk operations. A Fetch of many partitions reads
-/// several segments in turn, and a shard has others to serve.
+/// The allowed delay of a response, as a number of disk operations. A Fetch of many partitions reads several segments
+/// in turn, and a shard has other requests to serve.
 const WITHIN_OPERATIONS: u64 = 30;
-/// A broker waits at least so long, whatever a request's timeout is.
+/// The least time for which a broker lets a Produce wait, whatever its `timeout_ms` is.
 const TIMEOUT_MIN_MS: u64 = 5_000;
 
 fn rows(request: &FetchRequest) -> impl Iterator<Item = &PartitionFetch> {
     request.topics.iter().flat_map(|topic| &topic.partitions)
 }
 
-/// The partitions that were asked for, and from which offset on.
+/// Returns each requested partition with its fetch offset.
 fn asked<'a>(
     request: &'a FetchRequest,
     response: &'a FetchResponse,
@@ -38,7 +38,7 @@ fn asked<'a>(
     })
 }
 
-/// The partitions that were asked for by name, and do not exist.
+/// Returns the partitions that were requested by name and do not exist.
 fn unknown<'a>(
     request: &'a FetchRequest,
     response: &'a FetchResponse,
@@ -53,7 +53,7 @@ fn unknown<'a>(
     })
 }
 
-/// Where each batch of an answer begins, and its bytes.
+/// Returns the partition, base offset and size of each batch in a response.
 fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, u64)> + '_ {
     let parts = response
         .topics
@@ -77,8 +77,8 @@ fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, 
     })
 }
 
-/// What is more than was asked for: only the first partition with data may have more than its own limit or
-/// the request's, and then one batch (KIP-74).
+/// Describes a partition whose data exceeds its own or the request's `max_bytes`. Only the first partition with data
+/// may exceed a limit, and only with a single batch (KIP-74).
 fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> {
     let mut total = 0;
     let told = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -103,7 +103,7 @@ fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> 
     })
 }
 
-/// When the first of these sums to as much: each came at a time, and has some bytes.
+/// Returns the first time at which these pairs of a time and a size add up to `least` bytes.
 fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
     came.sort_unstable();
     let mut sum = 0;
@@ -113,8 +113,8 @@ fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
     })
 }
 
-/// When the records of an answer had become as many as the client waits for. None if they are fewer,
-/// or it is not known since when they could be read.
+/// Returns the time at which `min_bytes` of the response's batches had become readable. `None` if the batches are
+/// smaller than that, or if it is unknown when they became readable.
 fn enough_at(
     host: &impl Host,
     request: &FetchRequest,
@@ -137,8 +137,8 @@ fn enough_at(
     reached(came.collect::<Option<Vec<_>>>()?, request.min_bytes as u64)
 }
 
-/// The same of what could be read, as far as clients know which batches there are: an answer may hold
-/// less, as one read does not go beyond a segment.
+/// Like `enough_at`, but counts all readable batches that clients know of. A response may hold fewer, because one
+/// read does not go beyond a segment.
 fn enough_there_at(
     host: &impl Host,
     request: &FetchRequest,
@@ -160,7 +160,7 @@ fn enough_there_at(
     reached(came, request.min_bytes as u64)
 }
 
-/// A Produce is answered when its time is up, whatever the disk does (`DelayedProduce.scala`).
+/// Checks that a Produce gets its response by its timeout, whatever the disk does (`DelayedProduce.scala`).
 fn check_timeout(host: &mut impl Host, shard: usize, (conn, call): (ConnId, CallId)) {
     let now_us = host.now_us();
     let machine = host.parts().machine;
@@ -184,7 +184,7 @@ fn check_timeout(host: &mut impl Host, shard: usize, (conn, call): (ConnId, Call
     }
 }
 
-/// Since when the broker has had a reason to answer a Fetch that it has `begun`.
+/// Returns the time from which the broker had a reason to respond to a Fetch that it could start at `begun`.
 fn due_since(
     host: &impl Host,
     request: &FetchRequest,
@@ -203,7 +203,7 @@ fn due_since(
     let removed = unknown(request, response)
         .filter(|(topic, _)| host.created_us(topic) <= Some(begun))
         .filter_map(|(topic, index)| host.removed_us(topic, index).filter(|at| *at > begun));
-    // What a slow disk was given takes its time after that as well.
+    // A slow or stalled disk excuses the delay until its queued operations have completed.
     let is_disk_well = |since: &u64| {
         *since
             >= machine
@@ -213,7 +213,7 @@ fn due_since(
     removed.chain(visible).min().filter(is_disk_well)
 }
 
-/// A response goes out. It is neither later nor larger than it may be.
+/// Checks that an outgoing response is neither too late nor too large.
 pub fn check(
     host: &mut impl Host,
     shard: usize,

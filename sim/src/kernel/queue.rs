@@ -1,12 +1,12 @@
-//! Events by when they are due: a heap of small keys, and a slab where the events stay put.
+//! The event queue: a heap of small keys, and a slab in which the events stay in place.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// When it is due, the how-manyth it was to be added, and its slot.
+/// An event's due time, its insertion number, and its slot.
 type Key = (u64, u64, usize);
 
-/// Events come out by time, and those of one time in the order in which they were added.
+/// A queue that yields events by time, and events with equal times in insertion order.
 #[derive(Clone, Debug)]
 pub struct Queue<T> {
     heap: BinaryHeap<Reverse<Key>>,
@@ -27,7 +27,7 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// It is due then, microseconds.
+    /// Adds an event that is due at `at_us`.
     pub fn push(&mut self, at_us: u64, event: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -38,32 +38,32 @@ impl<T> Queue<T> {
         self.added += 1;
     }
 
-    /// When the first is due.
+    /// Returns the time at which the first event is due.
     pub fn next_us(&self) -> Option<u64> {
         self.heap.peek().map(|Reverse((at_us, ..))| *at_us)
     }
 
-    /// The first, to be doctored.
+    /// Returns the first event, so that a test can tamper with it.
     #[cfg(test)]
     pub fn first_mut(&mut self) -> Option<&mut T> {
         let Reverse((.., slot)) = self.heap.peek()?;
         self.slots[*slot].as_mut()
     }
 
-    /// Take the first.
+    /// Removes the first event, and returns it with its time.
     pub fn pop(&mut self) -> Option<(u64, T)> {
         let Reverse((at_us, _, slot)) = self.heap.pop()?;
         self.free.push(slot);
         Some((at_us, self.slots[slot].take()?))
     }
 
-    /// All of them, in their order.
+    /// Returns all events in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.keys()
             .filter_map(|(.., slot)| self.slots[slot].as_ref())
     }
 
-    /// Take those that are wanted, by their time and what they are, in their order.
+    /// Removes the events for which `wanted` holds, given their time, and returns them in order.
     pub fn take(&mut self, wanted: impl Fn(u64, &T) -> bool) -> Vec<T> {
         let mut taken = Vec::new();
         for (at_us, _, slot) in self.keys() {
@@ -99,7 +99,7 @@ mod tests {
             queue.take(|at_us, event| at_us < 8 && event.is_uppercase()),
             ['Y', 'X']
         );
-        // These get slots that others have left.
+        // These events reuse freed slots.
         queue.push(5, 'c');
         queue.push(5, 'd');
         assert_eq!((queue.next_us(), queue.slots.len()), (Some(5), 6));

@@ -1,15 +1,15 @@
-//! What a broker must not hold or have left to do once its clients are silent.
+//! Checks that a broker holds no resources and has no work left once its clients are silent.
 
 use seedlog_core::partition::Replica;
 
 use super::machine::Machine;
 
-/// The folder of a partition whose first segment retention by size is to remove.
+/// Returns the partition's directory if `retention.bytes` should have removed its first segment.
 fn too_much(replica: &Replica) -> Option<&str> {
     let (_, limit) = replica.log().config().retention();
     let (first, others) = replica.log().segments().split_first()?;
     let left = others.iter().map(|it| it.size).sum::<u64>() + replica.log().tail_bytes();
-    // A follower takes its log start from the leader, whose segments end elsewhere.
+    // A follower takes its log start from the leader, whose segments end at other offsets.
     let due = !replica.is_follower()
         && limit >= 0
         && left >= limit as u64
@@ -17,7 +17,7 @@ fn too_much(replica: &Replica) -> Option<&str> {
     (due && !others.is_empty() && !replica.is_quarantined()).then_some(replica.log().dir())
 }
 
-/// The first reason why this machine's broker is not at rest.
+/// Returns the first reason why this machine's broker is not idle.
 pub fn unrest(machine: &Machine) -> Option<String> {
     if !machine.is_up() {
         return Some("the broker is down".into());

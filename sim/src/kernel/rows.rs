@@ -1,5 +1,5 @@
-//! Rows that come back from a disk tell of the batches that stand in their segment, or they are none: a
-//! lookup by time believes a row's timestamp, and a reader its place.
+//! Checks that the index entries which a shard has read from disk and kept match the batches in their segment.
+//! A lookup by time trusts an entry's timestamp, and a read trusts its position.
 
 use seedlog_core::batch::verify;
 use seedlog_core::log::frame::seal;
@@ -11,7 +11,7 @@ use seedlog_core::shard::Shard;
 use super::host::Host;
 use crate::disk::SimDisk;
 
-/// Once a shard has taken all its inputs, the rows that it has read and kept are true.
+/// Checks the entries of the index files that a shard has read, once the shard has handled all its inputs.
 pub fn check(host: &mut impl Host, shard: usize) {
     let thread = host.parts().machine.threads.get_mut(shard);
     let Some(thread) = thread.filter(|it| it.inbox.is_empty()) else {
@@ -21,7 +21,7 @@ pub fn check(host: &mut impl Host, shard: usize) {
     let wrong = files
         .iter()
         .filter_map(|it| kept_rows(&machine.shards[shard], it))
-        // A changed base offset or epoch is not seen in the batch alone.
+        // Skip damaged segments: no checksum in a batch reveals a changed base offset or leader epoch.
         .filter(|(log, segment)| !machine.changed.contains(&*log.segment_path(segment.name())))
         .find_map(|(log, segment)| wrong_entry(log, segment, &machine.disk));
     if let Some(text) = wrong {
@@ -29,7 +29,7 @@ pub fn check(host: &mut impl Host, shard: usize) {
     }
 }
 
-/// The first cached index entry of this segment that differs from its batch on the disk.
+/// Describes the first cached index entry of this segment that differs from its batch on the disk.
 pub fn wrong_entry(log: &Log, segment: &Segment, disk: &SimDisk) -> Option<String> {
     let path = log.segment_path(segment.name());
     let rows = log.loaded_rows().flatten().copied();
@@ -40,7 +40,7 @@ pub fn wrong_entry(log: &Log, segment: &Segment, disk: &SimDisk) -> Option<Strin
     ))
 }
 
-/// The segment that this side file is of.
+/// Returns the log and the segment that this index file belongs to.
 fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)> {
     let dir = file.rsplit_once('/')?.0;
     let log = shard
@@ -52,13 +52,13 @@ fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)>
     Some((log, segment))
 }
 
-/// The first row that says otherwise than the batch where it points. What is damaged there says nothing.
+/// Describes the first index entry that differs from the batch at its position. Damaged batches are skipped.
 fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Option<String> {
     rows.find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let head = verify(stored).ok()?;
-        // Where compaction has left a gap the row of the batch behind it covers that.
-        // So does one behind deleted records that a replica has never had, or that a repair has left out.
+        // An entry also covers a gap before its batch. Compaction leaves such gaps.
+        // So do deleted records that a replica has never had, or that a repair has left out.
         let may_have_gap = log.config().compacts || head.base_offset <= log.start();
         let is_after_gap = may_have_gap && row.base < head.base_offset;
         let (id, base) = (
@@ -126,7 +126,7 @@ mod tests {
             &|row| row.seal ^= 1,
         ];
         assert!(wrong.iter().all(|change| told(change, &batch)));
-        // Where the batch itself is damaged nothing is known of its row.
+        // If the batch itself is damaged, its entry cannot be judged.
         let mut damaged = batch.clone();
         damaged[70] ^= 1;
         assert!(!told(wrong[3], &damaged));

@@ -1,8 +1,8 @@
-//! The broker's end of its connections. It does what `node/server/` does with real sockets.
+//! The broker's end of its client connections. This module does what `node/server/` does with real sockets.
 //!
-//! It reads nothing from a connection that is paused or has a whole request waiting, and little while the shard has no
-//! budget for bytes. It decodes a request once that request's pool has room. The shard learns what the socket has taken of its
-//! responses. Bytes on their way are split and merged at any place, and either direction may die at any byte.
+//! A connection is not read while it is paused or has a complete request waiting, and only a little while its shard has
+//! no budget for bytes. A request is decoded once its pool has memory. The shard learns how many bytes the socket has
+//! taken. Bytes in flight are split and merged at any position, and either direction may die at any byte.
 
 use bytes::Bytes;
 use seedlog_core::api::Request;
@@ -14,13 +14,13 @@ use super::host::Host;
 use super::link::{Answer, Lent, Link, LENT_FOR_US};
 use super::machine::{Event, LinkEvent, Machine};
 
-/// A connection may buffer so much although its shard has no budget.
+/// The bytes that a connection may buffer although its shard has no budget.
 const SMALL_BYTES: usize = 4 << 10;
-/// So many bytes of responses that the socket has not taken hold up the next request.
+/// The unsent response bytes above which a connection's next request is not decoded.
 const UNSENT_BYTES: usize = 64 << 10;
-/// After this time the broker learns that the client of a dead connection is gone.
+/// The time after which the broker learns that the client of a dead connection is gone.
 const KEEPALIVE_US: u64 = 2_000_000;
-/// The least and the most microseconds that bytes are under way.
+/// The least and the most time that bytes are in flight, in microseconds.
 const LATENCY_US: (u64, u64) = (50, 1_500);
 
 impl<H: Host> Sockets for H {}
@@ -31,7 +31,7 @@ pub trait Sockets: Host {
         self.parts().machine.links.get_mut(&conn)
     }
 
-    /// A client sends bytes.
+    /// Sends a client's bytes towards the broker.
     fn put_on_link(&mut self, conn: ConnId, bytes: &[u8]) {
         let Some(link) = self.link(conn).filter(|link| !link.dead[0]) else {
             return;
@@ -40,7 +40,7 @@ pub trait Sockets: Host {
         carry_up(self, conn, LATENCY_US);
     }
 
-    /// Bytes reach the broker: mostly all that are on their way, otherwise any number.
+    /// Delivers bytes in flight to the broker: usually all, otherwise a random prefix.
     fn at_server(&mut self, conn: ConnId) {
         let mut choice = self.parts().draws.of("split-up", conn.0);
         let is_stopping = self.machine().stopping_since.is_some();
@@ -66,7 +66,7 @@ pub trait Sockets: Host {
         poll(self, conn);
     }
 
-    /// After a shard's turn, its connections that had to wait may go on.
+    /// Polls a shard's connections that had to wait. Called after each turn.
     fn look_at_waiting_links(&mut self, shard: usize) {
         let waits = |link: &Link| {
             link.shard == shard && (!link.arrived.is_empty() || link.server.has_frame())
@@ -77,7 +77,7 @@ pub trait Sockets: Host {
         }
     }
 
-    /// Queues a response. The shard holds `held` bytes for it until the socket has taken it.
+    /// Queues a response. The shard holds `held` bytes of memory for it until the socket has taken it.
     fn answer_on_link(&mut self, conn: ConnId, bytes: Bytes, held: u64) {
         let is_empty = bytes.is_empty() && held == 0;
         let Some(link) = self.link(conn).filter(|_| !is_empty) else {
@@ -88,7 +88,7 @@ pub trait Sockets: Host {
         self.flush_link(conn, LATENCY_US);
     }
 
-    /// Moves queued responses into the socket, as far as it has room.
+    /// Moves queued responses into the socket as far as they fit.
     fn flush_link(&mut self, conn: ConnId, delay_us: (u64, u64)) {
         let Some(link) = self.link(conn) else {
             return;
@@ -105,7 +105,7 @@ pub trait Sockets: Host {
         }
     }
 
-    /// The client closes its side. What it has sent still arrives.
+    /// Closes the client's side. The bytes that the client has already sent still arrive.
     fn close_link(&mut self, conn: ConnId) {
         let Some(link) = self.link(conn) else {
             return;
@@ -120,7 +120,7 @@ pub trait Sockets: Host {
         carry_up(self, conn, LATENCY_US);
     }
 
-    /// The connection breaks. So many of the bytes on their way still arrive.
+    /// Resets the connection. Only the first `bytes` of the bytes in flight still reach the broker.
     fn reset_link(&mut self, conn: ConnId, bytes: usize) {
         let Some(link) = self.link(conn) else {
             return;
@@ -130,7 +130,7 @@ pub trait Sockets: Host {
         carry_up(self, conn, (1, LATENCY_US.1));
     }
 
-    /// From now on nothing passes to the client (1), or nothing but so many bytes to the broker (0).
+    /// Silently drops all further bytes to the client (direction 1), or all but the first `bytes` to the broker (0).
     fn kill_link(&mut self, conn: ConnId, direction: usize, bytes: usize) {
         if let Some(link) = self.link(conn) {
             link.dead[direction] = true;
@@ -140,12 +140,12 @@ pub trait Sockets: Host {
         }
     }
 
-    /// Bytes on their way to the broker.
+    /// Returns the number of bytes in flight to the broker.
     fn on_their_way(&mut self, conn: ConnId) -> usize {
         self.link(conn).map_or(0, |link| link.to_server.len())
     }
 
-    /// Closes the broker's end, and tells the shard.
+    /// Closes the broker's end, and notifies the shard.
     fn drop_link(&mut self, conn: ConnId) {
         let machine = self.parts().machine;
         if let Some(link) = machine.links.remove(&conn) {
@@ -165,7 +165,7 @@ fn carry_up(host: &mut impl Host, conn: ConnId, delay_us: (u64, u64)) {
     }
 }
 
-/// The shard of a connection with its budget, less what has arrived and the shard does not know of.
+/// Returns a connection's shard and that shard's budget, less the bytes and requests that the shard has not seen yet.
 fn budget(machine: &Machine, conn: ConnId) -> Option<(usize, Appetite)> {
     let links = &machine.links;
     let index = links.get(&conn)?.shard;
@@ -190,7 +190,7 @@ fn budget(machine: &Machine, conn: ConnId) -> Option<(usize, Appetite)> {
     Some((index, room))
 }
 
-/// Reads and decodes what there is room for. The shard learns what is buffered, and when the client has left.
+/// Reads and decodes as much as the budget allows. Notifies the shard of buffered bytes, and of a client that has left.
 fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
     while read(host, conn) == Some(true) && decode(host, conn) == Some(true) {}
     let machine = host.parts().machine;
@@ -198,7 +198,7 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
     let (shard, buffered) = (link.shard, link.server.buffered_bytes());
     let whole = link.server.has_frame();
     if !whole {
-        // Its request is decoded, so another connection may read on.
+        // This connection's request is decoded, so another connection may get the permit to read without budget.
         machine.threads[shard]
             .lent
             .take_if(|it| it.to == conn && it.whole);
@@ -250,7 +250,7 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
         let starved = !link.arrived.is_empty();
         if !std::mem::replace(&mut link.starved, starved) && starved {
             host.count("paused-by-frames");
-            // The connection that may read on now may never send the rest.
+            // Poll again later, because the client that has the permit may never send the rest of its request.
             host.schedule(now_us + LENT_FOR_US, Event::Link(conn, LinkEvent::ToServer));
         }
         return Some(false);
@@ -267,7 +267,7 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
     )
 }
 
-/// Decodes the requests that there is room for. Returns true if no whole one is left.
+/// Decodes the requests for which there is memory. Returns true if no complete request is left.
 fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
     let is_stopping = host.machine().stopping_since.is_some();
     loop {
@@ -290,7 +290,7 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
             return Some(false);
         }
         let (decoded, client_id) = (link.server.decode(), link.server.take_client_id());
-        // Only quotas need it, and only a broker with named listeners gets any.
+        // Only quotas need the client id, and only a broker with named listeners gets quotas.
         if let Some(id) = client_id.filter(|_| !host.machine().listeners.is_empty()) {
             host.deliver(shard, Input::ClientId { conn, id });
         }

@@ -1,8 +1,8 @@
-//! A few per cent of the seeds: each shard is a madsim task on a madsim node of its own life.
+//! Runs each shard as a madsim task, on one madsim node per incarnation. A few per cent of the seeds do so.
 //!
-//! The world still owns time, links and disk, but a shard's turn happens when madsim's scheduler
-//! picks its task, in an order that nobody wrote. A crash is `Handle::kill`; the runtime then calls
-//! [`Lives::reset_node`], and the next life gets a fresh node, so nothing of a dead one ever runs.
+//! The world still owns time, links and disks. But a shard takes its turn when madsim's scheduler picks its task, in an
+//! order that the simulator does not choose. A crash is `Handle::kill`, after which the runtime calls
+//! [`Lives::reset_node`]. The next incarnation gets a fresh node, so no task of a dead one ever runs.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -19,7 +19,7 @@ use madsim::time::TimeHandle;
 
 use super::Step;
 
-/// Our simulator: counts the nodes that were reset.
+/// A madsim plugin that counts the nodes which madsim has reset.
 #[derive(Debug, Default)]
 pub struct Lives {
     reset: AtomicU64,
@@ -39,11 +39,11 @@ impl Simulator for Lives {
 pub(crate) trait Tasked: Send + 'static {
     fn step(&mut self) -> Step;
     fn nodes(&self) -> usize;
-    /// The life of a node's process and how many shards it has, if one runs.
+    /// Returns the incarnation and the shard count of a node's process, if one is running.
     fn life(&self, node: usize) -> Option<(u64, usize)>;
-    /// The shards of a node that have a turn due.
+    /// Returns the shards of a node that have a turn due.
     fn owed(&self, node: usize) -> Vec<usize>;
-    /// A shard takes its turn, if one is due in this life.
+    /// Runs a shard's turn, if one is due in this incarnation.
     fn task_turn(&mut self, node: usize, life: u64, shard: usize);
     fn violate(&mut self, rule: &'static str, text: String);
 }
@@ -60,7 +60,7 @@ fn with<W, R>(cell: &Cell<W>, act: impl FnOnce(&mut Shared<W>) -> R) -> R {
     act(&mut cell.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// A shard's task: it takes a turn whenever one is due and the scheduler polls it.
+/// Runs a shard's turn whenever one is due and the scheduler polls this task.
 async fn shard_task(cell: Cell<impl Tasked>, node: usize, life: u64, shard: usize) {
     poll_fn(|context| {
         with(&cell, |shared| {
@@ -74,7 +74,7 @@ async fn shard_task(cell: Cell<impl Tasked>, node: usize, life: u64, shard: usiz
     .await;
 }
 
-/// Let whoever is ready run, in the order the scheduler draws.
+/// Yields once, so that the ready tasks run in the order that the scheduler draws.
 async fn give_way() {
     let mut gave = false;
     poll_fn(|context| {
@@ -87,7 +87,7 @@ async fn give_way() {
     .await;
 }
 
-/// The madsim node of each running process, and how many have been killed.
+/// The madsim node of each running process, and the number of killed nodes.
 #[derive(Default)]
 struct Processes {
     running: BTreeMap<usize, ((u64, usize), NodeHandle)>,
@@ -95,7 +95,7 @@ struct Processes {
 }
 
 impl Processes {
-    /// Kills the madsim node of a process that has died, creates that of a new one, and wakes the shards that are due.
+    /// Kills the madsim node of a dead process, creates one for a new process, and wakes the shards that are due.
     fn follow(&mut self, cell: &Cell<impl Tasked>, node: usize) {
         let process = with(cell, |shared| shared.world.life(node));
         let known = self.running.get(&node).map(|it| it.0);
@@ -151,7 +151,7 @@ pub(crate) fn run<W: Tasked, R>(
             simulator::<Lives>().reset.load(Ordering::Relaxed),
         );
         with(&cell, |shared| {
-            // A waker keeps its task, and each task keeps the world.
+            // Break the reference cycle: a waker keeps its task alive, and each task keeps the world alive.
             shared.waiting.clear();
             if reset != killed {
                 shared.world.violate(

@@ -1,7 +1,7 @@
-//! What happened in a run, in order: hashed as it happens, and kept as lines if asked for.
+//! The events of a run, in order. Each is hashed as it happens, and also kept as text on request.
 //!
-//! Two runs are the same if their hashes are: everything that goes into a shard or comes out of it, what
-//! a start finds on the disk, what clients send and are sent, every fault, mark and verdict is in it.
+//! Two runs are the same if their hashes are equal. The hash covers every input and effect of a shard, the disk at each
+//! start, the bytes that clients send and receive, and every fault, counted event and verdict.
 
 use std::fmt::{self, Write as _};
 use std::hash::Hash;
@@ -13,19 +13,19 @@ pub mod words;
 
 pub use rolling::Rolling;
 
-/// Where the hash stood after so many traced events.
+/// A number of traced events, and the hash after them.
 pub type Checkpoint = (u64, u64);
 
-/// The hash is kept every so many traced events.
+/// The number of traced events between two checkpoints.
 pub const CHECKPOINT_EVERY: u64 = 4096;
 
-/// The longest description of an event, bytes.
+/// The longest description of an event, in bytes.
 const TEXT_MAX: usize = 240;
 
-/// Who did it, or to whom it happened.
+/// The party that causes an event, or that it happens to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Actor {
-    /// The plan, or the judges.
+    /// The plan, or the checkers.
     World,
     /// The broker's process.
     Broker,
@@ -50,20 +50,20 @@ impl fmt::Display for Actor {
     }
 }
 
-/// What kind of event it is.
+/// The kind of a traced event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// The broker starts. Hashed: all that its disk holds.
+    /// The broker starts. The hash covers the whole content of its disk.
     Start,
-    /// The broker's process is gone.
+    /// The broker's process has ended.
     Stop,
-    /// A shard took an input.
+    /// A shard has handled an input.
     Input,
-    /// What a shard's turn, or its boot, asked for.
+    /// A shard's turn or boot has produced effects.
     Effects,
-    /// A shard told its operator something.
+    /// A shard has reported an event for its operator.
     Note,
-    /// A shard is over.
+    /// A shard has halted.
     Halt,
     /// A client sent these bytes.
     Request,
@@ -71,9 +71,9 @@ pub enum Kind {
     Reply,
     /// A fault of the plan is due.
     Fault,
-    /// The disk did not do what it was told, or is not what it was.
+    /// A disk operation has misbehaved, or stored data was damaged.
     Damage,
-    /// Something that campaigns count.
+    /// An event that campaigns count has occurred.
     Mark,
     /// A rule is broken.
     Verdict,
@@ -84,15 +84,15 @@ pub enum Kind {
 /// One event of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// When, in microseconds of simulated time.
+    /// The simulated time in microseconds.
     pub at_us: u64,
-    /// Who.
+    /// The party that caused the event, or that it happened to.
     pub actor: Actor,
-    /// What kind.
+    /// The kind of the event.
     pub kind: Kind,
-    /// What, for a reader; cut where it is long.
+    /// The description for a reader, which is cut off if it is long.
     pub what: String,
-    /// The rolling hash up to here, this event included.
+    /// The rolling hash up to and including this event.
     pub hash: u64,
 }
 
@@ -119,7 +119,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// The trace of a run of this seed, before its first event.
+    /// Creates the empty trace for a run of this seed.
     pub fn new(seed: u64) -> Trace {
         Trace {
             hash: Rolling(seed),
@@ -130,22 +130,22 @@ impl Trace {
         }
     }
 
-    /// From here on, keep every event.
+    /// Keeps every event from now on.
     pub fn keep(&mut self) {
         self.kept.get_or_insert_default();
     }
 
-    /// Events are kept, and so described.
+    /// Whether events are kept, and so need descriptions.
     pub fn keeps(&self) -> bool {
         self.kept.is_some()
     }
 
-    /// What follows happens at this time.
+    /// Sets the time of the following events.
     pub fn at(&mut self, now_us: u64) {
         self.now_us = now_us;
     }
 
-    /// Take in an event. Only a run whose events are kept describes them.
+    /// Hashes an event. Calls `what` for a description only if events are kept.
     pub fn event(
         &mut self,
         actor: Actor,
@@ -173,7 +173,7 @@ impl Trace {
         self.hash.0
     }
 
-    /// The hash so far, the checkpoints, and the events if they were kept.
+    /// Returns the hash so far, and takes the checkpoints and the kept events.
     pub fn take(&mut self) -> (u64, Vec<Checkpoint>, Vec<Event>) {
         let checkpoints = std::mem::take(&mut self.checkpoints);
         let kept = self.kept.take().unwrap_or_default();
@@ -181,7 +181,7 @@ impl Trace {
     }
 }
 
-/// The beginning of a value's `Debug` text.
+/// Returns the beginning of a value's `Debug` text.
 pub fn short(value: &dyn fmt::Debug) -> String {
     struct Cut(String);
     impl fmt::Write for Cut {

@@ -8,7 +8,7 @@ use std::hash::Hasher;
 pub struct Rolling(pub u64);
 
 impl Rolling {
-    /// Take in a number.
+    /// Mixes a number into the hash.
     pub fn word(&mut self, word: u64) {
         self.0 = (self.0 ^ word)
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
@@ -24,7 +24,7 @@ impl Hasher for Rolling {
     fn write(&mut self, bytes: &[u8]) {
         let (blocks, rest) = bytes.as_chunks::<32>();
         if !blocks.is_empty() {
-            // Four at a time: each waits for none of the others.
+            // Four independent lanes let the CPU work on four words at once.
             let mut lanes = [0, 1, 2, 3].map(|lane| Rolling(self.0 ^ lane));
             for block in blocks {
                 let (words, _) = block.as_chunks::<8>();

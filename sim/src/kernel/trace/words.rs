@@ -1,4 +1,4 @@
-//! Requests, answers and notes in words, for a reader of a trace.
+//! Describes requests, responses and a shard's events for the reader of a trace.
 
 use seedlog_core::api::{PerTopic, Request, Response, TopicRef};
 use seedlog_core::contract::Note;
@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::short;
 
-/// Where a batch tells how many records it has, less one: Kafka's record batch, version 2.
+/// The position of `lastOffsetDelta` in Kafka's record batch v2. In a produced batch it is the record count less one.
 const COUNT_AT: usize = 23;
 
 fn records_in(batch: &[u8]) -> Option<i64> {
@@ -21,7 +21,7 @@ fn place(topic: &TopicRef, index: i32) -> String {
     }
 }
 
-/// What a client asks.
+/// Describes a request.
 pub fn asked(request: &Request) -> String {
     let mut parts = Vec::new();
     match request {
@@ -48,7 +48,7 @@ pub fn asked(request: &Request) -> String {
     parts.join(", ")
 }
 
-/// What a client is told.
+/// Describes a response.
 pub fn told(response: &Response) -> String {
     let mut parts = Vec::new();
     match response {
@@ -89,7 +89,7 @@ pub fn told(response: &Response) -> String {
     parts.join(", ")
 }
 
-/// What a shard tells its operator.
+/// Describes an event that a shard reports to its operator.
 pub fn noted(note: &Note) -> String {
     match note {
         Note::Ready => "serves".into(),
