@@ -1,4 +1,4 @@
-//! What clients, the other brokers and faults do in a step.
+//! The random actions of one step, by clients, the other brokers and faults.
 
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, take_record, BatchSpec, HEAD_LEN};
@@ -67,7 +67,7 @@ impl Run {
         }
     }
 
-    /// A new epoch. If another broker leads it, that one lacks some of what is not committed.
+    /// Begins a new leader epoch. If another broker leads, this replica may have to truncate uncommitted batches.
     fn elect(&mut self, index: usize, leads: bool) -> Result<(), Broken> {
         let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[index]);
         (model.epoch, model.told, model.leads_from) =
@@ -106,7 +106,7 @@ impl Run {
         self.models[index].check_derived(self.replica(index).log())
     }
 
-    /// Another broker tells its progress, or its high watermark; some of it comes an epoch late.
+    /// Delivers a follower's progress or the leader's high watermark. Some reports come from the previous epoch.
     fn hear(&mut self, index: usize) {
         let model = &mut self.models[index];
         let (from, late) = (self.choices.below(2) as usize, self.choices.chance(1, 8));
@@ -133,7 +133,7 @@ impl Run {
         }
     }
 
-    /// A reader has found the last committed offsets faulty, or whole.
+    /// Reports the last committed offsets as damaged or as intact, as a reader would.
     fn misread(&mut self, index: usize) {
         let to = self.models[index].watermark;
         let from = (to - self.choices.below(30) as i64).max(self.models[index].start);
@@ -146,7 +146,7 @@ impl Run {
         }
     }
 
-    /// A batch of one of some producers with its next sequence, or a record of the ledger.
+    /// Builds the next batch of a random idempotent producer, or a batch with a record of the ledger.
     fn batch(&mut self, index: usize) -> Bytes {
         if index == LEDGER {
             let (key, value) =
@@ -182,7 +182,7 @@ impl Run {
         )
     }
 
-    /// A client writes to the leader, or the leader to this follower.
+    /// Writes to the partition: as a client if this broker leads, and otherwise as the leader that replicates to it.
     fn write(&mut self, index: usize) -> Result<(), Broken> {
         if index == LEDGER && (self.models[index].leads_from.is_some() || self.choices.chance(1, 4))
         {
@@ -217,7 +217,7 @@ impl Run {
         )
     }
 
-    /// The values that a counter has had, each with the end of its batch.
+    /// Returns the values that a counter has had, each with the end offset of its batch.
     fn history(&self, key: u8) -> Vec<(i64, u64)> {
         let each = self.models[LEDGER]
             .batches
@@ -237,7 +237,7 @@ impl Run {
         let leads = self.models[LEDGER].leads_from.is_some();
         let (mut history, model) = (self.history(key), &self.models[LEDGER]);
         let at_once = op == Op::Get && history.iter().all(|(end, _)| *end <= model.watermark);
-        // A snapshot changes nothing.
+        // A snapshot repeats a value without changing it.
         history.dedup_by_key(|(_, value)| *value);
         let (changed, value) = history.pop().unwrap_or_default();
         let (rests_on, answer) = match op {
@@ -285,7 +285,7 @@ impl Run {
         snapshot.map_or(Ok(()), |snapshot| self.append(snapshot))
     }
 
-    /// Append what the ledger's first timer asks, if that is due. Timers begin anew with a leadership.
+    /// Appends the proposal of the ledger's first timer, if that is due. Timers restart with each leadership.
     fn fire_timer(&mut self) -> Result<(), Broken> {
         let Process { lanes, ledgers, .. } = &mut self.process;
         let Some((_, proposal)) = ledgers.next_proposal(&lanes.turn(), true) else {
@@ -337,7 +337,7 @@ impl Run {
         self.deliver()
     }
 
-    /// Let a disk without faults work for a while. True if nothing is left to do.
+    /// Heals the disk and lets it work for a while. Returns true if no work is left.
     fn drain(&mut self) -> Result<bool, Broken> {
         self.disk.heal();
         for _ in 0..500 {
@@ -355,7 +355,7 @@ impl Run {
         Ok(false)
     }
 
-    /// What nobody waits for is durable too, once storage is at rest.
+    /// Checks that once storage is idle, even the state that no request waits for survives a power loss.
     fn restart_at_rest(&mut self) -> Result<(), Broken> {
         if !self.drain()? {
             return Ok(());
@@ -386,7 +386,7 @@ impl Run {
         same("replica-lost", facts(self), before)
     }
 
-    /// The other brokers commit all there is: then every call has its answer, and the ring has room.
+    /// Lets the other brokers commit everything. Then every request must have its response, and the journal free space.
     pub(super) fn finish(&mut self) -> Result<(), Broken> {
         self.drain()?;
         (0..3).try_for_each(|index| self.elect(index, false))?;

@@ -1,5 +1,5 @@
-//! A toy ledger: counters that fall back to 0 when nobody has added to them for a while. This file is all that a
-//! ledger takes.
+//! A toy ledger of counters that fall back to 0 when nobody has added to them for a while.
+//! This file shows everything that a ledger must implement.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use seedlog_core::seed::Stream;
 use seedlog_core::time::Instant;
 use seedlog_core::turn::Turn;
 
-/// That while, ms.
+/// The time without an addition after which a counter expires, in milliseconds.
 pub const TIMEOUT_MS: u64 = 1_500;
 
-/// What is asked of a counter. The answer is its value then.
+/// A request to a counter. The response is the counter's value afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
     Add,
@@ -24,9 +24,9 @@ pub enum Op {
 pub struct Counters;
 
 impl Ledger for Counters {
-    /// Those that are not 0.
+    /// The counters that are not 0.
     type Hard = BTreeMap<u8, u64>;
-    /// When each of them expires.
+    /// The time at which each counter expires.
     type Soft = BTreeMap<u8, Instant>;
     /// A counter's new value.
     type Record = (u8, u64);
@@ -82,7 +82,7 @@ impl Ledger for Counters {
         }
     }
 
-    /// A counter that could not expire does so later.
+    /// Restarts the timers of the refused records, so that a counter whose expiry was refused expires later.
     fn refused(
         _hard: &Self::Hard,
         soft: &mut Self::Soft,

@@ -1,10 +1,10 @@
-//! Replicas whose leaders change. One broker never follows, truncates or unloads a ledger, so the world does not come
-//! there. Here the core's `storage` and `ledger` rooms run on the simulated disk with its faults, and the other two
-//! brokers are played (`acts.rs`) and judged (`model.rs`) by this module. One partition holds the toy ledger of
-//! `counters.rs`; the others hold producers' batches, with gaps.
+//! Tests replicas whose leaders change. A single broker never follows, truncates or unloads a ledger, so its world
+//! misses that code. Here the core's `storage` and `ledger` modules run on the simulated disk with its faults.
+//! `acts.rs` plays the other two brokers, and `model.rs` judges the result. One partition holds the toy ledger of
+//! `counters.rs`. The others hold producers' batches, with gaps in their offsets.
 //!
-//! Every seed has such a run after its world's. It is a function of the seed alone: it has no plan, is not in the
-//! trace, and does not shrink. It has no network and no election either.
+//! Every single-broker seed has such a run after its main one. The run depends only on the seed: it has no plan, is not
+//! in the trace, and cannot be shrunk. It has no network and no election protocol either.
 
 mod acts;
 mod counters;
@@ -32,7 +32,7 @@ use model::{same, Broken, Model};
 use process::Process;
 
 const STEPS: usize = 2_000;
-/// The ledger's partition.
+/// The index of the ledger's partition.
 const LEDGER: usize = 0;
 
 fn id(index: usize) -> PartitionId {
@@ -48,15 +48,15 @@ struct Run {
     disk: SimDisk,
     process: Process,
     models: [Model; 3],
-    /// When the ledger was last loaded.
+    /// The time at which the ledger was last loaded.
     loaded_at: Instant,
     marks: BTreeMap<&'static str, u64>,
 }
 
-/// The run of this seed, with this `Limits::through_bytes`: what happened in it, by name.
+/// Runs this seed with this `Limits::through_bytes`. Returns the counts of notable events by name.
 ///
 /// # Errors
-/// The first rule that broke, and how.
+/// Returns the first broken rule with a description.
 pub fn run(
     seed: u64,
     knobs: Knobs,
@@ -105,7 +105,7 @@ impl Run {
         (now.mono, now.wall_ms) = (now.mono.plus_millis(millis), now.wall_ms + millis as i64);
     }
 
-    /// One of the operations that are under way ends: the first of its file. False if there is none.
+    /// Completes the oldest in-flight disk operation of a random file. Returns false if there is none.
     fn disk_step(&mut self) -> bool {
         let Process {
             lanes,
@@ -137,7 +137,7 @@ impl Run {
         true
     }
 
-    /// The process dies, with the power if `cut`, and another starts.
+    /// Kills the process, also cuts the power if `cut` is set, and starts a new process.
     fn crash(&mut self, cut: bool) {
         let mut draws = Draws::new(self.choices.below(u64::MAX));
         let open = Vec::from_iter(self.process.lanes.out.disk.drain(..).map(|op| op.request));
@@ -164,7 +164,7 @@ impl Run {
         *open = true;
         for (index, model) in self.models.iter_mut().enumerate() {
             let config = TopicConfig {
-                // Only a segment that has room left is written through to.
+                // Write-through needs a segment that has space left.
                 segment_bytes: match lanes.config.limits.through_bytes {
                     0 | 1_000 => 3_000,
                     _ => 30_000,
@@ -187,7 +187,7 @@ impl Run {
         Ok(())
     }
 
-    /// Pass on what the rooms tell, as a shard does after every input, and judge it.
+    /// Passes on the events of storage and of the ledger, as a shard does after every input, and judges them.
     fn deliver(&mut self) -> Result<(), Broken> {
         if let Some(halt) = self.process.lanes.out.halt.take() {
             same("halt", Some(halt).filter(|_| !self.process.may_halt), None)?;
@@ -248,7 +248,7 @@ impl Run {
         Ok(())
     }
 
-    /// End a turn.
+    /// Ends a turn.
     fn settle(&mut self) -> Result<(), Broken> {
         let Process {
             lanes,
@@ -313,8 +313,8 @@ mod tests {
 
     #[test]
     fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
-        // A truncation and a carry once waited for room in the ring, and kept the block that would have made it. With
-        // the last seed a block that one start had cut off as torn was whole at the next.
+        // The fixed seeds cover two cases. A truncation or a carry-forward must not wait for journal space while it
+        // pins the block that would free some. In the last seed, a block cut off as torn is whole at the next start.
         for seed in seeds().chain([10219701923504, 921347668660, 612271408617]) {
             assert_eq!(run(seed, Knobs::default(), 0).err(), None, "seed {seed}");
         }

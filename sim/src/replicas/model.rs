@@ -1,4 +1,4 @@
-//! What a replica must hold and may call committed, kept in plain lists.
+//! A reference model of the batches that a replica must hold and may report as committed.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use seedlog_core::time::Instant;
 
 use crate::disk::SimDisk;
 
-/// A rule that is broken, and how.
+/// The name of a broken rule, and a description.
 pub type Broken = (&'static str, String);
 
-/// The rule is broken unless these are equal.
+/// Fails with this rule unless the two values are equal.
 pub fn same<T: PartialEq + std::fmt::Debug>(
     rule: &'static str,
     is: T,
@@ -26,26 +26,26 @@ pub fn same<T: PartialEq + std::fmt::Debug>(
     }
 }
 
-/// One partition.
+/// The model of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
     pub rule: CommitRule,
     pub epoch: i32,
-    /// Where the log ended when this broker began to lead, while it does.
+    /// The log end at which this broker began to lead; `None` while it follows.
     pub leads_from: Option<i64>,
-    /// What the two other brokers have told in this epoch.
+    /// The highest offset that each of the two other brokers has reported in this epoch.
     pub told: [i64; 2],
     /// All batches from offset 0 on.
     pub batches: Vec<(BatchHeader, Bytes)>,
-    /// What they were before each truncation that may not be durable, and where that cut them.
+    /// For each truncation that may not be durable yet: its offset, and the batches before it.
     uncut: Vec<(i64, Vec<(BatchHeader, Bytes)>)>,
-    /// The replica's durable end and high watermark as last seen, and the highest watermark of all its lives.
+    /// The replica's last seen durable end and high watermark, and the highest high watermark of all incarnations.
     pub durable: i64,
     pub watermark: i64,
     pub committed: i64,
-    /// The highest log start that was asked for.
+    /// The highest log start that was requested.
     pub start: i64,
-    /// An epoch that has begun at the log's end.
+    /// An epoch that has begun at the log end, and has no batch yet.
     pub empty_epoch: Option<i32>,
 }
 
@@ -61,7 +61,7 @@ impl Model {
         self.boundary(i64::MAX)
     }
 
-    /// The end of the last batch that ends at this offset or before.
+    /// Returns the end offset of the last batch that ends at or before this offset.
     pub fn boundary(&self, offset: i64) -> i64 {
         let ends = self.batches.iter().map(|(head, _)| head.next_offset());
         ends.rev().find(|end| *end <= offset).unwrap_or(0)
@@ -81,14 +81,14 @@ impl Model {
         self.empty_epoch = None;
     }
 
-    /// The high watermark is where the commit rule has it.
+    /// Checks that the replica's high watermark is where the commit rule puts it.
     pub fn look(&mut self, replica: &Replica) -> Result<(), Broken> {
         self.durable = replica.log().durable_end();
-        // A batch behind a cut is durable, so the cut is.
+        // If a batch written after a truncation is durable, the truncation is durable too.
         let done = self.uncut.iter().rposition(|(cut, _)| *cut < self.durable);
         self.uncut.drain(..done.map_or(0, |at| at + 1));
         let [one, other] = self.told;
-        // Neither is ahead of this broker, so it makes a majority with the one that is further.
+        // Neither follower is ahead of this broker, so this broker and the further follower are a majority.
         let wanted = match (self.leads_from, self.rule) {
             (Some(_), CommitRule::InSync) => one.min(other),
             (Some(from), CommitRule::Majority) if one.max(other) <= from => 0,
@@ -99,7 +99,7 @@ impl Model {
         same("commit-rule", replica.high_watermark(), self.watermark)
     }
 
-    /// Epochs and producers are those of a fresh replay.
+    /// Checks that the log's end, epochs and producers equal those of a fresh replay.
     pub fn check_derived(&self, log: &Log) -> Result<(), Broken> {
         same("replica-end", log.end(), self.end())?;
         let mut replayed = Producers::default();
@@ -134,7 +134,7 @@ impl Model {
         same("replica-producers", is, wanted)
     }
 
-    /// A start has found this: a prefix of what the log was at some time since it last promised something.
+    /// Checks that a recovered log has all that was durable, and is a prefix of a version that a crash may leave.
     pub fn recovered(&mut self, replica: &Replica, disk: &SimDisk) -> Result<(), Broken> {
         let log = replica.log();
         let (start, end) = (log.start(), log.end());
@@ -173,7 +173,7 @@ impl Model {
     }
 }
 
-/// The bytes of all batches of a log.
+/// Reads all batches of a log, and returns their bytes.
 fn read_all(mut log: Log, mut disk: SimDisk) -> Option<Vec<u8>> {
     disk.heal();
     let (mut offset, mut found) = (log.start(), Vec::new());

@@ -1,4 +1,4 @@
-//! The rooms that are tried, and what a shard would hold around them.
+//! The core's modules under test, with the state that a shard would hold around them.
 
 use std::collections::VecDeque;
 
@@ -15,10 +15,10 @@ use seedlog_core::turn::Turn;
 
 use super::counters::Counters;
 
-/// What a turn is made of.
+/// The state that a `Turn` borrows.
 pub struct Lanes {
     pub now: Now,
-    /// Disk operations stay here until they are done.
+    /// The effects. Disk operations stay here until they complete.
     pub out: Effects,
     pub config: Config,
     pub image: Image,
@@ -40,23 +40,23 @@ impl Lanes {
     }
 }
 
-/// A call to the ledger, with what the judge knew when it was made.
+/// A request to the ledger, with the epoch and the response that the model expected when the request was made.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     pub epoch: i32,
     pub answer: u64,
-    /// End of the last batch that changed its key.
+    /// The end offset of the last batch that changed the request's key.
     pub rests_on: i64,
 }
 
-/// All that a crash takes.
+/// The state that is lost in a crash.
 pub struct Process {
     pub lanes: Lanes,
     pub storage: Storage,
     pub ledgers: Ledgers<Counters, Call>,
-    /// Its partitions are hosted, and were compared with the model.
+    /// Whether the partitions are hosted, and have been compared with the model.
     pub open: bool,
-    /// A fault has failed an operation in `journal/`.
+    /// Whether a fault has failed an operation during recovery or in `journal/`, which justifies a halt.
     pub may_halt: bool,
     pub unanswered: usize,
 }

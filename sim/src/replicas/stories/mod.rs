@@ -1,7 +1,7 @@
-//! How a ring is freed of tails that are not committed. Together bugs 733 to 735 kept a ring full for
-//! good (cluster seed 16000794); one seed in thousands comes there.
+//! Scripted tests of how a journal is freed of uncommitted tails. Together, the planted bugs 733 to 735 keep a journal
+//! full for good. Only one cluster seed in thousands reaches that state.
 //!
-//! No time passes, so a pause never ends: as with a broken folder that fails again whenever it is tried.
+//! No time passes, so a retry pause never ends. That models a broken directory which fails again at every retry.
 
 mod write_through;
 
@@ -14,13 +14,13 @@ use seedlog_core::partition::{Leadership, Watermark};
 use seedlog_core::seed::Key;
 use seedlog_core::storage::Storage;
 
-/// It takes two pages.
+/// Returns a batch that takes two pages of the journal.
 fn batch() -> Bytes {
     build_batch(BatchSpec::plain(1), &[(None, &[7; 7_900])])
 }
 
 impl Run {
-    /// A follower of three partitions, with a ring of 64 pages.
+    /// Returns a follower of three partitions, with a journal of 64 pages.
     fn following(bug: u16) -> Run {
         Run::following_with(bug, 0)
     }
@@ -37,7 +37,7 @@ impl Run {
         run
     }
 
-    /// Until the disk has nothing to do.
+    /// Runs until the disk has nothing to do.
     fn work(&mut self) {
         self.settle().expect("no rule is broken");
         while self.disk_step() {
@@ -46,7 +46,7 @@ impl Run {
         }
     }
 
-    /// The leader sends so many batches.
+    /// Appends `count` batches from the leader.
     fn fetch(&mut self, index: usize, count: usize) {
         let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[index]);
         for _ in 0..count {
@@ -57,7 +57,7 @@ impl Run {
         }
     }
 
-    /// The leader has committed all that is durable here.
+    /// Reports that the leader has committed all batches that are durable here.
     fn commit(&mut self, index: usize) {
         let model = &mut self.models[index];
         let (epoch, offset) = (model.epoch, model.durable);
@@ -67,7 +67,7 @@ impl Run {
         self.work();
     }
 
-    /// Batches come and are committed, until some are written behind or more than half of the ring is used.
+    /// Appends and commits batches, until some are written behind or more than half of the journal is used.
     fn press(&mut self, index: usize) {
         let segments = |run: &Run| run.replica(index).log().segments().len();
         let before = segments(self);
@@ -93,7 +93,7 @@ fn a_broken_folder_holds_up_neither_the_carry_nor_the_look_of_another() {
         let before = run.replica(2).log().tail_seq();
         run.press(0);
         let is_carried = run.replica(2).log().tail_seq() > before;
-        // Batches that the log start has passed leave the tail only once their folder is looked through.
+        // Batches below the log start leave the tail only after the orphan scan of their directory.
         run.commit(2);
         run.process.storage.stage_log_start(id(2), 1, None);
         run.work();
@@ -109,7 +109,7 @@ fn a_broken_folder_holds_up_neither_the_carry_nor_the_look_of_another() {
 fn a_carry_that_frees_nothing_leaves_the_reserve_to_the_truncation_that_does() {
     let reserve_is_left = |bug| {
         let mut run = Run::following(bug);
-        // The older tail is too large to be carried, and the younger one would only just fit.
+        // The older tail is too large to be carried forward, and the newer one would only just fit.
         for (index, count) in [(1, 1), (2, 1), (1, 15), (2, 4)] {
             run.fetch(index, count);
         }
@@ -125,7 +125,7 @@ fn a_carry_that_frees_nothing_leaves_the_reserve_to_the_truncation_that_does() {
     assert_eq!([0, 734].map(reserve_is_left), [true, false]);
 }
 
-/// Else two leaders that follow each other could fill their rings, and neither would take what the other needs to commit.
+/// Otherwise two leaders that follow each other could fill their journals, and each would block the other's commits.
 #[test]
 fn a_leader_leaves_room_for_other_leaders_in_a_ring_that_has_not_grown_yet() {
     let leaves_room = |bug| {
@@ -156,7 +156,7 @@ fn a_leader_leaves_room_for_other_leaders_in_a_ring_that_has_not_grown_yet() {
     assert_eq!([0, 736].map(leaves_room), [true, false]);
 }
 
-/// Seed 1592 with a draft: retention counted on the segment that a truncation had pinned, and there was none.
+/// Retention must not assume that a truncation always has a segment to pin.
 #[test]
 fn a_log_without_a_segment_is_cut_after_it_was_written_through() {
     let mut run = Run::following_with(0, 1);

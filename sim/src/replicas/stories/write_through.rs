@@ -1,5 +1,5 @@
-//! Batches that are written through, where it matters which of two operations at the disk ends first, or what a start has
-//! left on the disk. Seeds come there seldom or never.
+//! Scripted tests of write-through that depend on the order in which disk operations complete, or on the state that a
+//! restart leaves. Seeds reach these cases seldom or never.
 
 use super::*;
 use crate::disk::FileSystem;
@@ -17,12 +17,12 @@ fn is_block(request: &DiskRequest) -> bool {
 }
 
 impl Run {
-    /// A follower with offset 0 in a segment that has room left, and nothing in its tail.
+    /// Returns a follower with an empty tail, and with offset 0 in a segment that has space left.
     fn with_a_segment() -> Run {
         Run::with_a_segment_and(1)
     }
 
-    /// The same, with this `Limits::through_bytes`.
+    /// Like `with_a_segment`, with this `Limits::through_bytes`.
     fn with_a_segment_and(through_bytes: u64) -> Run {
         let mut run = Run::following_with(0, through_bytes);
         run.fetch(IT, 1);
@@ -37,7 +37,7 @@ impl Run {
         run
     }
 
-    /// Offset 1 is written through behind that, and not committed.
+    /// Like `with_a_segment`, and offset 1 is written through but not committed.
     fn with_an_extent() -> Run {
         let mut run = Run::with_a_segment();
         run.send(b'a');
@@ -50,7 +50,7 @@ impl Run {
         self.replica(IT).log()
     }
 
-    /// The leader sends a batch of these bytes, by which it is told from another of the same offset.
+    /// Appends a batch from the leader that is filled with `byte`, to distinguish it from others at the same offset.
     fn send(&mut self, byte: u8) {
         let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[IT]);
         let batch = build_batch(BatchSpec::plain(1), &[(None, &[byte; 1_000])]);
@@ -71,7 +71,7 @@ impl Run {
         self.process.storage.stage_log_start(id(IT), offset, None);
     }
 
-    /// Until the disk has only slow operations left, which stay under way.
+    /// Runs until the disk has only slow operations left, which stay in flight.
     fn work_but(&mut self, is_slow: impl Fn(&DiskRequest) -> bool) {
         loop {
             self.settle().expect("no rule is broken");
@@ -87,20 +87,20 @@ impl Run {
         }
     }
 
-    /// Nothing that is under way happens. The model judges what the start finds.
+    /// Drops the operations in flight, cuts the power and restarts. The model judges what recovery finds.
     fn lose_power(&mut self) {
         self.process.lanes.out.disk.clear();
         self.crash(true);
         self.work();
     }
 
-    /// The log reads as the model has it.
+    /// Checks that the log's content equals the model's.
     fn assert_readable(&self) {
         let mut model = self.models[IT].clone();
         assert_eq!(model.recovered(self.replica(IT), &self.disk), Ok(()));
     }
 
-    /// A start would find one now.
+    /// Whether recovery would find an extent now.
     fn has_an_extent(&self) -> bool {
         self.disk.has_an_extent(&self.process.lanes.config)
     }
@@ -112,14 +112,14 @@ impl Run {
     }
 }
 
-/// A start would bring back the extent, and find no file for it.
+/// Otherwise recovery would bring back the extent, and find no file for it.
 #[test]
 fn a_passed_segment_stays_until_the_cut_of_its_extents_is_durable() {
     let mut run = Run::with_an_extent();
     run.start_at(1);
     run.settle().expect("no rule is broken");
     run.cut(1);
-    // The block with the log start.
+    // Complete the write of the block that holds the log start.
     assert!(run.disk_step());
     assert_eq!(run.log().start(), 1);
     run.work_but(is_block);
@@ -127,7 +127,7 @@ fn a_passed_segment_stays_until_the_cut_of_its_extents_is_durable() {
     assert_eq!(run.log().end(), 2);
 }
 
-/// Nothing else would drop it while the log is idle.
+/// Nothing else would drop the segment while the log is idle.
 #[test]
 fn a_passed_segment_goes_once_the_cut_of_its_extents_is_durable() {
     let mut run = Run::with_an_extent();
@@ -151,7 +151,7 @@ fn a_passed_segment_stays_while_its_first_extent_is_on_its_way() {
     assert_eq!(run.log().end(), 2);
 }
 
-/// A start would bring back the extent, and find another batch in its place.
+/// Otherwise recovery would bring back the extent, and find another batch in its place.
 #[test]
 fn what_is_cut_off_is_not_written_over() {
     let mut run = Run::with_an_extent();
@@ -162,7 +162,7 @@ fn what_is_cut_off_is_not_written_over() {
     assert_eq!(run.log().end(), 2);
 }
 
-/// After a failed sync nobody knows what the device holds of that file's last pages.
+/// After a failed sync, the content of the file's last pages on the device is unknown.
 #[test]
 fn a_segment_is_closed_by_a_write_through_that_fails() {
     let mut run = Run::with_a_segment();
@@ -177,13 +177,13 @@ fn a_segment_is_closed_by_a_write_through_that_fails() {
     assert_eq!(run.last_file().len(), before.len());
 }
 
-/// A start that finds that frame without the cut would join the batches of two leaders, and look for the older in the file.
+/// Otherwise a recovery that misses the truncation would mix two leaders' batches, and seek the older one in the file.
 #[test]
 fn a_frame_that_is_cut_off_does_not_become_the_extent_of_its_successor() {
     let mut run = Run::with_a_segment_and(1_500);
     run.send(b'a');
     run.work_but(is_block);
-    // All this is staged behind that block, and another partition's batches leave the cut no room in the next.
+    // The following is staged after that block. Another partition's batches push the truncation out of the next block.
     run.send(b'a');
     run.fetch(0, 3);
     run.cut(1);
@@ -210,7 +210,7 @@ fn a_segment_is_written_through_to_no_further_than_its_size() {
     assert!((most - 2_000..=most).contains(&size), "{size}");
 }
 
-/// Extents take next to no room in the ring, which is all that bounds a tail that nobody commits.
+/// Only journal space bounds an uncommitted tail, and extents take almost none.
 #[test]
 fn a_tail_that_is_not_committed_is_bounded_though_it_is_written_through() {
     let mut run = Run::with_a_segment();
@@ -235,7 +235,7 @@ fn what_follows_the_cut_of_extents_that_a_start_has_found_is_read_from_memory() 
     run.assert_readable();
 }
 
-/// Only their heads are in memory, so a search there would find no record.
+/// Only the batches' headers are in memory, so a search there would find no record.
 #[test]
 fn a_time_is_looked_up_on_the_disk_in_extents_that_a_start_has_found() {
     let mut run = Run::with_an_extent();
@@ -248,12 +248,12 @@ fn a_time_is_looked_up_on_the_disk_in_extents_that_a_start_has_found() {
     );
 }
 
-/// Else the sound batches that take those offsets would count as damaged.
+/// Otherwise the intact batches that take those offsets would count as damaged.
 #[test]
 fn a_mark_goes_with_the_extent_that_is_cut_off_and_no_start_brings_it_back() {
     let mut run = Run::with_an_extent();
     let range = OffsetRange { from: 1, to: 2 };
-    // After a start the batch is only on the disk, where the scrubber confirms the damage.
+    // After a restart the batch is only on the disk, where the scrubber confirms the damage.
     run.lose_power();
     let file = run.log().segment_path(run.log().segments()[0].name());
     run.disk.patch(&file, super::batch().len() + 500, b"rot");
@@ -284,7 +284,7 @@ fn a_read_that_fails_after_its_extent_is_cut_off_says_nothing_of_the_successor()
     assert_eq!(walk.read_done(run.log(), &read, fails()), Found::Nothing);
 }
 
-/// The write would make the folder anew, and nobody would remove that.
+/// Otherwise the write would recreate the directory, and nothing would remove it again.
 #[test]
 fn a_folder_is_removed_only_after_what_is_being_written_through() {
     let mut run = Run::with_a_segment();
@@ -302,7 +302,7 @@ fn a_folder_is_removed_only_after_what_is_being_written_through() {
     assert!(left.is_empty(), "{left:?}");
 }
 
-/// So an operator makes the ring readable for an older build.
+/// This is how an operator makes the journal readable for an older build.
 #[test]
 fn a_start_that_may_not_write_through_gives_up_the_extents_that_it_finds() {
     let mut run = Run::with_an_extent();
@@ -316,7 +316,7 @@ fn a_start_that_may_not_write_through_gives_up_the_extents_that_it_finds() {
     assert!(!run.has_an_extent());
 }
 
-/// Deleting records is how a full disk is freed, and extents never press the ring.
+/// Deleting records is how a full disk is freed, and extents never fill the journal enough to force a checkpoint.
 #[test]
 fn a_segment_goes_once_the_log_start_has_passed_its_extents() {
     let mut run = Run::with_an_extent();
@@ -327,7 +327,7 @@ fn a_segment_goes_once_the_log_start_has_passed_its_extents() {
     assert!(left.is_empty(), "{left:?}");
 }
 
-/// Under steady writes it always has an extent that is not committed, and would never be repaired.
+/// Otherwise, under steady writes, the segment would always have an uncommitted extent and never be repaired.
 #[test]
 fn a_segment_that_waits_for_its_repair_takes_no_more_extents() {
     let mut run = Run::with_an_extent();
@@ -350,7 +350,7 @@ fn a_segment_that_waits_for_its_repair_takes_no_more_extents() {
     assert_eq!((run.log().through_end(), run.log().durable_end()), (2, 3));
 }
 
-/// Offset 1 is committed and in the journal alone: it takes two such batches to write through.
+/// Returns a follower whose offset 1 is committed and only in the journal. Write-through needs two such batches.
 fn with_a_whole_batch() -> Run {
     let mut run = Run::with_a_segment_and(1_500);
     run.send(b'a');
@@ -360,7 +360,7 @@ fn with_a_whole_batch() -> Run {
     run
 }
 
-/// It would go along, and stand in the segment twice.
+/// Otherwise the write-through would include that batch, and the segment would hold it twice.
 #[test]
 fn a_batch_that_is_being_written_behind_is_not_written_through_as_well() {
     let mut run = with_a_whole_batch();
@@ -376,7 +376,7 @@ fn a_batch_that_is_being_written_behind_is_not_written_through_as_well() {
     assert_eq!(run.log().end(), 4);
 }
 
-/// The extents behind it have no position but by its size.
+/// The positions of the later extents follow only from that batch's size.
 #[test]
 fn a_batch_that_goes_along_stays_in_the_tail_though_the_log_start_passes_it() {
     let mut run = with_a_whole_batch();
@@ -389,7 +389,7 @@ fn a_batch_that_goes_along_stays_in_the_tail_though_the_log_start_passes_it() {
     assert_eq!(run.log().end(), 4);
 }
 
-/// A block that ends early costs a page, and a truncation that was told there is room may need the last one.
+/// A block that ends early costs a page, and a truncation that was promised space may need the last page.
 #[test]
 fn frames_do_not_wait_for_a_write_through_while_the_ring_is_short() {
     let mut run = Run::with_a_segment();
@@ -406,7 +406,7 @@ fn frames_do_not_wait_for_a_write_through_while_the_ring_is_short() {
     run.lose_power();
 }
 
-/// A comparison with a batch of which only the head is in memory would never end.
+/// A comparison with a batch that has only its header in memory would never end.
 #[test]
 fn a_stray_file_that_is_named_after_an_extent_is_set_aside_unread() {
     let mut run = Run::with_an_extent();
@@ -424,7 +424,7 @@ fn a_stray_file_that_is_named_after_an_extent_is_set_aside_unread() {
     );
 }
 
-/// The journal may begin behind the frames of the batches, with their mark and their cut still in it.
+/// The journal may begin after the batches' frames, and still hold their damage mark and their truncation.
 #[test]
 fn a_cut_that_is_replayed_without_its_batches_takes_their_mark_all_the_same() {
     let mut log = Run::with_a_segment().log().clone();
@@ -434,7 +434,7 @@ fn a_cut_that_is_replayed_without_its_batches_takes_their_mark_all_the_same() {
     assert_eq!(log.faulty(), []);
 }
 
-/// No start will find them as extents, so there is nothing that they could wait for.
+/// Recovery will never find truncated frames as extents, so they have nothing to wait for.
 #[test]
 fn frames_that_are_cut_off_hold_up_no_others_while_they_are_written_through() {
     let mut run = Run::with_a_segment();
@@ -448,7 +448,7 @@ fn frames_that_are_cut_off_hold_up_no_others_while_they_are_written_through() {
     assert_eq!(run.replica(0).log().durable_end(), 1);
 }
 
-/// Manifests wait for room then, and that segment may be all that can give some.
+/// Manifests then wait for disk space, and removing that segment may be the only way to free some.
 #[test]
 fn a_segment_with_passed_extents_goes_though_no_manifest_can_be_written() {
     let mut run = Run::with_an_extent();
@@ -463,7 +463,7 @@ fn a_segment_with_passed_extents_goes_though_no_manifest_can_be_written() {
         run.process.storage.stage_log_start(id(0), end, None);
         run.work();
     }
-    // So few manifests may wait then that there is no place for another.
+    // With this journal size so few manifests may wait that no further one is accepted.
     run.process.lanes.config.journal_max_bytes = 128;
     assert_eq!((run.log().tail_start(), run.log().through_end()), (1, 2));
     run.start_at(2);
