@@ -1,15 +1,15 @@
-//! What a client says first on a connection: it asks for the API versions (KIP-511), now and then in a
-//! version that no broker knows yet. The broker's codec answers by itself, in the order of the calls.
+//! The ApiVersions request (KIP-511) that a client sends first on a connection, sometimes in an unsupported version.
+//! The broker's codec responds without involving a shard, in the order of the requests.
 
 use bytes::{Buf, Bytes, BytesMut};
 use seedlog_core::api::table::{APIS, API_VERSIONS};
 use seedlog_core::error_code::ErrorCode;
 
-/// A version that nobody knows.
+/// An ApiVersions version that no broker supports.
 const TOO_NEW: i16 = 99;
 const CORRELATION: i32 = -7;
 
-/// The answer that is waited for, and what has come of it.
+/// An ApiVersions request in flight, with the response bytes received so far.
 #[derive(Clone, Debug)]
 pub struct Hello {
     too_new: bool,
@@ -17,20 +17,20 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// A question, and its bytes.
+    /// Builds a request. Returns the state that awaits the response, and the bytes to send.
     pub fn ask(too_new: bool) -> (Hello, Bytes) {
         let version = if too_new { TOO_NEW } else { 0 };
         let mut frame = 10i32.to_be_bytes().to_vec();
         frame.extend_from_slice(&API_VERSIONS.to_be_bytes());
         frame.extend_from_slice(&version.to_be_bytes());
         frame.extend_from_slice(&CORRELATION.to_be_bytes());
-        // No client id.
+        // The client id is null.
         frame.extend_from_slice(&(-1i16).to_be_bytes());
         let came = BytesMut::new();
         (Hello { too_new, came }, frame.into())
     }
 
-    /// Bytes came. Once the answer is whole: is it right, and what follows it.
+    /// Buffers received bytes. Once the response is complete, returns whether it is correct, and the bytes after it.
     pub fn take(&mut self, bytes: &[u8]) -> Option<(bool, Bytes)> {
         self.came.extend_from_slice(bytes);
         let size = i32::from_be_bytes(*self.came.first_chunk()?);

@@ -1,23 +1,23 @@
-//! Batches as each codec would have them, their records stored as they are: hashes cover no compressor's output.
+//! Wraps batches in each codec's format without a compressor, so that no run's hash depends on a compressor's output.
 
 use bytes::Bytes;
 use seedlog_core::batch::{complete, ATTRIBUTE_COMPRESSION, HEAD_LEN};
 
-/// Frames have their checksums (gzip) or none (lz4, zstd); snappy has no frame.
+/// The gzip header. Only gzip frames get a content checksum here: lz4 and zstd frames have none, snappy has no frame.
 const GZIP: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-/// Magic, version 1 with independent blocks, blocks of 64 KiB, and the descriptor's checksum.
+/// The lz4 frame header: magic, version 1 with independent blocks, blocks of 64 KiB, and the descriptor's checksum.
 const LZ4: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
-/// Magic, and a single segment whose size follows in four bytes.
+/// The zstd frame header: magic, and a single segment whose size follows in four bytes.
 const ZSTD: [u8; 5] = [0x28, 0xb5, 0x2f, 0xfd, 0xa0];
-/// What snappy-java, and with it Kafka's own producer, writes before its blocks: magic and two versions.
+/// The header that snappy-java, and so Kafka's own producer, writes before its blocks: magic and two versions.
 const SNAPPY_JAVA: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
-/// Kafka's codecs, and one more for lz4 and for snappy: a block of lz4 may be stored as it is, or hold literals,
-/// and one of snappy may stand alone, as librdkafka has it, or in snappy-java's frame.
+/// The number of encodings: Kafka's four codecs, with two forms each for lz4 and snappy. An lz4 block is stored raw or
+/// holds literals. A snappy block stands alone, as librdkafka writes it, or is in snappy-java's frame.
 const KINDS: u64 = 6;
-/// What fills a large value is the same again after so many bytes.
+/// The number of bytes after which the filler of a large value repeats.
 const PERIOD: usize = 2_048;
 
-/// The batch as one of these would have it. It holds less than 64 KiB.
+/// Wraps a batch's records in the encoding that `kind` selects. The records must take less than 64 KiB.
 pub fn packed(batch: &Bytes, kind: u64) -> Bytes {
     let (head, records) = batch.split_at(HEAD_LEN);
     let size = records.len();
@@ -41,7 +41,7 @@ pub fn packed(batch: &Bytes, kind: u64) -> Bytes {
             (2, before, Vec::new())
         }
         _ => {
-            // The last block, stored as it is.
+            // One raw zstd block, marked as the last.
             let block = (size as u32) << 3 | 1;
             let fields = [(size as u32).to_le_bytes(), block.to_le_bytes()].concat();
             (4, [&ZSTD[..], &fields[..7]].concat(), Vec::new())
@@ -58,13 +58,13 @@ fn whole(codec: i16, pieces: &[&[u8]]) -> Bytes {
     out.into()
 }
 
-/// A batch of one large value, really compressed: an lz4 block of its first bytes, one match that repeats them,
-/// and the last bytes. It grows more than tenfold when it is looked into.
+/// Really compresses a batch of one large value, as an lz4 block: the first bytes, one match that repeats them, and
+/// the last bytes. The result expands more than tenfold when it is decompressed.
 pub fn repeated(batch: &Bytes) -> Bytes {
     let (head, records) = batch.split_at(HEAD_LEN);
     let again = |at: &usize| records[*at] == records[at - PERIOD];
     let middle = records.len() / 2;
-    // The last match of a block ends before its last bytes.
+    // lz4 requires that a block's last match ends before the block's last bytes.
     let from = (PERIOD..middle).rev().take_while(again).last();
     let from = from.unwrap_or(middle);
     let to = from + (from..records.len() - 12).take_while(again).count();
@@ -73,7 +73,7 @@ pub fn repeated(batch: &Bytes) -> Bytes {
     block[0] |= 15;
     block.extend_from_slice(first);
     block.extend_from_slice(&(PERIOD as u16).to_le_bytes());
-    // A match has four bytes at least, and fifteen more are said already.
+    // The match length omits the minimum of 4 bytes, and the 15 that the token already holds.
     block.extend(more(to - from - 4 - 15));
     block.extend(literals(last.len()));
     block.extend_from_slice(last);
@@ -81,7 +81,7 @@ pub fn repeated(batch: &Bytes) -> Bytes {
     whole(3, &[head, &LZ4, &size, &block, &[0; 4]])
 }
 
-/// One stored block, the last.
+/// Returns the gzip header, and the header of one stored block that is marked as the last.
 fn gzip(size: u16) -> Vec<u8> {
     let sizes = [size.to_le_bytes(), (!size).to_le_bytes()].concat();
     [&GZIP[..], &[1], &sizes].concat()
@@ -96,7 +96,7 @@ fn gzip_end(records: &[u8]) -> Vec<u8> {
     [(!crc).to_le_bytes(), (records.len() as u32).to_le_bytes()].concat()
 }
 
-/// The size in groups of seven bits, and a literal whose length takes two bytes.
+/// Returns the start of a snappy block: the size as a varint, and the tag of a literal with a two-byte length.
 fn snappy(size: usize) -> Vec<u8> {
     let mut out = Vec::new();
     let mut left = size;
@@ -109,7 +109,7 @@ fn snappy(size: usize) -> Vec<u8> {
     out
 }
 
-/// What an lz4 block has before so many literals, if nothing follows them.
+/// Returns the lz4 token and length bytes for `size` literals that no match follows.
 fn literals(size: usize) -> Vec<u8> {
     match size.checked_sub(15) {
         None => vec![(size as u8) << 4],
@@ -117,7 +117,7 @@ fn literals(size: usize) -> Vec<u8> {
     }
 }
 
-/// What is left of a length in an lz4 block.
+/// Encodes the part of an lz4 length that does not fit into the token.
 fn more(left: usize) -> impl Iterator<Item = u8> {
     std::iter::repeat_n(255, left / 255).chain([(left % 255) as u8])
 }

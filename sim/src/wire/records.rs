@@ -1,18 +1,18 @@
-//! Records whose key, headers and value all follow from one number.
+//! Builds records whose key, headers and value are all derived from one number.
 
 use bytes::Bytes;
 use seedlog_net::records::Record;
 
-/// Bytes of a value before its filling: its number, its timestamp, its size.
+/// The bytes of a value before its filler: the record's number, its timestamp and the value's size.
 pub const PREFIX: usize = 20;
 
-/// Eight bytes of what fills keys and values: their `at`-th.
+/// Returns the `at`-th group of eight bytes in the filler for this number.
 pub fn word(number: u64, at: usize) -> [u8; 8] {
     let word = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (word ^ (at as u8 as u64 * 0x0101_0101_0101_0101)).to_le_bytes()
 }
 
-/// Fill so many bytes more.
+/// Appends `len` bytes of filler.
 fn fill(bytes: &mut Vec<u8>, number: u64, len: usize) {
     for at in 0..len / 8 {
         bytes.extend_from_slice(&word(number, at));
@@ -26,7 +26,7 @@ fn filling(number: u64, len: usize) -> Vec<u8> {
     bytes
 }
 
-/// What a key or a header's value is filled with, and how far; `None` for null.
+/// The filler number and the length of a key or a header's value; `None` for null.
 pub type Filled = Option<(u64, usize)>;
 
 pub fn key_of(number: u64) -> Filled {
@@ -37,7 +37,7 @@ pub fn key_of(number: u64) -> Filled {
     }
 }
 
-/// Some names twice, some empty, some without a value.
+/// Returns the headers of this record. Names may repeat or be empty, and values may be null or empty.
 pub fn headers_of(number: u64) -> impl ExactSizeIterator<Item = (&'static str, Filled)> {
     (0..(number / 7 % 4) as usize).map(move |at| {
         let at = at as u64;
@@ -55,7 +55,7 @@ fn bytes_of(filled: Filled) -> Option<Bytes> {
     filled.map(|(number, len)| Bytes::from(filling(number, len)))
 }
 
-/// The record of this number, with a value of `size` bytes, [`PREFIX`] at least.
+/// Builds the record with this number. Its value has `size` bytes, but at least [`PREFIX`].
 pub fn record(number: u64, timestamp: i64, size: usize) -> Record {
     let size = size.max(PREFIX);
     let mut value = Vec::with_capacity(size);

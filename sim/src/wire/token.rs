@@ -2,15 +2,15 @@
 
 use seedlog_core::secret::Secret;
 
-/// Every genuine token begins with this.
+/// The prefix of every genuine token.
 pub const PREFIX: &str = "token.";
 
-/// A genuine token.
+/// Returns a genuine token.
 pub fn issue(user: &str, expires_ms: i64) -> Secret {
     Secret::new(format!("{PREFIX}{user}.{expires_ms}").as_bytes())
 }
 
-/// The user and the expiry of a genuine token.
+/// Returns the user and the expiry of a genuine token.
 pub fn read(token: &Secret) -> Option<(&str, i64)> {
     let text = std::str::from_utf8(token.expose()).ok()?;
     let (user, expiry) = text.strip_prefix(PREFIX)?.split_once('.')?;
