@@ -1,4 +1,4 @@
-//! The commands that take a run of either world. Each passes it on to the single broker's code or the cluster's.
+//! The commands that accept both a single broker's run and a cluster's. Each dispatches to the matching code.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -6,7 +6,7 @@ use seedlog_core::planted::Bug;
 
 use super::say::say;
 
-/// Prints one row per bug: its label, its name, what finds it, and what goes wrong.
+/// Prints one table row per bug: its label, its name, the tests that find it, and its description.
 pub fn list() -> ExitCode {
     say("| bug | name | found by | what |\n|---|---|---|---|\n");
     for bug in Bug::ALL {

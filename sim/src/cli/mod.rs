@@ -1,5 +1,4 @@
-//! The command line. Exit codes are the same everywhere: 0 it holds, 1 a rule is broken or too little
-//! was seen, 2 undecided, 3 two runs differ, 64 usage.
+//! The command line. All commands share the exit codes that the help text of `Cli` lists.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,8 +20,8 @@ mod which;
 
 /// Deterministic simulation of Seedlog under seeded faults.
 ///
-/// Exit codes: 0 it holds, 1 a rule is broken or too little was seen, 2 undecided, 3 two runs differ,
-/// 64 usage.
+/// Exit codes: 0 every rule holds, 1 a rule is broken or a campaign exercised too little, 2 the run did not end
+/// within its bound, 3 two runs differ, 64 wrong usage.
 #[derive(Debug, Parser)]
 #[command(name = "seedlog-sim", version, about)]
 struct Cli {
@@ -32,7 +31,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run seeds A..B (B excluded), or fresh ones for some time, with all checkers.
+    /// Run seeds A..B (B excluded), or fresh seeds for a given time, with all checkers.
     Run(campaign::Asked),
     /// Run one seed, or a plan from a file, and print its hash.
     Replay {
@@ -41,7 +40,7 @@ enum Command {
         /// Run a cluster's scenario under each of the seeds A..B (B excluded).
         #[arg(long, value_parser = which::range, conflicts_with = "seed")]
         seeds: Option<(u64, u64)>,
-        /// Seeds at a time.
+        /// How many seeds to run in parallel.
         #[arg(short, default_value_t = 2, requires = "seeds")]
         jobs: u64,
     },
@@ -49,100 +48,100 @@ enum Command {
     Plan {
         /// A seed or a scenario file.
         what: String,
-        /// The world of a bare seed. A file names its own.
+        /// Whether a seed means a single broker or a cluster. A file says so itself.
         #[arg(long, value_enum, default_value_t)]
         shape: Shape,
     },
-    /// Bring scenario files into canonical form, and translate a cluster's `.plan` to `sim 3`.
+    /// Rewrite scenario files in canonical form, and translate a cluster's `.plan` to `sim 3`.
     Fmt {
-        /// The files.
+        /// The scenario files to rewrite.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Check that scenario files are valid and say what is expected of them: 1 if not.
+    /// Check that scenario files are valid and have an `expect` line. Exit with 1 if not.
     Check {
-        /// The files.
+        /// The scenario files to check.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Write down every event of a run, with the hash up to there.
+    /// Print every event of a run, with the run's hash up to that event.
     Trace {
         #[command(flatten)]
         which: Which,
-        /// Write a trace file instead of lines.
+        /// Write a trace file instead of printing lines. Only for a single broker.
         #[arg(short)]
         out: Option<PathBuf>,
     },
-    /// Name the first event that differs between two runs: 0 none does, 3 one does.
+    /// Print the first event that differs between two runs. Exit with 3 if there is one.
     Diff {
-        /// A trace file, a seed or a scenario file.
+        /// The first run: a trace file, a seed or a scenario file.
         a: String,
-        /// The other.
+        /// The second run.
         b: String,
-        /// Step the second plainly instead of inside madsim.
+        /// Simulate the second run directly instead of inside madsim.
         #[arg(long)]
         no_madsim: bool,
     },
-    /// A run as a timeline: what changed, when, and the check that failed.
+    /// Show a run as a timeline of what changed and when, with the check that failed.
     Show {
         #[command(flatten)]
         which: Which,
-        /// Tell about this partition of a cluster, such as orders/0, or this group. The default is that of the failure.
+        /// Follow this partition (such as orders/0) or group of a cluster. The default is the one in the failure.
         #[arg(long)]
         about: Option<String>,
-        /// Write the run of a cluster to this file, as a page for a browser.
+        /// Write a cluster's run to this file as an HTML page.
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
     },
-    /// Make a failing plan small while it fails in the same way.
+    /// Reduce a failing plan to a small one that fails in the same way.
     Shrink {
         #[command(flatten)]
         which: Which,
         /// Write the small plan to this file.
         #[arg(short)]
         out: Option<PathBuf>,
-        /// Seconds to spend.
+        /// The time limit in seconds.
         #[arg(long, default_value_t = 300)]
         budget: u64,
     },
-    /// List the planted bugs, and what finds each.
+    /// List the planted bugs, and the tests that find each.
     Bugs,
-    /// Plant bugs one at a time and see that a checker fails.
+    /// Plant bugs one at a time, and check that a checker finds each.
     Mutate {
-        /// Only these, such as M1,M44.
+        /// Plant only these bugs, such as M1,M44.
         #[arg(long)]
         only: Option<String>,
-        /// CPU seconds per bug and kind of checker.
+        /// The limit in CPU seconds for each bug and kind of checker.
         #[arg(long, default_value_t = 600)]
         budget: u64,
         /// The first seed.
         #[arg(long, default_value_t = 0)]
         first: u64,
-        /// Shrink the seed that showed each bug as well, and print the medians.
+        /// Also shrink the seed that found each bug, and print the medians.
         #[arg(long)]
         shrink: bool,
     },
-    /// Only that part of seeds in which leaders change: truncation, the commit rules, a toy ledger.
+    /// Run only the model of replicas whose leaders change: truncation, the commit rules and a toy ledger.
     Replicas {
         /// The first seed.
         first: u64,
-        /// How many.
+        /// The number of seeds.
         #[arg(default_value_t = 1)]
         count: u64,
     },
-    /// Whole clusters of one, three, five or seven brokers.
+    /// Simulate clusters of one, three, five or seven brokers.
     Cluster(cluster::Asked),
-    /// Judge what real clients have seen by the rules of simulated clusters.
+    /// Check a history from real clients by the rules for simulated clusters.
     Judge {
-        /// The history, one JSON object a line: see docs/simulation.md.
+        /// The history, with one JSON object per line. See docs/simulation.md.
         file: PathBuf,
     },
-    /// Events per second and time per seed.
+    /// Measure the simulator's events per second and its time per seed.
     Bench {
-        /// Seeds.
+        /// The number of seeds.
         #[arg(long, default_value_t = 40)]
         seeds: u64,
-        /// Compare with this build of the simulator: the same seeds, in turns.
+        /// Compare with this other build of the simulator. The two builds take turns on the same seeds.
         #[arg(long)]
         against: Option<PathBuf>,
     },

@@ -1,11 +1,11 @@
-//! What a command prints, and how it ends.
+//! A command's standard output and exit code.
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use seedlog_sim::report::Report;
 
-/// Print. That nobody reads any more, as behind `| head`, is no error.
+/// Prints to standard output. Ignores errors, such as the closed pipe of `| head`.
 pub fn say(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
 }

@@ -1,4 +1,4 @@
-//! Which run a command is about.
+//! The arguments that select a run.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use seedlog_sim::cluster;
 use seedlog_sim::run::{Mode, Run};
 use seedlog_sim::scenario;
 
-/// The world whose plan a bare seed draws.
+/// The kind of world for which a seed draws its plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Shape {
     /// A single broker, whose disk holds the only copy of each record.
@@ -19,12 +19,12 @@ pub enum Shape {
     Cluster,
 }
 
-/// Which run is meant.
+/// The arguments that select a run.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Which {
-    /// A seed or a scenario file; where a trace is read, a trace file too.
+    /// A seed or a scenario file. Commands that read a trace also take a trace file.
     pub what: String,
-    /// The world of a bare seed. A file names its own.
+    /// Whether a seed means a single broker or a cluster. A file says so itself.
     #[arg(long, value_enum, default_value_t)]
     pub shape: Shape,
     /// Run a cluster's scenario under this seed instead of its own.
@@ -36,7 +36,7 @@ pub struct Which {
     /// Judge a cluster only by what its clients see.
     #[arg(long)]
     pub clients_only: bool,
-    /// Step the world plainly instead of inside madsim.
+    /// Run the simulation directly instead of inside madsim.
     #[arg(long)]
     pub no_madsim: bool,
 }
@@ -49,7 +49,7 @@ impl Which {
         }
     }
 
-    /// The run of a cluster's seed or file under these options.
+    /// Selects the run of a cluster's seed or file under these options.
     pub fn of_cluster(what: &str, options: cluster::Options) -> Which {
         let bug = Bug::ALL.iter().find(|it| it.number() == options.bug);
         Which {
@@ -60,7 +60,7 @@ impl Which {
         }
     }
 
-    /// The run of `file` under the same options.
+    /// Selects the run of `file` under the same options.
     pub fn of_file(&self, file: &Path) -> Which {
         Which {
             bug: self.bug.clone(),
@@ -69,7 +69,7 @@ impl Which {
         }
     }
 
-    /// The run of a single broker.
+    /// Builds the selected run of a single broker.
     pub fn run(&self) -> Result<Run, String> {
         Ok(Run {
             knobs: knobs(self.bug.as_deref())?,
@@ -78,7 +78,7 @@ impl Which {
         })
     }
 
-    /// The plan, if this is the run of a cluster.
+    /// Returns the plan if the selected run is a cluster's.
     pub fn cluster_plan(&self) -> Result<Option<cluster::Plan>, String> {
         let plan = match self.what.parse() {
             Ok(seed) => (self.shape == Shape::Cluster).then(|| cluster::Plan::of_seed(seed)),
@@ -101,7 +101,7 @@ impl Which {
         })
     }
 
-    /// The words after a command that name the same run.
+    /// Returns the command-line arguments that select the same run.
     pub fn words(&self) -> String {
         let mut words = vec![self.what.clone()];
         words.extend((self.shape == Shape::Cluster).then(|| "--shape cluster".into()));

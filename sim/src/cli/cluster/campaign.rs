@@ -22,7 +22,7 @@ use crate::cli::which::{mode, range, Shape, Which};
 
 /// The time spent on shrinking the first failure of each rule.
 const SHRINK_BUDGET: Duration = Duration::from_secs(120);
-/// What a failure is grouped under if the run has broken no rule.
+/// The group of the runs that missed an expectation but broke no rule.
 const UNMET: &str = "unmet-expectation";
 
 const DEFAULT_OUT: &str = "failures";
@@ -34,35 +34,35 @@ pub struct Flags {
     /// Run seeds A..B (B excluded).
     #[arg(long, value_parser = range, group = "many")]
     pub seeds: Option<(u64, u64)>,
-    /// Run for so long, such as 10m. Without --seeds it takes fresh ones, or goes on with those of --hashes.
+    /// Run for this long, such as 10m. Without --seeds, run fresh seeds or resume the campaign in --hashes.
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, group = "many")]
     pub time: Option<Duration>,
-    /// Run only the seeds that leave the remainder I when divided by N.
+    /// Run part I of N, counted from 0: the seeds whose remainder is I when divided by N.
     #[arg(long, value_name = "I/N", value_parser = part, requires = "many")]
     pub part: Option<(u64, u64)>,
-    /// Run only the seeds that have this feature. Repeat it for seeds that have several.
+    /// Run only the seeds that have this feature. Repeat the flag to require several.
     #[arg(long, value_name = "FEATURE", value_parser = Plan::FEATURES, requires = "many")]
     pub with: Vec<String>,
     /// Print one JSON object for each seed, then one for the whole campaign.
     #[arg(long, requires = "many")]
     pub json: bool,
-    /// Shrink the first failure of each rule to RULE.sim in this directory. With --for, the default is `failures`.
-    /// The plan of each failing seed goes to its subdirectory `seeds`, or else to `failures/seeds`.
+    /// Shrink the first failure of each rule into DIR/RULE.sim. With --for, DIR defaults to `failures`.
+    /// The plan of each failing seed is written to DIR/seeds, or to `failures/seeds` without this flag.
     #[arg(long, value_name = "DIR", requires = "many")]
     pub out: Option<PathBuf>,
-    /// Write each seed's hash and verdict to this file. A campaign does not run seeds again that this build has held there.
+    /// Write each seed's hash and verdict to this file. A rerun with the same build skips the seeds that passed.
     #[arg(long, requires = "many")]
     pub hashes: Option<PathBuf>,
-    /// Compare with such a file: exit 3 if a hash or a verdict differs.
+    /// Compare with a file that --hashes wrote, and exit with 3 if a hash or a verdict differs.
     #[arg(long, requires = "seeds")]
     pub expect: Option<PathBuf>,
-    /// Stop after so many seeds have failed. The default is 20, and no limit with --for.
+    /// Stop after this many seeds have failed. The default is 20, or no limit with --for.
     #[arg(long)]
     pub failures: Option<u64>,
 }
 
 impl Flags {
-    /// They only name seeds, and a file of hashes.
+    /// Whether no flag is set except `--seeds`, `--hashes` and `--expect`.
     pub fn is_plain(&self) -> bool {
         let has_bounds = self.time.is_some() || self.part.is_some() || self.failures.is_some();
         !(has_bounds || self.json || self.out.is_some()) && self.with.is_empty()
@@ -80,14 +80,14 @@ pub struct Campaign<'a> {
     pub flags: &'a Flags,
     /// The scenario to run under each seed. Without one, each seed draws its own plan.
     pub story: Option<&'a Plan>,
-    /// The world of those plans.
+    /// The kind of world for which a seed draws its plan.
     pub shape: Shape,
     pub options: Options,
     pub no_madsim: bool,
     pub jobs: u64,
 }
 
-/// What the workers share.
+/// The counts and results that the worker threads share.
 #[derive(Default)]
 struct Tally {
     /// The seeds that no worker has taken yet.
@@ -98,7 +98,7 @@ struct Tally {
     /// The seeds that have failed, by rule.
     failed: BTreeMap<&'static str, Vec<u64>>,
     counters: BTreeMap<&'static str, u64>,
-    /// The file of hashes could not be written.
+    /// The error from a failed write to the hash file.
     error: Option<std::io::Error>,
 }
 
@@ -108,7 +108,7 @@ impl Tally {
     }
 }
 
-/// What a campaign reads and writes while it runs.
+/// The files, progress bar and tally of a running campaign.
 struct Progress {
     hashes: Option<Hashes>,
     expected: Option<BTreeMap<u64, String>>,
@@ -117,7 +117,7 @@ struct Progress {
     tally: Mutex<Tally>,
 }
 
-/// A seed that nobody has run, far from those that CI always runs. It fits a JSON number.
+/// Derives a new seed from the clock. The seed is far above those that CI always runs, and fits a JSON number.
 fn fresh_seed() -> u64 {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     (now.as_nanos() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20 | 1 << 44
@@ -191,7 +191,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// What a seed's run comes to, and the expectations that it misses.
+    /// Runs one seed. Returns the findings, and the expectations that the run missed.
     fn run_seed(&self, seed: u64) -> (Findings, Vec<String>) {
         if self.shape == Shape::Cluster {
             let plan = self.plan(seed);
@@ -214,7 +214,7 @@ impl Campaign<'_> {
         (found, unmet)
     }
 
-    /// A small scenario that fails as this seed does, and the card of that failure.
+    /// Shrinks this seed's failure. Returns the text of the small scenario, and its failure card.
     fn small_scenario(&self, seed: u64) -> Option<(String, String)> {
         if self.shape == Shape::Alone {
             let small = shrink(&self.single_broker(seed), SHRINK_BUDGET)?;
@@ -334,7 +334,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// Writes the plan of a failing seed at once, because another build may draw another plan from it.
+    /// Writes the plan of a failing seed at once, because another build may draw a different plan from that seed.
     fn keep_plan(&self, seed: u64, failure: &str) {
         let plan = match self.shape {
             Shape::Cluster => self.plan(seed).to_scenario(),
@@ -348,7 +348,7 @@ impl Campaign<'_> {
             .join("seeds");
         let file = folder.join(format!("{seed}.sim"));
         let text = format!("# {failure:.200}\n{plan}");
-        // A campaign in a read-only directory goes on.
+        // A failed write, as in a read-only directory, does not stop the campaign.
         self.tell(
             &match std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&file, &text)) {
                 Ok(()) => format!("  plan     {}", file.display()),
@@ -357,7 +357,7 @@ impl Campaign<'_> {
         );
     }
 
-    /// Shrinks the first failure of a rule, prints its card, and returns the scenario that it has written.
+    /// Shrinks the first failure of a rule, prints its card, and writes the small scenario. Returns that scenario.
     fn keep(&self, rule: &str, seed: u64) -> Result<Option<String>, String> {
         let default = self.flags.time.map(|_| Path::new(DEFAULT_OUT));
         let Some(folder) = self
@@ -369,7 +369,7 @@ impl Campaign<'_> {
         else {
             return Ok(None);
         };
-        // Hundreds of runs may panic, and each would say so.
+        // Silence panic messages: hundreds of the shrinker's runs may panic.
         std::panic::set_hook(Box::new(|_| {}));
         let Some((text, card)) = self.small_scenario(seed) else {
             return Ok(None);
@@ -396,7 +396,7 @@ impl Campaign<'_> {
                 json!({ "seeds": seeds, "scenario": scenario }),
             );
         }
-        // The floors count on the usual mix of plans, which a part or a feature does not have.
+        // The coverage floors assume the usual mix of plans, which `--part` and `--with` do not give.
         let is_judged = self.story.is_none()
             && self.shape == Shape::Cluster
             && self.flags.part.is_none()

@@ -1,4 +1,4 @@
-//! A campaign's file of hashes: one line for each seed that has run. A campaign resumes from it.
+//! A campaign's hash file, with one line for each seed that has run. A campaign resumes from this file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -9,13 +9,13 @@ use seedlog_sim::cluster::{Findings, Options};
 
 use crate::cli::which::Shape;
 
-/// The line of a seed.
+/// Formats the line of one seed: the seed, its hash and its verdict.
 pub fn line(seed: u64, found: &Findings) -> String {
     let verdict = found.rule().unwrap_or("holds");
     format!("{seed} {:016x} {verdict}\n", found.hash)
 }
 
-/// The whole lines of such a file, by seed.
+/// Returns the complete lines of a hash file, by seed.
 pub fn by_seed(text: &str) -> BTreeMap<u64, String> {
     let lines = text.split_inclusive('\n').filter(|it| it.ends_with('\n'));
     let with_seed = |line: &str| Some((line.split(' ').next()?.parse().ok()?, line.into()));
@@ -24,12 +24,12 @@ pub fn by_seed(text: &str) -> BTreeMap<u64, String> {
 
 pub struct Hashes {
     file: File,
-    /// What the file held when it was opened.
+    /// The lines that the file had when it was opened, by seed.
     before: BTreeMap<u64, String>,
 }
 
 impl Hashes {
-    /// Opens or creates the file. Its first line names the build and the options, which must be the same now.
+    /// Opens or creates the file. Fails if its first line names another build or other options.
     pub fn open(path: &Path, shape: Shape, options: Options) -> io::Result<Hashes> {
         let build = crc32c::crc32c(&fs::read(std::env::current_exe()?)?);
         let world = if shape == Shape::Alone { " alone" } else { "" };

@@ -1,4 +1,4 @@
-//! `seedlog-sim cluster`: many seeds, or a close look at one plan.
+//! `seedlog-sim cluster`: runs a campaign, searches for planted bugs, or inspects one plan.
 
 mod campaign;
 mod hashes;
@@ -19,40 +19,41 @@ use one::outcome;
 #[derive(Debug, clap::Args)]
 #[command(group(clap::ArgGroup::new("many").multiple(true).conflicts_with_all(["what", "plan", "shrink", "trace", "planted"])))]
 pub struct Asked {
-    /// A seed or a plan's file. If it fails, the state of every replica is printed.
+    /// A seed or a scenario file. If the run fails, the state of every replica is printed.
     #[arg(required_unless_present_any = ["many", "planted"])]
     what: Option<String>,
     #[command(flatten)]
     campaign: Flags,
-    /// Seeds, or planted bugs, at a time.
+    /// How many seeds, or planted bugs, to run in parallel.
     #[arg(short, default_value_t = 1)]
     jobs: u64,
-    /// Step the world plainly instead of inside madsim.
+    /// Run the simulation directly instead of inside madsim.
     #[arg(long)]
     no_madsim: bool,
-    /// Search seeds for each planted bug, or that of --bug, and print a row of the table. With --shrink, its fault lines too.
+    /// Search for a seed that finds each planted bug (or only --bug), and print one table row per bug.
+    /// With --shrink, the row also gives the number of faults in the shrunk plan.
     #[arg(long, conflicts_with = "what")]
     planted: bool,
-    /// Only every tenth of them, from this number's last digit on.
+    /// Search for every tenth planted bug only, starting at the position given by this number's last digit.
     #[arg(long, requires = "planted")]
     tenth: Option<usize>,
     /// Plant this bug, by name or number. `seedlog-sim bugs` lists them.
     #[arg(long, default_value_t = 0, value_parser = known_bug)]
     bug: u16,
-    /// Leave the white box out.
+    /// Judge the cluster only by what its clients see.
     #[arg(long)]
     clients_only: bool,
-    /// Print the plan.
+    /// Print the plan instead of running it.
     #[arg(long)]
     plan: bool,
     /// Print a small plan that breaks the same rule.
     #[arg(long)]
     shrink: bool,
-    /// Print these kinds of events: phase, fault, life, note, role, image (the default); log, status, control, bulk,
-    /// client, disk; or all.
+    /// Print events of these kinds, separated by commas. The default is phase, fault, life, note, role and image.
+    /// The other kinds are log, status, control, bulk, client and disk; `all` selects every kind.
     #[arg(long, num_args = 0..=1, default_missing_value = "phase,fault,life,note,role,image", value_parser = trace_kinds)]
     trace: Option<String>,
-    /// Of those, only lines with this text, beside phases, faults and lives.
+    /// With --trace, print only the lines that contain this text. Phase, fault and life events are not filtered.
     #[arg(long, default_value = "")]
     only: String,
 }
@@ -77,7 +78,7 @@ fn trace_kinds(text: &str) -> Result<String, String> {
     }
 }
 
-/// `seedlog-sim judge`.
+/// Runs `seedlog-sim judge`.
 pub fn judge(file: &Path) -> Result<ExitCode, String> {
     let found = cluster::judge_history(&read_text(file)?);
     say(&match &found.violation {
@@ -142,7 +143,7 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
     Ok(one::conclude(&plan, &found))
 }
 
-/// `seedlog-sim replay FILE --seeds A..B`.
+/// Runs `seedlog-sim replay FILE --seeds A..B`.
 pub fn replay_seeds(
     which: &Which,
     plan: &Plan,

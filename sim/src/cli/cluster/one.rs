@@ -28,7 +28,7 @@ pub fn write_file(file: &Path, text: &str) -> Result<(), String> {
     std::fs::write(file, text).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// Prints the failure card, with the commands to go on. `words` name the run on a command line.
+/// Prints the failure card and the commands to try next. `words` are the arguments that name the run.
 pub fn print_card(run: &Explanation, words: &str) {
     if let Some(card) = run.card() {
         say(&card);
@@ -41,7 +41,7 @@ pub fn print_card(run: &Explanation, words: &str) {
     }
 }
 
-/// Prints how a run has ended, and returns the exit code for that.
+/// Prints the outcome of a run, and returns the matching exit code.
 pub fn conclude(plan: &Plan, found: &Findings) -> ExitCode {
     for fault in &found.not_as_planned {
         say(&format!("NOT AS PLANNED {fault}\n"));
@@ -62,7 +62,7 @@ pub fn replay(which: &Which, plan: &Plan) -> Result<ExitCode, String> {
     let found = run(plan, options, which.no_madsim);
     say(&format!("hash={:016x}\n", found.hash));
     for (&name, count) in &found.counters {
-        // `expect acknowledged` counts records, and so does the last line.
+        // This counter counts batches. Rename it, because `expect acknowledged` and the summary count records.
         let name = if name == "acknowledged" {
             "acknowledged-batches"
         } else {
@@ -111,7 +111,7 @@ pub fn diff(plans: [&Plan; 2]) -> ExitCode {
     ExitCode::from(3)
 }
 
-/// A small scenario that breaks the same rule, with a comment that says so. `None` if the plan holds.
+/// Shrinks a failing plan. Returns the small plan, and its text with the failure as a comment. `None` if it passes.
 pub fn small_scenario(plan: &Plan, options: Options, budget: Duration) -> Option<(Plan, String)> {
     let started = Instant::now();
     let small = cluster::shrink_while(plan.clone(), options, || started.elapsed() < budget)?;
@@ -129,7 +129,7 @@ pub fn shrink(
     out: Option<&Path>,
     budget: Duration,
 ) -> Result<ExitCode, String> {
-    // Hundreds of runs may panic, and each would say so.
+    // Silence panic messages: hundreds of the shrinker's runs may panic.
     std::panic::set_hook(Box::new(|_| {}));
     let options = which.options()?;
     let Some((small, text)) = small_scenario(plan, options, budget) else {
@@ -140,7 +140,7 @@ pub fn shrink(
         Some(file) => write_file(file, &text)?,
         None => say(&text),
     }
-    // As comments, so that redirected output is still a scenario.
+    // Print the remarks as comments, so that redirected output is still a valid scenario.
     say(&format!(
         "# {} of {} faults are left\n",
         small.fault_lines(),
