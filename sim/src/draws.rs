@@ -1,6 +1,6 @@
-//! Every choice of a run has a stable key: what is drawn (the site), for whom (the actor), and which use of
-//! that pair it is: a link's n-th packet, a file's n-th write. So a fault that is taken out of a plan, or a
-//! choice that is added to the code, leaves every other draw as it was.
+//! Gives every random draw of a run a stable key, such as "the n-th write to this file".
+//! A key has a site (the purpose of the draw), an actor (such as a link or a file), and the use count of that pair.
+//! Removing a fault from a plan, or adding a draw to the code, therefore leaves all other draws unchanged.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::choices::Choices;
 
 pub use crate::choices::number_of;
 
-/// The draws of one run: how often each pair of site and actor was drawn for.
+/// The random draws of one run, with a use count for each pair of site and actor.
 #[derive(Clone, Debug)]
 pub struct Draws {
     seed: u64,
@@ -16,7 +16,7 @@ pub struct Draws {
 }
 
 impl Draws {
-    /// The draws of a seed.
+    /// Creates the draws for this seed, with all use counts at 0.
     pub fn new(seed: u64) -> Draws {
         Draws {
             seed,
@@ -24,8 +24,7 @@ impl Draws {
         }
     }
 
-    /// The next choice at this site for this actor. What is returned may be asked for several values: they
-    /// are one use.
+    /// Returns the next stream for this site and actor. Any number of values from that stream count as one use.
     pub fn of(&mut self, site: &'static str, actor: u64) -> Choices {
         let site = number_of(site);
         let used = self.used.entry((site, actor)).or_default();

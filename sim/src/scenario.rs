@@ -1,4 +1,4 @@
-//! Scenario files: read, put into canonical form, checked.
+//! Reads, formats and checks scenario files.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use crate::cluster;
 use crate::legacy::plan::Plan;
 use crate::legacy::trace::file::is_trace;
 
-/// The plan of a seed, or of a file.
+/// Returns a single broker's plan. `what` is a seed or the path of a file.
 pub fn plan_of(what: &str) -> Result<Plan, String> {
     match what.parse() {
         Ok(seed) => Ok(Plan::of(seed)),
@@ -14,7 +14,7 @@ pub fn plan_of(what: &str) -> Result<Plan, String> {
     }
 }
 
-/// The plan in a cluster's scenario. `None` for a trace file, and for a single broker's `sim 2`.
+/// Reads a cluster's scenario file. Returns `None` for a trace file, and for a single broker's `sim 2` file.
 pub fn cluster_plan(file: &Path) -> Result<Option<cluster::Plan>, String> {
     if std::fs::read(file).is_ok_and(|bytes| is_trace(&bytes)) {
         return Ok(None);
@@ -35,7 +35,7 @@ pub fn cluster_plan(file: &Path) -> Result<Option<cluster::Plan>, String> {
     }
 }
 
-/// The text of a file as an editor may have saved it: UTF-8 or UTF-16, with or without a byte order mark or CR LF.
+/// Reads a text file as an editor may have saved it: UTF-8 or UTF-16, with or without a byte order mark or CR LF.
 pub fn read_text(file: &Path) -> Result<String, String> {
     let bytes = std::fs::read(file).map_err(|error| error.to_string());
     let text = bytes.and_then(|bytes| decode(&bytes));
@@ -76,7 +76,7 @@ fn read(file: &Path) -> Result<(Plan, String), String> {
     Ok((plan, text))
 }
 
-/// Bring a file into canonical form. True if that changed it.
+/// Rewrites a file in canonical form. Returns whether the file changed.
 pub fn format(file: &Path) -> Result<bool, String> {
     let text = read_text(file)?;
     let canonical = match cluster_plan(file)? {
@@ -91,7 +91,7 @@ pub fn format(file: &Path) -> Result<bool, String> {
     Ok(true)
 }
 
-/// A file must be a plan that says what is expected of its run. A `sim 2` file must also be in canonical form.
+/// Checks that a file is a valid plan with at least one expectation. A `sim 2` file must also be in canonical form.
 pub fn check(file: &Path) -> Result<(), String> {
     let place = file.display();
     if let Some(plan) = cluster_plan(file)? {
