@@ -17,30 +17,30 @@ use crate::storage::{piece_bytes, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// The next peer is asked after so long a silence, ms, and each so often.
+/// How long a repair waits for a peer before it tries the next one. It tries each peer `TRIES` times.
 const RESPONSE_MS: u64 = 400;
 const TRIES: usize = 4;
 
-/// The side that repairs.
+/// Requests copies of batches for this shard's repairs.
 #[derive(Clone, Debug, Default)]
 pub struct Borrower {
     wanted: Option<CopyWanted>,
-    /// Who is yet to be asked, and when the first of them.
+    /// The peers that are left to try. The first gets its request at `ask_at`.
     peers: VecDeque<Address>,
     ask_at: Instant,
-    /// Who was asked last.
+    /// The peer that got the last request.
     awaited: Option<NodeId>,
-    /// Who has sent batches last is asked first.
+    /// The peer that last sent batches. It is tried first.
     helpful: Option<NodeId>,
     answers: Vec<Copied>,
     heard: BTreeSet<NodeId>,
 }
 
-/// The shards of other brokers that may have this log. A broker that cannot read its metadata knows only whom it has `heard`.
+/// The shards of other brokers that may have this log. A broker that cannot read its metadata relies on `heard`.
 fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address> {
     let members = turn.image.members();
     let nodes: BTreeSet<NodeId> = match id {
-        // An older build takes a message that it does not know for a broken connection.
+        // An older build closes the connection when it gets an unknown message.
         _ if turn.has_metadata() && turn.image.level() < 2 => BTreeSet::new(),
         METADATA => members
             .keys()
@@ -72,7 +72,7 @@ fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address>
 }
 
 impl Borrower {
-    /// This node takes part in the metadata quorum.
+    /// Records that this node takes part in the metadata quorum.
     pub fn meet(&mut self, node: NodeId) {
         self.heard.insert(node);
     }
@@ -88,12 +88,11 @@ impl Borrower {
         }
     }
 
-    /// The answers that have come.
     pub fn take_responses(&mut self) -> Vec<Copied> {
         std::mem::take(&mut self.answers)
     }
 
-    /// Ask the next peer for what is `wanted`, if it is time. False if nobody is left to ask.
+    /// Requests `wanted` from the next peer, if that is due. Returns false if no peer is left.
     pub fn ask(&mut self, turn: &mut Turn, me: Address, wanted: Option<CopyWanted>) -> bool {
         let is_new = std::mem::replace(&mut self.wanted, wanted) != wanted;
         let Some(wanted) = wanted.filter(|_| is_new || self.ask_at <= turn.now.mono) else {
@@ -124,7 +123,7 @@ impl Borrower {
     }
 }
 
-/// An answer that is being made.
+/// A peer's request for a copy, with the state of its read.
 #[derive(Clone, Debug)]
 struct Loan {
     to: Address,
@@ -135,7 +134,7 @@ struct Loan {
 }
 
 impl Loan {
-    /// The answer, unless the disk is asked first.
+    /// Returns the response, or starts the disk read that it needs first.
     fn answer(&mut self, turn: &mut Turn, replica: Option<&Replica>) -> Option<Copied> {
         let mut copy = Copied {
             asked: self.asked,
@@ -146,7 +145,7 @@ impl Loan {
         };
         let log = replica.log();
         (copy.start, copy.high_watermark) = (log.start(), replica.high_watermark());
-        // Below a start that is only staged stands the batch that leads a follower over a gap.
+        // A staged log start counts too: the batch that leads a follower over a gap lies below it.
         let lacks = self.asked.offset < log.start().max(log.pending_start());
         match std::mem::replace(&mut self.found, Verified::Nothing) {
             _ if lacks
@@ -172,7 +171,7 @@ impl Loan {
     }
 }
 
-/// The side that is asked: one answer at a time for each shard of a peer.
+/// Serves peers' requests for copies, one at a time for each shard of a peer.
 #[derive(Clone, Debug, Default)]
 pub struct Lender(BTreeMap<(NodeId, u16), Loan>);
 
@@ -188,7 +187,7 @@ impl Lender {
         });
     }
 
-    /// Read on, and send the answers that are made.
+    /// Starts the next disk reads, and sends the responses that are complete.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         self.0.retain(|_, loan| {
             let copy = loan

@@ -29,7 +29,7 @@ const ID: PartitionId = PartitionId {
 struct Broker {
     log: Vec<i32>,
     leader_epoch: i32,
-    /// While it takes itself for the leader: by which state, its high watermark, and whom it has proposed.
+    /// The partition's state as this broker knows it, while it acts as the leader.
     leads: Option<PartitionState>,
     high_watermark: i64,
     proposal: Option<IsrChange>,
@@ -244,7 +244,7 @@ impl Model for Partition {
                     .as_ref()
                     .filter(|it| it.leader_epoch >= all[follower].leader_epoch)?
                     .leader_epoch;
-                // The first one of an epoch only tells where it stands.
+                // The first fetch of an epoch only reports the follower's position.
                 let log = match leader_epoch == all[follower].leader_epoch {
                     true => self
                         .logs

@@ -16,58 +16,58 @@ use crate::time::Instant;
 use crate::timers::Timers;
 use crate::turn::Turn;
 
-/// An idle session speaks so often, ms: only the next datagram shows that one was lost.
+/// The interval of an idle session's keepalives. Only the next datagram reveals that one was lost.
 pub const KEEPALIVE_MS: u64 = 200;
-/// And so often, once it has had nothing to say for as long: each keepalive wakes both shards.
+/// The interval once a session has been idle for this long. Each keepalive wakes both shards.
 const QUIET_MS: u64 = 1_000;
-/// What has failed is tried again after so long, ms.
+/// The back-off after a failure.
 const RETRY_MS: u64 = 250;
-/// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
-/// keeps it from being freed.
+/// How long fetched batches wait for journal space before they are dropped and fetched again. A response queued behind
+/// them may truncate the tail that keeps the journal full.
 const SPACE_RETRY_MS: u64 = 1_000;
 /// Up to this size, the datagrams around a response cost more than its batches.
 const SMALL_RESPONSE_BYTES: usize = 32 << 10;
-/// After a consumer's fetch, a follower wants each high watermark at once for so long, ms.
+/// After a consumer's fetch, a follower wants each high watermark at once for this long.
 const CONSUMER_MS: u64 = 60_000;
 /// The feature level from which followers let high watermarks wait.
 const DELAYED_WATERMARKS_SINCE: i16 = 4;
 
-/// A partition that is followed.
+/// A partition of which this shard has a follower.
 #[derive(Clone, Debug, Default)]
 struct Followed {
     leader: Address,
     epoch: i32,
     /// The leader's log start.
     start: i64,
-    /// The last progress that the leader was told.
+    /// The last progress that was sent to the leader.
     reported: Progress,
-    /// When its position was last to be told again. There is one such timer: else each new session would add a chain of retries.
+    /// When the position is sent again. There is one such timer, or each new session would add a chain of retries.
     retry_at: Option<Instant>,
-    /// The operator knows that it does not go on.
+    /// Whether the event that replication is stuck has been reported.
     has_complained: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Session {
     number: u64,
-    /// The sequences of the next datagram out, and in.
+    /// The sequence numbers of the next datagram to send, and of the next to receive.
     sent: u64,
     expected: u64,
     sent_at: Instant,
     heard_at: Instant,
-    /// When it last had something to say.
+    /// When the follower last sent more than a keepalive.
     news_at: Instant,
-    /// The leader may send batches.
+    /// Whether the leader may send batches now.
     has_asked: bool,
     partitions: BTreeSet<PartitionId>,
-    /// Those whose position is to be told, and those whose progress may have changed.
+    /// The partitions whose position is to be sent. `to_report` has those whose progress may have changed.
     to_ask: BTreeSet<PartitionId>,
     to_report: BTreeSet<PartitionId>,
-    /// What has come and is not taken yet: the batches of one answer at most.
+    /// The fetched batches that are not yet appended. They come from at most one response.
     answers: VecDeque<FetchedBatches>,
     answered_at: Instant,
     watermarks: Vec<LeaderWatermark>,
-    /// The first answer has found no room in this turn.
+    /// Whether the first of `answers` has found no journal space in this turn.
     lacks_space: bool,
     /// Whether the last response with batches [`is_small`].
     has_small_response: bool,
@@ -156,7 +156,7 @@ fn is_small(response: &[Continuation]) -> bool {
         && batches.map(|it| it.len()).sum::<usize>() <= SMALL_RESPONSE_BYTES
 }
 
-/// What is durable of this log.
+/// The durable state of this log, as a follower reports it.
 pub fn progress_of(storage: &Storage, log: &Log) -> Progress {
     Progress {
         id: log.id(),
@@ -168,23 +168,23 @@ pub fn progress_of(storage: &Storage, log: &Log) -> Progress {
     }
 }
 
-/// What is tried again.
+/// The work that a timer retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Retry {
     Position(PartitionId),
     Starts,
 }
 
-/// All that a shard follows.
+/// All followers of one shard, and their sessions.
 #[derive(Clone, Debug, Default)]
 pub struct Fetcher {
     partitions: BTreeMap<PartitionId, Followed>,
     sessions: BTreeMap<Address, Session>,
     numbers: u64,
     retries: Timers<Retry>,
-    /// Those whose log start waits for room in the journal.
+    /// The partitions whose new log start waits for journal space.
     unstarted: BTreeSet<PartitionId>,
-    /// Those that have learned their leader's from an answer, which may wait for room too.
+    /// The partitions that have learned their leader's log start from a response, which may itself wait for space.
     restarted: BTreeSet<PartitionId>,
     throttle: Throttle,
     /// A consumer has recently read a replica that this shard follows, and may do so until then.
@@ -197,7 +197,7 @@ impl Fetcher {
         self.has_consumers_until = now.plus_millis(CONSUMER_MS);
     }
 
-    /// This replica follows that leader in that epoch, or nobody.
+    /// Sets the leader and the leader epoch that this replica follows. With `None` it stops following.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, wanted: Option<(Address, i32)>) {
         if self.partitions.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
             return;
@@ -274,7 +274,7 @@ impl Fetcher {
         session.watermarks.extend(pulled.watermarks);
     }
 
-    /// The high watermarks that have come.
+    /// Takes the high watermarks that leaders have sent, as updates of their replicas.
     pub fn take_watermarks(&mut self) -> Vec<(PartitionId, ReplicaUpdate)> {
         let mut learned = Vec::new();
         for (leader, session) in &mut self.sessions {
@@ -300,7 +300,7 @@ impl Fetcher {
         learned
     }
 
-    /// The next answer that a log is to take. [`Fetcher::response_applied`] follows.
+    /// The next response to apply to a log. The caller then calls [`Fetcher::response_applied`].
     pub fn next_response(&mut self) -> Option<FetchedBatches> {
         self.sessions
             .iter_mut()
@@ -317,7 +317,7 @@ impl Fetcher {
             })
     }
 
-    /// What is left of it, and why.
+    /// See [`super::Replication::response_applied`].
     pub fn response_applied(&mut self, turn: &mut Turn, rest: FetchedBatches, stop: Option<Stall>) {
         let id = rest.position().id;
         let Some(followed) = self.partitions.get_mut(&id) else {
@@ -351,7 +351,7 @@ impl Fetcher {
         }
     }
 
-    /// Try again what has waited. Returns those that are to be looked at.
+    /// Runs the retries that are due. Returns the partitions that need a poll.
     pub fn due(&mut self, turn: &Turn) -> BTreeSet<PartitionId> {
         self.sessions
             .values_mut()
@@ -376,7 +376,7 @@ impl Fetcher {
         self.sessions.get_mut(&self.partitions.get(&id)?.leader)
     }
 
-    /// This replica has changed.
+    /// Queues the progress of a changed replica. Returns the leader's log start if the replica should adopt it now.
     pub fn poll(
         &mut self,
         turn: &Turn,
@@ -391,7 +391,7 @@ impl Fetcher {
             .insert(id);
         let replica = replica?;
         let own = replica.log().start().max(replica.log().pending_start());
-        // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
+        // On a full disk, a follower may reach that start only by deleting first. Metadata starts only at a snapshot.
         let start = match id != METADATA
             && storage.is_log_unhealthy(replica.log())
             && !planted!(turn, FullFollowerDeletesEarly)
@@ -411,7 +411,7 @@ impl Fetcher {
         None
     }
 
-    /// Tell each leader what is new. A replica that `counts` for nothing says that nothing is durable.
+    /// Sends each leader the new positions and progress. Unless this replica `counts`, it reports a durable end of 0.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
         let now = turn.now.mono;
         let may_delay_watermarks =
@@ -455,7 +455,7 @@ impl Fetcher {
             .min()
     }
 
-    /// Answers and log starts that wait for room.
+    /// The number of responses and log starts that wait for journal space.
     pub fn unfinished(&self) -> usize {
         self.unstarted.len()
             + self

@@ -10,15 +10,16 @@ use crate::contract::peer::{IsrChange, Progress};
 use crate::ids::{NodeId, PartitionId};
 use crate::turn::Turn;
 
-/// An ISR of this size could not commit, or not outlive its leader. At level 1 nothing is repaired, so none is left out.
+/// Whether an ISR of this size is too small to commit, or to survive its leader. Feature level 1 has no repair, so
+/// there the ISR always keeps its unhealthy replicas.
 pub fn needs_unhealthy(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
     let known = turn.image.topic_of(id).zip(turn.image.partition(id));
     turn.image.level() < 2
         || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
 }
 
-/// What a leader proposes, given the replica and process that it `would` name if all were fit, and whether its own disk
-/// takes writes.
+/// Returns the ISR change that a leader proposes. `would` is the replica and incarnation that it would propose if all
+/// replicas were healthy. `can_write` says whether the leader's own disk takes writes.
 pub fn propose(
     turn: &Turn,
     id: PartitionId,
@@ -48,7 +49,7 @@ pub fn propose(
     });
     match would {
         _ if turn.image.level() < 2 => would,
-        // Else the preferred replica would lead as it joins.
+        // Otherwise the unhealthy replica would lead as soon as it joins, if it is the preferred one.
         Some(it) if it.incarnation != 0 && is_unfit(it.node) == Some(true) => Some(IsrChange {
             successor: me,
             ..it

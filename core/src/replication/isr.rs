@@ -25,27 +25,27 @@ use crate::storage::Storage;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Partitions that wait for something are looked at, and their proposals sent again, so often, ms.
+/// The interval of sweeps. A sweep polls each watched partition, and sends its proposal again.
 const SWEEP_MS: u64 = 500;
 
-/// What a partition waits for.
+/// The state of a partition that waits for its replicas or for the controller.
 #[derive(Clone, Debug, Default)]
 struct Watch {
     proposal: Option<IsrChange>,
-    /// The leader's log at this sweep, while somebody lacks that.
+    /// A sweep, and the leader's log start and end at that time. Kept until every counted replica has reached both.
     awaited: Option<(u64, Progress)>,
-    /// What it took to join in this sweep, while somebody tries to.
+    /// A sweep, and the offset that a follower needed then to join the ISR. Kept while a follower tries to join.
     chased: Option<(u64, i64)>,
-    /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
+    /// The sweep since which the leader cannot commit, although another replica could. See [`is_in_the_way`].
     in_the_way_since: Option<u64>,
-    /// The leader's own disk takes writes.
+    /// Whether the leader's own disk takes writes.
     can_write: bool,
-    /// DeleteRecords: who has asked, and the log start.
+    /// The waiting DeleteRecords requests, each with its log start.
     deletes: Vec<(PartId, i64)>,
 }
 
 impl Watch {
-    /// Find the next proposal, if any is due in this sweep, in which that replica is late. Returns one that counts from now on.
+    /// Sets the next proposal, if one is due. `late` has exceeded the lag. Returns a follower that now counts.
     fn propose(
         &mut self,
         turn: &Turn,
@@ -55,7 +55,7 @@ impl Watch {
         late: Option<NodeId>,
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
-        // One that is late holds the high watermark where all that are as late have reached it: they would take turns.
+        // A late replica holds back the high watermark. Others that are as late must not join, or they would alternate.
         let overdue = late
             .and(self.awaited)
             .filter(|_| !planted!(turn, LateFollowersAlternate));
@@ -89,10 +89,10 @@ impl Watch {
 #[derive(Clone, Debug, Default)]
 pub struct InSync {
     watched: BTreeMap<PartitionId, Watch>,
-    /// Those with a replica on each fenced broker. Its return changes nothing of an idle partition, and if it is the same
-    /// process it has nothing new to tell either.
+    /// The partitions that have a replica on each fenced broker. They need a poll when it is unfenced: that does not
+    /// change an idle partition, and the same incarnation sends no new progress.
     fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
-    /// The process of a preferred replica that [`may_have_given_way`] to this one, which leads on when that joins.
+    /// The incarnation of a preferred replica that may have resigned. This leader stays when that one joins the ISR.
     gave_way: BTreeMap<PartitionId, u64>,
     sweeps: u64,
     sweep_at: Option<Instant>,
@@ -130,7 +130,7 @@ impl InSync {
         None
     }
 
-    /// Those that are to be looked at because time has passed.
+    /// Runs a sweep if one is due, and returns the partitions that it polls.
     pub fn due(&mut self, turn: &Turn) -> Vec<PartitionId> {
         if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_none() {
             return Vec::new();
@@ -141,7 +141,7 @@ impl InSync {
         self.watched.keys().copied().collect()
     }
 
-    /// Those that are to be looked at because a broker is unfenced.
+    /// Returns the partitions that need a poll because a broker is unfenced.
     pub fn unfenced(&mut self, turn: &Turn) -> Vec<PartitionId> {
         let back = self
             .fenced
@@ -169,7 +169,7 @@ impl InSync {
                 >= REPLICA_LAG.millis(turn.image.cluster_configs())
     }
 
-    /// Takes what a partition waits for, if anything, out of the table.
+    /// Removes the partition's `Watch` from the table, or creates one.
     fn watch(&mut self, storage: &Storage, id: PartitionId) -> Watch {
         Watch {
             can_write: storage.can_write(id),
@@ -177,7 +177,7 @@ impl InSync {
         }
     }
 
-    /// This replica has changed, or what is known of its followers. Returns one that counts from now on.
+    /// Reviews the ISR of a changed partition. Returns a follower that now counts for commits.
     pub fn poll(
         &mut self,
         turn: &Turn,
@@ -250,7 +250,7 @@ impl InSync {
         counts.filter(|_| !planted!(turn, ProposedReplicaNotCounted))
     }
 
-    /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
+    /// Stores the `Watch` if it waits for something. A leader that has blocked commits for the lag time leaves the ISR.
     fn keep(&mut self, turn: &Turn, replica: &Replica, state: &PartitionState, mut watch: Watch) {
         let id = replica.log().id();
         let state = Some(state).filter(|it| is_in_the_way(turn, replica, it));
@@ -277,7 +277,7 @@ impl InSync {
         }
     }
 
-    /// Send the proposals. Returns answers to DeleteRecords.
+    /// Sends the proposals to the controller. Returns the results of the DeleteRecords that have ended.
     pub fn send(&mut self, turn: &mut Turn, me: Address) -> Vec<(PartId, PartitionResult)> {
         let changes = std::mem::take(&mut self.to_send);
         if let Some(controller) = turn.image.controller().filter(|_| !changes.is_empty()) {
@@ -315,9 +315,9 @@ fn awaits_eligible(
     !turn.has_lease() || alive.any(|it| progress(*it).is_none_or(|it| it.start < start))
 }
 
-/// Too few are in sync, though enough others reach the controller and one of them may lead. If that lasts, it may be
-/// this leader that nobody reaches. One that cannot read what it has not committed is in the way of any other: nobody can catch up
-/// with it, or repair it, and only as a follower can it cut that off.
+/// Whether the leader blocks commits that another replica could make. The ISR is too small, although enough other
+/// replicas are unfenced and one of them is in the ELR. If that lasts, the leader may be the unreachable one. A leader
+/// with a damaged uncommitted tail blocks too: nobody can copy or repair that tail, and only a follower truncates it.
 fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
     let (id, last) = (replica.log().id(), replica.log().faulty().last());
     let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark())
@@ -333,8 +333,8 @@ fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool
         && !planted!(turn, UnreachableLeaderStays)
 }
 
-/// The process of the preferred replica, if it stands as after [`is_in_the_way`] and could be in the way again. By joining it shows
-/// that it reaches one other replica, which is enough only for a min ISR of 2.
+/// The incarnation of the preferred replica, if it may have resigned for [`is_in_the_way`] and could block again.
+/// Joining the ISR proves only that it reaches one other replica, which is too few for a min ISR above 2.
 fn may_have_given_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> Option<u64> {
     let preferred = state
         .replicas
@@ -346,7 +346,7 @@ fn may_have_given_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> O
         .then_some(turn.image.unfenced(*preferred)?.incarnation)
 }
 
-/// A replica outside the ISR that holds all that may have been committed, and its process.
+/// A replica outside the ISR that has every record that may be committed, with its incarnation.
 pub(super) fn caught_up(
     turn: &Turn,
     replica: &Replica,
@@ -356,8 +356,8 @@ pub(super) fn caught_up(
     joiner(turn, replica, state, needed(turn, replica), progress)
 }
 
-/// Commits wait for a proposal that changes nobody's place: it empties an ELR that is needed no more, and a fenced or unfit replica that
-/// was about to join stops counting with it.
+/// Whether commits wait for a proposal that leaves the ISR as it is. Such a proposal empties an ELR that is no longer
+/// needed. It also stops counting a replica that was about to join, and is now fenced or unhealthy.
 fn is_outdated(
     turn: &Turn,
     replica: &Replica,
@@ -381,9 +381,9 @@ fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
     it.is_unfit && !health::needs_unhealthy(turn, it.id, state.isr.len())
 }
 
-/// The durable end that it takes to join.
+/// The durable end that a follower needs to join the ISR.
 fn needed(turn: &Turn, replica: &Replica) -> i64 {
-    // A high watermark that stands still is reached also by a replica that does.
+    // Below the min ISR the high watermark stands still, so even a stuck follower would reach it.
     match replica.is_under_min_isr() {
         _ if planted!(turn, JoinIsrAtHighWatermark) => replica.high_watermark(),
         true => replica.log().end(),
@@ -391,7 +391,7 @@ fn needed(turn: &Turn, replica: &Replica) -> i64 {
     }
 }
 
-/// One that could join, if that end were `needed`.
+/// An unfenced replica outside the ISR that may join, if it `needed` this durable end.
 fn joiner(
     turn: &Turn,
     replica: &Replica,

@@ -39,22 +39,22 @@ use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// How a broker stands to the metadata log. For topics the metadata says that.
+/// This broker's role in replicating the metadata log. The roles in topics' partitions come from the metadata image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QuorumState {
     pub me: Address,
     pub epoch: i32,
     pub leader: Option<Address>,
-    /// Its copy counts towards a majority.
+    /// Whether this broker's replica counts towards a majority.
     pub counts: bool,
-    /// Of the voters that make one.
+    /// The version of the voter set that defines that majority.
     pub voters_version: i32,
 }
 
-/// One shard's part in replication. It looks at the logs of [`Storage`], and says what is to change there.
+/// One shard's part in replication. It reads the logs in [`Storage`], and returns the changes to apply to them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replication {
-    /// Only on the quorum's shard.
+    /// `Some` only on the quorum's shard.
     quorum: Option<QuorumState>,
     fetcher: Fetcher,
     server: Server,
@@ -65,7 +65,7 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    /// The quorum has changed. The metadata log is given its role with this.
+    /// Stores the quorum's new state, from which the metadata log gets its leader.
     pub fn set_quorum(&mut self, quorum: QuorumState) {
         self.quorum = Some(quorum);
     }
@@ -76,7 +76,7 @@ impl Replication {
         self.server.hand_over();
     }
 
-    /// The broker stops: nothing more is fetched or served.
+    /// Ends all sessions for a shutdown. The shard then neither fetches nor serves batches.
     pub fn stop(&mut self) {
         (self.fetcher, self.server, self.is_stopped) =
             (Fetcher::default(), Server::default(), true);
@@ -93,7 +93,7 @@ impl Replication {
         Some(self.server.progress(turn, storage.replica(id)?, node)?.end)
     }
 
-    /// This shard, once it takes part.
+    /// This shard's address, or `None` until the broker is registered.
     fn me(&self, turn: &Turn) -> Option<Address> {
         let registered = || {
             let own = turn.image.members().get(&turn.config.node)?;
@@ -106,7 +106,7 @@ impl Replication {
         self.quorum.map(|it| it.me).or_else(registered)
     }
 
-    /// Whom this replica follows, and in which epoch.
+    /// The leader that this replica follows, with its leader epoch.
     fn leader_of(&self, turn: &Turn, id: PartitionId) -> Option<(Address, i32)> {
         let (leader, epoch) = match self.quorum {
             Some(quorum) => (quorum.leader?, quorum.epoch),
@@ -121,7 +121,7 @@ impl Replication {
         (leader.node != turn.config.node && !self.is_stopped).then_some((leader, epoch))
     }
 
-    /// Take a datagram, or give it back if it is not of replication. It is acted on at the end of the turn.
+    /// Accepts a datagram of replication, which takes effect at the end of the turn. Returns any other datagram.
     pub fn receive(&mut self, turn: &mut Turn, datagram: Datagram) -> Option<Datagram> {
         let is_for_us = self.me(turn) == Some(datagram.to) && !self.is_stopped;
         match datagram.message {
@@ -138,17 +138,17 @@ impl Replication {
         None
     }
 
-    /// A consumer has fetched from a replica that this shard follows.
+    /// Records that a consumer has fetched from one of this shard's followers.
     pub fn consumer_fetched(&mut self, now: Instant) {
         self.fetcher.consumer_fetched(now);
     }
 
-    /// The partition that this operation reads.
+    /// The partition that this disk operation reads, if replication has started it.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
         self.server.reads(op).or_else(|| self.lender.reads(op))
     }
 
-    /// That has ended.
+    /// Completes a disk read for a follower, or for a peer's repair.
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
@@ -162,19 +162,19 @@ impl Replication {
         }
     }
 
-    /// What peers have answered to a repair.
+    /// Takes the copies that peers have sent for a repair.
     pub fn take_copies(&mut self) -> Vec<Copied> {
         self.borrower.take_responses()
     }
 
-    /// Ask for what a repair waits for. False if all peers were asked in vain.
+    /// Requests the batches that a repair needs. Returns false if no peer has sent them and none is left to try.
     pub fn request_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
         self.me(turn)
             .is_none_or(|me| self.borrower.ask(turn, me, storage.wanted_copy()))
     }
 
-    /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the
-    /// answer, unless it waits for the ISR. The only replica has none to wait for.
+    /// Continues a DeleteRecords whose log start is durable here. `start` is `None` if the partition is gone.
+    /// Returns the result, unless it must wait for the ISR. An only replica never waits.
     pub fn started(
         &mut self,
         turn: &Turn,
@@ -186,8 +186,8 @@ impl Replication {
         self.in_sync.started(turn, id, ask, start, is_only)
     }
 
-    /// The end of a turn begins with the roles of what has `changed`: nothing is taken from, or told to, the leader of an
-    /// epoch that is over. Adds the others that are to be looked at, and returns what leaders have told.
+    /// Begins the end of a turn. Updates the leaders of the `changed` partitions first, so that no message of a past
+    /// epoch is applied or sent. Adds the other partitions that need a poll, and returns the new high watermarks.
     pub fn begin(
         &mut self,
         turn: &Turn,
@@ -207,17 +207,17 @@ impl Replication {
         self.fetcher.take_watermarks()
     }
 
-    /// The next answer of a leader that a log is to take. [`Replication::response_applied`] follows.
+    /// The next response to apply to a follower's log. The caller then calls [`Replication::response_applied`].
     pub fn next_response(&mut self) -> Option<FetchedBatches> {
         self.fetcher.next_response()
     }
 
-    /// What is left of it, and why.
+    /// Takes back the batches that were not appended, with the reason if the append has stalled.
     pub fn response_applied(&mut self, turn: &mut Turn, rest: FetchedBatches, stop: Option<Stall>) {
         self.fetcher.response_applied(turn, rest, stop);
     }
 
-    /// What follows for this replica, in order: one that is proposed counts before the high watermark can pass it.
+    /// Returns this replica's updates in order: a proposed ISR member must count before the high watermark passes it.
     pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
         let replica = storage.replica(id);
         let mut learned = replica.map_or(Vec::new(), |it| self.server.poll(turn, it));
@@ -229,7 +229,7 @@ impl Replication {
         learned
     }
 
-    /// Tell other brokers what is new. Returns answers to DeleteRecords.
+    /// Sends the turn's datagrams to other brokers. Returns the results of the DeleteRecords that have ended.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage) -> Vec<(PartId, PartitionResult)> {
         let Some(me) = self.me(turn) else {
             return Vec::new();
@@ -241,7 +241,7 @@ impl Replication {
         self.in_sync.send(turn, me)
     }
 
-    /// Batches of a leader wait for room in the journal.
+    /// Whether fetched batches wait for space in the journal.
     pub fn waits_for_journal_space(&self) -> bool {
         self.fetcher.unfinished() > 0
     }
@@ -258,7 +258,7 @@ impl Replication {
         .min()
     }
 
-    /// What is being worked on.
+    /// The number of responses, log starts and partitions that still need work.
     pub fn unfinished(&self) -> usize {
         self.fetcher.unfinished() + self.in_sync.unfinished()
     }

@@ -3,9 +3,9 @@
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::log::Log;
 
-/// Where this log ends, for its leader of that epoch.
+/// The position that a follower with this log sends to the leader of `leader_epoch`.
 pub fn position_of(log: &Log, leader_epoch: i32) -> LogPosition {
-    // What is committed is the leader's too, which may have deleted it and forgotten its epoch.
+    // The leader has all committed records too, but may have deleted them and forgotten their epoch.
     let last_epoch = if log.end() <= log.committed_end() {
         -1
     } else {
@@ -19,8 +19,8 @@ pub fn position_of(log: &Log, leader_epoch: i32) -> LogPosition {
     }
 }
 
-/// The answer of the leader of this log to a position, but for its batches. `has_matched`: an earlier one of this epoch
-/// was in its log, and the follower has appended only what it was sent since.
+/// Builds the leader's response to a position, without batches. With `has_matched`, an earlier position of this epoch
+/// was in the leader's log, and the follower has since appended only that leader's batches.
 pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuation {
     let LogPosition {
         end,
@@ -57,7 +57,7 @@ pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuatio
     }
 }
 
-/// The follower's log is a part of the leader's.
+/// Whether the response says that the follower's log is a prefix of the leader's.
 pub fn is_match(answer: &Continuation) -> bool {
     answer.restart_at < 0 && answer.diverging_end < 0
 }

@@ -20,11 +20,11 @@ use crate::storage::{ReplicaUpdate, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Bytes of batches in one answer, nearly, where the journal is not small.
+/// The approximate limit of the batches in one response. A small journal lowers it.
 const RESPONSE_BYTES: u64 = 2 << 20;
-/// A session whose follower says nothing for so long is forgotten, ms.
+/// A leader drops the session of a follower that is silent for this long.
 const FORGOTTEN_MS: u64 = 10_000;
-/// After so many reads in a row have failed, the operator is told.
+/// The number of consecutive failed reads at which the leader reports an event.
 const FAILURES_REPORTED: u8 = 8;
 
 fn response_bytes(turn: &Turn) -> usize {
@@ -35,9 +35,9 @@ fn response_bytes(turn: &Turn) -> usize {
 struct FollowerState {
     position: LogPosition,
     progress: Progress,
-    /// The position was found to be in this log.
+    /// Whether the position was found in the leader's log.
     has_matched: bool,
-    /// It has no answer yet; it stands in a queue for one.
+    /// Whether the position still needs a response. `is_queued` says whether it is in `ready` or `cold`.
     is_open: bool,
     is_queued: bool,
     reported: LeaderWatermark,
@@ -45,12 +45,12 @@ struct FollowerState {
 }
 
 impl FollowerState {
-    /// Its log, if that is led here in its epoch.
+    /// The leader's log, if this broker leads in the position's epoch and may serve it.
     fn log<'a>(&self, replica: Option<&'a Replica>) -> Option<&'a Log> {
         let replica = replica?;
         let is_led = replica.leader_epoch() == self.position.leader_epoch
             || (planted!(replica.log(), ServePositionOfOtherEpoch) && replica.leader_epoch() >= 0);
-        // What it took for committed as the only replica must be durable before another one builds on it.
+        // An only replica may commit unsynced records. They must be durable before a follower builds on them.
         let log = replica.log();
         let may_shrink = log.id() != METADATA && log.durable_end() < log.committed().min(log.end());
         (is_led && !may_shrink).then_some(log)
@@ -61,12 +61,12 @@ impl FollowerState {
         self.has_matched = self.has_matched || is_match(&judge(log, self.position, false));
     }
 
-    /// Its answer cuts off a tail, which may keep the follower's journal full: it waits for no other, and for no throttle.
+    /// Whether the response may truncate the follower's log. That can free a full journal, so it is never delayed.
     fn is_to_be_cut(&self) -> bool {
         !self.has_matched && self.position.last_epoch >= 0
     }
 
-    /// What of this log is durable at the follower.
+    /// The follower's durable progress, as far as its log is known to match the leader's.
     fn verified(&self) -> Option<Progress> {
         let end = self.progress.end.min(self.position.end);
         self.has_matched.then_some(Progress {
@@ -75,7 +75,7 @@ impl FollowerState {
         })
     }
 
-    /// Its answer, and the read that this needs first; `None` while there is nothing to say.
+    /// Builds the response, and returns it with the disk read that it needs first. `None` if there is nothing to send.
     fn answer(&self, log: &Log, max_bytes: usize) -> Option<(Continuation, Option<ColdRead>)> {
         let mut answer = judge(log, self.position, self.has_matched);
         let from = if answer.restart_at < 0 {
@@ -83,7 +83,7 @@ impl FollowerState {
         } else {
             answer.restart_at
         };
-        // A bad place further on is not to keep back what stands before it.
+        // After a failed read, send one batch at a time, so that damage does not withhold the batches before it.
         let max_bytes = if self.failures > 0 { 1 } else { max_bytes };
         match log.below(log.end()).read(from, max_bytes, true) {
             _ if answer.diverging_end >= 0 => {}
@@ -100,20 +100,20 @@ impl FollowerState {
 #[derive(Clone, Debug, Default)]
 struct Session {
     number: u64,
-    /// The sequences of the next datagram out, and in.
+    /// The sequence numbers of the next datagram to send, and of the next to receive.
     sent: u64,
     expected: u64,
-    /// One is missing: the follower is to begin anew.
+    /// Whether a datagram was lost, so that the follower must begin a new session.
     is_broken: bool,
     sent_at: Instant,
     heard_at: Instant,
     wants_batches: bool,
     partitions: BTreeMap<PartitionId, FollowerState>,
-    /// Those that can be answered, in turn: maybe from memory, and from the disk.
+    /// The partitions that wait for a response, in order. Those in `cold` are known to need a disk read.
     ready: VecDeque<PartitionId>,
     cold: VecDeque<PartitionId>,
     is_reading: bool,
-    /// What goes out next.
+    /// The contents of the next datagram.
     answers: Vec<Continuation>,
     response_bytes: usize,
     watermarks: Vec<LeaderWatermark>,
@@ -137,8 +137,8 @@ impl Session {
         self.answers.push(answer);
     }
 
-    /// Answer this partition from memory. If the disk has what it needs, it waits for its turn, or that `is_its_turn`
-    /// and the read is returned.
+    /// Serves this partition from memory. If that needs a disk read, queues the partition in `cold`. With `is_its_turn`
+    /// it returns the read instead.
     fn serve(
         &mut self,
         turn: &Turn,
@@ -170,7 +170,7 @@ struct Reading {
     read: ColdRead,
 }
 
-/// All followers of what a shard leads.
+/// The sessions of all followers of one shard's leaders.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
     sessions: BTreeMap<Address, Session>,
@@ -180,7 +180,7 @@ pub struct Server {
     is_handing_over: bool,
 }
 
-/// The shard that has this partition in the registered process of a broker.
+/// The address of the shard that hosts this partition in a broker's registered incarnation.
 pub fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address> {
     let it = turn.image.members().get(&node)?;
     Some(Address {
@@ -258,14 +258,14 @@ impl Server {
         }
     }
 
-    /// The partitions of which followers have told since this was last asked, and those that were throttled.
+    /// Takes the partitions with new progress of a follower, and those that the throttle releases.
     pub fn take_received(&mut self, turn: &Turn) -> Vec<PartitionId> {
         self.heard
             .extend(self.throttle.release(turn, ThrottleKeys::LEADER));
         std::mem::take(&mut self.heard)
     }
 
-    /// What the registered process of a broker holds durably of a topic's partition, as it is led here.
+    /// The durable progress of a follower's registered incarnation, in a topic's partition that this shard leads.
     pub fn progress(&self, turn: &Turn, replica: &Replica, node: NodeId) -> Option<Progress> {
         let id = replica.log().id();
         let former = self
@@ -281,7 +281,7 @@ impl Server {
         state.log(Some(replica)).and(state.verified())
     }
 
-    /// How far all replicas of a partition that is led here have compacted, if that is further than its log knows.
+    /// The offset up to which all replicas have compacted, if that is beyond what the leader's log has recorded.
     fn cleaned_by_all(&self, turn: &Turn, replica: &Replica) -> Option<i64> {
         let log = Some(replica.log()).filter(|it| it.config().compacts)?;
         let others = turn
@@ -306,7 +306,7 @@ impl Server {
         }
     }
 
-    /// This replica has changed, or what is known of its followers.
+    /// Queues responses and high watermarks for a changed partition. Returns the updates from its followers' progress.
     pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
         let id = replica.log().id();
         // An idle partition is not polled again, so a follower that matches now must count for `cleaned` now.
@@ -343,8 +343,8 @@ impl Server {
             else {
                 continue;
             };
-            // A throttled follower keeps its next position back. What it has taken since the last is this log's too, and stays in
-            // its journal until it hears that it is committed.
+            // A throttled follower withholds its next position. The batches that it has appended since came from this
+            // log too, and they stay in its journal until it learns that they are committed.
             let shared = planted!(turn, ThrottledFollowerMissesCommit => state.position.end, else state.position.end.max(state.progress.end));
             let (epoch, offset) = (replica.leader_epoch(), replica.high_watermark().min(shared));
             let watermark = LeaderWatermark {
@@ -362,7 +362,7 @@ impl Server {
                 .extend((reported != watermark).then_some(watermark));
             session.has_urgent_watermark |= is_urgent(replica, follower.node, reported, watermark);
             let counted = replica.counted().iter().find(|it| it.0 == follower.node);
-            // What a former process has said may be of a folder that is gone.
+            // An earlier incarnation may have reported on a directory that is gone.
             let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
             let offset = progress.end.min(log.end());
             if counts && counted.is_some_and(|(_, end)| *end < offset) {
@@ -375,7 +375,7 @@ impl Server {
         learned
     }
 
-    /// Tell each follower what is new.
+    /// Sends each follower its new batches and high watermarks.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         let now = turn.now.mono;
         self.sessions
@@ -448,7 +448,7 @@ impl Server {
         self.reads.get(&op).map(|it| it.answer.position.id)
     }
 
-    /// A read has ended. One that has failed is answered with nothing, and the follower asks again in a while.
+    /// Completes a disk read. After a failure the follower gets an empty response, and retries after its back-off.
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
@@ -493,7 +493,7 @@ impl Server {
             _ => false,
         };
         if state.is_open {
-            // At once: rows that were read may not be kept beyond this turn.
+            // Serve at once, because the cache may not keep these index entries beyond this turn.
             if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {
                 session.is_reading = true;
                 self.reads.insert(

@@ -12,7 +12,7 @@ use crate::log::Log;
 use crate::metadata::METADATA;
 use crate::partition::{Leadership, Replica, Watermark};
 
-/// The real logs, made once.
+/// A cache of real logs, by their records' epochs.
 pub struct SmallLogs {
     knobs: Knobs,
     made: BTreeMap<Vec<i32>, Log>,
@@ -46,7 +46,7 @@ impl SmallLogs {
         })
     }
 
-    /// A follower's log after one answer of its leader, with one record at most.
+    /// Returns a follower's log after one response of its leader, which carries at most one record.
     pub fn pulled(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Vec<i32> {
         let position = position_of(self.real(follower), epoch);
         let answer = judge(self.real(leader), position, false);
@@ -68,13 +68,13 @@ impl SmallLogs {
         }
     }
 
-    /// The end of a follower's log, if its leader finds that to be a part of its own.
+    /// The end of a follower's log, if its leader finds that log to be a prefix of its own.
     pub fn verified(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Option<i64> {
         let position = position_of(self.real(follower), epoch);
         is_match(&judge(self.real(leader), position, false)).then_some(position.end)
     }
 
-    /// The leader of this log, which knew so much to be `committed` and has now heard these followers.
+    /// Builds a leader with this log and the high watermark `committed`, and reports the followers' ends to it.
     pub fn leader<'a>(
         &mut self,
         log: &[i32],

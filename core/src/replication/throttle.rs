@@ -15,7 +15,7 @@ use crate::image::ThrottleKeys;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// What was not used of so long may be used at once, ms.
+/// A burst may use the unused allowance of up to this time.
 const BURST_MS: u64 = 1_000;
 
 fn rate_at(turn: &Turn, keys: ThrottleKeys, node: NodeId) -> Option<u64> {
@@ -37,7 +37,7 @@ fn is_added(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
     state.is_some_and(|it| it.added_replicas().contains(&follower))
 }
 
-/// What this follower gets of a partition that is led here may be held back, at either end.
+/// Whether either the leader or this follower may throttle the partition's replication.
 pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
     let configs = turn.image.topic_of(id).map_or(&[][..], |it| it.configs());
     [
@@ -51,26 +51,26 @@ pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
             && rebalance_rate(turn).is_some_and(|it| it < REBALANCE_RATE_DEFAULT))
 }
 
-/// One direction of one shard.
+/// The throttle of one shard, either as a leader or as a follower.
 #[derive(Clone, Debug, Default)]
 pub struct Throttle {
-    /// This shard's part of its broker's rate, if one is set, and the direction's configs.
+    /// This shard's share of its broker's rate, if one is set, and the config keys of this direction.
     rate: Option<(u64, ThrottleKeys)>,
-    /// Its part of the rate for all added replicas, if one applies.
+    /// This shard's share of the rate for replicas that a reassignment adds, if one applies.
     rebalance_rate: Option<u64>,
-    /// The metadata that says so.
+    /// The metadata offset at which the rates were read.
     offset: i64,
-    /// When all that was charged is paid for, and what is left over of less than a millisecond, in bytes * 1,000.
+    /// When all charged bytes are paid for. `rest` is the debt below one millisecond, in bytes * 1,000.
     paid_at: Instant,
     rest: u64,
     held: BTreeSet<PartitionId>,
 }
 
 impl Throttle {
-    /// At the beginning of a turn's replication. Returns those that were held, and are to be tried again.
+    /// Reads the rates at the start of a turn. Returns the held partitions that may try again.
     pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> BTreeSet<PartitionId> {
         let (image, config) = (turn.image, turn.config);
-        // One that has joined the ISR must not hold back commits.
+        // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.
         let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
         if is_new {
             let [rate, rebalance_rate] = [rate_at(turn, keys, config.node), rebalance_rate(turn)]
@@ -90,7 +90,7 @@ impl Throttle {
         self.paid_at > turn.now.mono.plus_millis(BURST_MS)
     }
 
-    /// The rate, if it holds for what this follower gets of this partition.
+    /// The rate that applies to this follower of this partition. A member of the ISR has none.
     fn rate_of(&self, turn: &Turn, id: PartitionId, follower: NodeId) -> Option<u64> {
         let named = self.rate.filter(|(_, keys)| {
             let topic = turn.image.topic_of(id);
@@ -101,14 +101,14 @@ impl Throttle {
         (!turn.image.partition(id)?.isr.contains(&follower)).then_some(rate)
     }
 
-    /// True if it is to wait for [`Throttle::release`].
+    /// Whether the partition must wait. If so, a later [`Throttle::release`] returns it.
     pub fn holds(&mut self, turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
         let holds = self.is_in_debt(turn) && self.rate_of(turn, id, follower).is_some();
         self.held.extend(holds.then_some(id));
         holds
     }
 
-    /// This follower gets these.
+    /// Charges the batches that this follower receives.
     pub fn charge(&mut self, turn: &Turn, follower: NodeId, answers: &[Continuation]) {
         for answer in answers {
             if let Some(rate) = self.rate_of(turn, answer.position.id, follower) {
