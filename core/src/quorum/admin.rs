@@ -16,7 +16,7 @@ use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
 
-/// What to append and to answer; `None` for any other request. `next_voters` are those of a change that is under way.
+/// Returns the records to append and the response, or `None` for another API. `next_voters` is a pending voter set.
 pub fn decide(
     view: &View,
     request: &Request,
@@ -106,7 +106,7 @@ fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
     request.answer(quorum, view.voters().iter().filter_map(listener).collect())
 }
 
-/// Stricter than Kafka, which leaves partitions with a replica that nobody has.
+/// Refuses a broker that still has replicas. Kafka accepts that, and leaves the partitions with an unknown replica.
 fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
     let (image, refuse) = (view.image, |why: &str| {
         Err((ErrorCode::InvalidRequest, why.into()))
@@ -135,7 +135,7 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
     }
 }
 
-/// The one update that a request may have, or why it is refused.
+/// Returns the request's only update, or the reason for refusing the request.
 fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String> {
     match &request.updates[..] {
         [it] if it.feature == FEATURE && (1..=LEVEL).contains(&it.level) => Ok(it),
@@ -163,7 +163,7 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             image.level()
         ));
     }
-    // One that is down may come back with any build.
+    // A node that is down may return with any build.
     let lacks = |node: &NodeId| {
         view.process(*node)
             .is_none_or(|it| it.registration.level < level)
@@ -229,7 +229,7 @@ fn lacked_by(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> 
     lost.or_else(|| needs_level_4(view).filter(|_| level < BALANCING_SINCE))
 }
 
-/// What of security, decommissioning, automatic rebalancing and recovery a downgrade would lose.
+/// The feature in use that a level below 4 lacks: security, decommissioning, automatic rebalancing or recovery.
 fn needs_level_4(view: &View) -> Option<String> {
     if view.recovery.epoch > 0 {
         return Some("recoveries, and this cluster has had one".into());
@@ -246,7 +246,7 @@ fn needs_level_4(view: &View) -> Option<String> {
     Some(format!("{}: delete that config first", set.key))
 }
 
-/// What a downgrade would lose, beside what nodes say of themselves.
+/// The feature that a downgrade to level 1 would lose. The newer fields of registrations do not count.
 fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
     let (members, voters) = (view.image.members(), &view.election.vote().voters);
     let has_them = |node: &NodeId| {

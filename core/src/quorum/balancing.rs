@@ -15,20 +15,20 @@ use crate::image::{Image, MemberRecord, PartitionState, Record};
 use crate::metadata::{reassign, removal};
 use crate::time::Instant;
 
-/// The controller plans at most this often, because a plan reads every partition, ms.
+/// The least interval between two plans. A plan reads every partition.
 const INTERVAL_MS: u64 = 500;
-/// After a plan without moves it waits a millisecond longer for so many partitions.
+/// After a plan without moves, the interval grows by a millisecond for this many partitions.
 const PARTITIONS_PER_MS: u64 = 10;
-/// It begins no more moves while this many are under way.
+/// The controller begins no reassignment while this many are in progress.
 const MOVES_MAX: usize = 64;
 /// A decommissioning leaves this many voters if it can promote others, because fewer survive no failure.
 const VOTERS_KEPT: usize = 3;
 
-/// What the controller is to do.
+/// The controller's next action.
 pub enum Step {
     /// Append these records.
     Append(Vec<Record>),
-    /// Change the voters to these.
+    /// Replace the voter set.
     Voters(Vec<NodeId>),
 }
 
@@ -43,7 +43,7 @@ pub struct Balancing {
 }
 
 impl Balancing {
-    /// The next step, if one is due. It changes at most `most` partitions. It removes no node unless it
+    /// Returns the next step, if one is due. A step changes up to `most` partitions, and removes a node only with
     /// `may_change_voters`.
     pub fn next_step(&mut self, view: &View, most: usize, may_change_voters: bool) -> Option<Step> {
         let (image, now) = (view.image, view.turn.now.mono);
@@ -70,7 +70,7 @@ impl Balancing {
                 .due_at
                 .plus_millis(image.partitions() / PARTITIONS_PER_MS);
         }
-        // An older set could elect a leader that gives a removed node its vote back.
+        // An older voter set could elect a leader that gives a removed node its vote back.
         let is_settled = view.election.are_voters_committed(view.turn, view.durable);
         let nodes = image.decommissioning();
         let mut nodes = nodes.filter(|_| may_change_voters && is_settled);
@@ -101,7 +101,7 @@ impl Balancing {
     }
 }
 
-/// The node is registered, is heard now, and has not reported a full or damaged disk.
+/// Whether the node is unfenced, sends heartbeats, and has not reported a full or damaged disk.
 fn is_healthy(view: &View, node: NodeId) -> bool {
     let status = view.election.status_of(node);
     view.image.unfenced(node).is_some()

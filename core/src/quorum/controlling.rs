@@ -23,39 +23,39 @@ use crate::principal::Identity;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A request that was decided by metadata which is not known to have been the newest.
+/// A decided request whose response waits for proof that this node was still the controller.
 #[derive(Clone, Debug)]
 struct Unconfirmed {
     at: Instant,
-    /// The end of the log before it.
+    /// The end of the metadata log before the decision.
     end: i64,
-    /// With the offset that it rests on.
+    /// The response, with the metadata offset on which it depends.
     answer: Option<(i64, Response)>,
 }
 
-/// All of it ends with the leadership.
+/// The active controller's state, which it drops when it resigns.
 #[derive(Clone, Debug, Default)]
 pub struct Controlling {
     incoming: Incoming,
     unconfirmed: BTreeMap<u64, Unconfirmed>,
-    /// What leaders have proposed.
+    /// The leaders' pending ISR proposals.
     isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
-    /// No broker was fenced or has come back since all partitions were looked at.
+    /// Whether all partitions were reconciled after the last broker was fenced or unfenced.
     is_reconciled: bool,
-    /// With the number of its request, or 0 if no client has asked, and the answer once it is made.
+    /// The pending voter change, its request's number (0 for the controller's own change), and its response on success.
     change: Option<(Change, u64, Response)>,
     balancing: Balancing,
 }
 
-/// How the controller goes on with a request.
+/// How the controller handles a request.
 pub enum Plan {
-    /// The ledger decides it.
+    /// The metadata ledger decides this command.
     Command(Command),
-    /// The voters are to become these.
+    /// The controller changes the voter set to these nodes.
     Voters(Vec<NodeId>),
 }
 
-/// It reassigns a partition that has a leader, and takes no replica away.
+/// Whether the request reassigns a partition that has a leader without removing a replica, and thus frees no disk.
 fn moves_in_vain(image: &Image, request: &Request) -> bool {
     let Request::AlterPartitionReassignments(request) = request else {
         return false;
@@ -117,7 +117,7 @@ impl Controlling {
         }
     }
 
-    /// Send the answers of which it is now known that this node still led when it decided them.
+    /// Sends each response for which this node has now proved that it was the controller at the decision.
     pub fn confirm(&mut self, turn: &mut Turn, election: &Election, committed: i64) {
         let Some(me) = election
             .leader()
@@ -145,8 +145,8 @@ impl Controlling {
         }
     }
 
-    /// Go on with the change of voters, if there is one. Its answer does not wait for the log, of which a leader that
-    /// has removed itself commits no more.
+    /// Advances the pending voter change. Its response does not wait for the metadata log, because a leader that has
+    /// removed itself commits nothing more.
     pub fn change_voters(
         &mut self,
         turn: &mut Turn,
@@ -169,7 +169,7 @@ impl Controlling {
         }
     }
 
-    /// What is to be decided next, and who waits for that.
+    /// Returns the next command for the metadata ledger, with the caller that waits for its response.
     pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<Caller>, Command)> {
         let most = brokers::changes_in(view.turn.config, space);
         let records = self.next_records(view, most);
@@ -181,7 +181,7 @@ impl Controlling {
                 // The record of a partition that moves has up to twice the size.
                 return self.balance(view, most.div_ceil(2)).map(|it| (None, it));
             };
-            // DescribeQuorum names its epoch, and is needed most when voters do not answer. An only voter has no successor.
+            // DescribeQuorum names its epoch, and is needed most when voters are down. A sole voter has no successor.
             let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
                 && view.voters() != [view.turn.config.node]
                 && !planted!(view.turn, DeposedControllerAnswers);
@@ -246,7 +246,7 @@ impl Controlling {
             ),
             Some(Err((code, why))) => refusal(code, why),
             Some(Ok(nodes)) => return Plan::Voters(nodes),
-            // What the journal still takes is needed for fences, and for what makes room.
+            // The remaining journal space is needed for fencing, and for changes that free space.
             None if view.is_unhealthy && moves_in_vain(view.image, request) => refusal(
                 ErrorCode::KafkaStorageError,
                 "the controller's disk is full or damaged",
@@ -258,7 +258,7 @@ impl Controlling {
         })
     }
 
-    /// What no client has asked for, of so many partitions at `most`.
+    /// Returns the records that the controller appends by itself. They change up to `most` partitions.
     fn next_records(&mut self, view: &View, most: usize) -> Vec<Record> {
         let View { turn, image, .. } = *view;
         let mut records = view.next_of_brokers(most);

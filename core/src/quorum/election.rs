@@ -39,7 +39,7 @@ pub const STATUS_MS: u64 = 100;
 const FRESH_MS: u64 = 3 * STATUS_MS;
 /// How long a leader may be silent, and how long an election may take.
 const ELECTION_MS: u64 = 1_000;
-/// The shortest broker session. Leases and the quorum's own checks last so long, whatever the cluster's config says.
+/// The shortest broker session. Leases and the quorum's own checks use this time, whatever the cluster's config says.
 pub const SESSION_MS: u64 = BROKER_SESSION.min_ms;
 /// Voters become candidates this far apart, in the order of their ids. It is long enough for a vote to become durable.
 const STAGGER_MS: u64 = 60;
@@ -49,7 +49,7 @@ const STAGGER_MS: u64 = 60;
 pub struct Vote {
     pub epoch: i32,
     pub voted_for: NodeId,
-    /// This node's votes and its copy of the log count, if it is among the voters.
+    /// Whether this node's vote and its copy of the log count, provided that it is in `voters`.
     pub is_voter: bool,
     pub voters: VoterSet,
 }
@@ -103,7 +103,7 @@ struct Peer {
     status: Status,
     /// When the status arrived; `None` once the process is reported gone.
     heard_at: Option<Instant>,
-    /// The status was addressed to this incarnation, so it was sent after this node started.
+    /// Whether the status was addressed to this incarnation, and was thus sent after this node started.
     knows_us: bool,
     /// When the peer last named this node as its leader.
     followed_at: Option<Instant>,

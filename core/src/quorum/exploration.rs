@@ -20,7 +20,7 @@ use crate::seed::{Key, Seed, Stream};
 use crate::time::Instant;
 use crate::turn::{Turn, NO_IMAGE};
 
-/// Roles whose time never runs out. One that waits may do all that a follower may.
+/// These roles never time out. A waiting node also stands for a follower.
 const WAITING: Role = Role::Waiting {
     until: Instant(u64::MAX),
 };
@@ -35,7 +35,7 @@ struct Node {
     vote: Vote,
     role: Role,
     log: Vec<i32>,
-    /// Of a leader.
+    /// Only a leader has these two.
     high_watermark: i64,
     change: Option<Change>,
 }
@@ -50,20 +50,20 @@ impl Node {
 struct State {
     nodes: Vec<Node>,
     changes: u8,
-    /// Who has led each epoch, and what was committed in it.
+    /// Each epoch with its leader. `committed` has each epoch with the log prefixes that were committed in it.
     leaders: BTreeSet<(i32, usize)>,
     committed: BTreeSet<(i32, Vec<i32>)>,
 }
 
-/// A node, and what it does.
+/// One action of the node whose index comes first.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Those with a bit in the mask.
+    /// The node receives the status of each node in the bit mask.
     Hears(usize, u8),
-    /// The same after a timeout, or a restart.
+    /// Like `Hears`, after an election timeout or a restart.
     Stands(usize, u8),
     PullsFrom(usize, usize),
-    /// It is asked to add that voter, or to remove it.
+    /// The leader gets a request to add the second node as a voter, or to remove it.
     Toggles(usize, usize),
 }
 
@@ -91,7 +91,7 @@ impl Quorum {
         election
     }
 
-    /// What one node tells another, whose log it knows. Unless it leads or stands, it has waited long enough for a pre-vote.
+    /// Builds one node's status for another, whose log it knows. A waiting sender is old enough to grant a pre-vote.
     fn status(&self, turn: &Turn, all: &[Node], from: usize, to: usize) -> Status {
         let with_log = |it: &Node, status| Status {
             last_epoch: it.last().0,
@@ -200,7 +200,7 @@ impl Model for Quorum {
     fn take(&mut self, state: &State, step: Step) -> Option<State> {
         let all = &state.nodes;
         let (at, node) = match step {
-            // The nodes are alike, so one of them is the first to stand.
+            // The nodes are symmetric, so node 0 may be the first candidate.
             Step::Stands(1.., _) if all[0].vote.epoch == 0 => return None,
             Step::Stands(at, mask) => (
                 at,
@@ -228,7 +228,7 @@ impl Model for Quorum {
                     },
                 )
             }
-            // In place of one that is under way: that has timed out.
+            // This replaces a pending change, as if that had timed out.
             Step::Toggles(at, other) if all[at].role == LEADER && state.changes < self.changes => {
                 let is_wanted = |it: &NodeId| {
                     all[at].vote.voters.nodes.contains(it) != (*it == address(other).node)
@@ -284,7 +284,7 @@ impl Model for Quorum {
     }
 }
 
-/// So many `nodes`, of which the first are the `voters`.
+/// Builds a new cluster of `nodes`, of which the first `voters` vote.
 fn founded(nodes: usize, voters: i32, bug: u16) -> (Quorum, State) {
     let mut config = Config::of_tests();
     config.knobs.number = bug;
@@ -316,7 +316,7 @@ fn founded(nodes: usize, voters: i32, bug: u16) -> (Quorum, State) {
         SmallLogs::new(config.knobs),
         Seed([0; 32]).stream(Key::Quorum),
     );
-    // Its copies find their numbers made.
+    // The first draw fills the stream's buffer, which saves each clone that work.
     draws.number();
     (
         Quorum {
@@ -363,7 +363,7 @@ fn planted_bugs_are_found() {
     }
 }
 
-/// One history. A step that cannot be taken is left out.
+/// A hand-written history. It skips any step that is not possible.
 struct Story(Quorum, State);
 
 fn mask(nodes: &[usize]) -> u8 {
@@ -383,7 +383,7 @@ impl Story {
         }
     }
 
-    /// Some hear this node and are heard by it; some pull its log.
+    /// Exchanges statuses between `at` and the nodes in `receive`. The nodes in `pull` fetch its log.
     fn round(&mut self, at: usize, receive: &[usize], pull: &[usize]) {
         self.take(receive.iter().map(|it| Step::Hears(*it, mask(&[at]))));
         self.take(pull.iter().flat_map(|it| [Step::PullsFrom(*it, at); 4]));
@@ -395,7 +395,7 @@ impl Story {
         self.round(at, by, &[]);
     }
 
-    /// Until the leader has the new voters, and nobody else.
+    /// Adds or removes the voter `other`, up to the point at which only the leader has the new set.
     fn toggle(&mut self, at: usize, other: usize, receive: &[usize], pull: &[usize]) {
         self.take([Step::Toggles(at, other)]);
         self.round(at, receive, pull);
@@ -403,7 +403,7 @@ impl Story {
     }
 }
 
-/// It breaks a rule with this bug, and none without.
+/// Asserts that the history breaks a rule with this bug, and none without it.
 fn needs(bug: u16, (nodes, voters): (usize, i32), tell: impl Fn(&mut Story)) {
     for bug in [0, bug] {
         let (quorum, first) = founded(nodes, voters, bug);
@@ -422,7 +422,7 @@ fn a_loser_does_not_win_by_the_voters_of_the_winner() {
         it.toggle(0, 3, &[1], &[1]);
         it.toggle(0, 1, &[1, 3], &[1, 3]);
         it.round(0, &[3], &[]);
-        // It takes the new voters, and counts by them once they are durable.
+        // Node 2 adopts the new voter set, and counts votes by it once it is durable.
         it.take([Step::Hears(2, mask(&[3])); 2]);
     });
 }

@@ -17,13 +17,13 @@ use crate::principal::Identity;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A controller that has not answered after so long is taken to have lost the request, ms.
+/// A request counts as lost if the controller has not responded within this time.
 const RESPONSE_MS: u64 = 10_000;
-/// A request waits for a controller as long as its client does, but no longer than this, ms.
+/// A request waits for a controller as long as its client does, but no longer than this.
 const WAIT_MAX_MS: u64 = 60_000;
-/// Bytes of requests that wait at the controller, nearly.
+/// The approximate limit of the requests that wait at the controller.
 const WAITING_BYTES: usize = 16 << 20;
-/// A larger request is not passed on, and times out: the thread that decides it also answers heartbeats.
+/// A larger request is not forwarded, and times out: the thread that would decide it also serves heartbeats.
 const REQUEST_BYTES: usize = 4 << 20;
 
 /// API key, feature level, and the version at which the API is forwarded from that level on. A controller drops a
@@ -50,7 +50,7 @@ const VERSIONS: [(i16, i16, i16); 18] = [
     (AlterUserScramCredentialsRequest::API.key, SECURITY_SINCE, 0),
 ];
 
-/// The request as every controller of a cluster at this level reads it; `None` if it is not passed on.
+/// Encodes the request in a version that every controller of this level reads. `None` if it is not forwarded.
 fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
     let api = request.api();
     let forwards = VERSIONS
@@ -130,12 +130,12 @@ enum Stage {
     Sent {
         epoch: i32,
         at: Instant,
-        /// What the request is about, as it was then; `None` if the request is never sent again.
+        /// The state of the request's subjects when it was sent. With `None` the request is never sent again.
         before: Option<Subjects>,
-        /// Records since then may be its effect, even if later ones have undone that.
+        /// Whether a later record may be the request's effect, even if further records have undone that.
         may_be_applied: bool,
     },
-    /// It goes out once the metadata is published here up to this offset.
+    /// The response leaves once this broker has published the metadata up to this offset.
     Answered(i64, Response),
 }
 
@@ -148,7 +148,7 @@ struct Forward {
     stage: Stage,
 }
 
-/// What this broker's clients have asked.
+/// The requests that this broker forwards for its clients.
 #[derive(Clone, Debug, Default)]
 pub struct Outgoing {
     forwards: BTreeMap<u64, Forward>,
@@ -170,7 +170,7 @@ impl Outgoing {
         });
     }
 
-    /// A controller takes tokens only in rising order, so each attempt has a new one.
+    /// A controller accepts tokens only in ascending order, so each attempt gets a new one.
     fn insert(&mut self, forward: Forward) {
         self.tokens += 1;
         self.forwards.insert(self.tokens, forward);
@@ -186,7 +186,7 @@ impl Outgoing {
         }
     }
 
-    /// Send what has waited for a controller.
+    /// Sends the requests that wait for a controller.
     pub fn send(&mut self, turn: &mut Turn, me: Address, controller: Address, epoch: i32) {
         self.settle(turn);
         for (token, forward) in &mut self.forwards {
@@ -275,7 +275,7 @@ impl Outgoing {
         }
     }
 
-    /// Take those that are over by `now`. [`Response::Nothing`] says that it may take effect or not.
+    /// Takes the requests that have ended by `now`. [`Response::Nothing`] means that the outcome is unknown.
     pub fn finished(
         &mut self,
         now: Instant,
@@ -312,14 +312,14 @@ impl Outgoing {
     }
 }
 
-/// What a controller is asked.
+/// The forwarded requests that the controller has received.
 #[derive(Clone, Debug, Default)]
 pub struct Incoming {
-    /// The last token of each process in this epoch.
+    /// The last token of each sender in this epoch.
     tokens: BTreeMap<Address, u64>,
     waiting: VecDeque<(Address, Forwarded)>,
     waiting_bytes: usize,
-    /// Decided, and not committed.
+    /// The requests that are decided, and have no response yet.
     decided: BTreeMap<u64, (Address, Forwarded)>,
     numbers: u64,
 }
@@ -334,7 +334,7 @@ impl Incoming {
         }
     }
 
-    /// The leadership is over.
+    /// Drops all requests, because the controller has resigned.
     pub fn clear(&mut self) {
         *self = Incoming {
             numbers: self.numbers,
@@ -342,7 +342,7 @@ impl Incoming {
         };
     }
 
-    /// The next to be decided, with its number and its client.
+    /// Takes the next request to decide, with its number and its client's identity.
     pub fn next_request(&mut self) -> Option<(u64, Identity, Request)> {
         loop {
             let (from, mut message) = self.waiting.pop_front()?;
@@ -358,7 +358,7 @@ impl Incoming {
         }
     }
 
-    /// The answer to the request of this number, which rests on the metadata up to `offset`.
+    /// Sends the response to the request of this number. It depends on the metadata up to `offset`.
     pub fn answer(
         &mut self,
         turn: &mut Turn,

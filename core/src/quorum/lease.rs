@@ -17,26 +17,26 @@ use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Shards are told so often, ms, and at once where their lease might not last until then.
+/// The interval at which the shards get the lease. They get it at once if theirs might expire before the next round.
 const ROUND_MS: u64 = 500;
 /// A shard is stalled after so many rounds without progress, or after a broker session if that is longer. Rounds are
 /// counted instead of the time, because a pause of the whole process is no shard's fault.
 const STALLED_ROUNDS: u32 = 10;
-/// Messages that wait for one shard at most.
+/// The most lease messages that may wait for one shard.
 const UNANSWERED_MAX: u32 = 32;
 
 #[derive(Clone, Debug, Default)]
 struct Attestation {
     unanswered: u32,
     writing: Option<u64>,
-    /// Since it last got on.
+    /// The rounds since the shard last made progress.
     rounds: u32,
 }
 
-/// The quorum's side. A shard's is [`Turn::has_lease`].
+/// The lease as the quorum's shard keeps it. Each shard checks its copy with [`Turn::has_lease`].
 #[derive(Clone, Debug, Default)]
 pub struct Lease {
-    /// It holds until then, once the metadata is published up to this offset.
+    /// A pending lease: the metadata offset that must be published first, and the lease's end.
     granted: Option<(i64, Instant)>,
     until: Instant,
     sent: Instant,
@@ -46,8 +46,8 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// A heartbeat was answered. An older answer that waits is kept: else a broker that is always a little behind would
-    /// never have a lease.
+    /// Records the lease from an answered heartbeat. An older pending lease is kept, or a broker that always lags a
+    /// little would never have one.
     pub fn granted(&mut self, offset: i64, until: Instant) {
         self.granted.get_or_insert((offset, until));
     }
@@ -64,7 +64,7 @@ impl Lease {
         self.stalled.is_some()
     }
 
-    /// The shards were told of the metadata up to this offset.
+    /// Sends the lease to the shards, which have the metadata up to `published`. Also reports a stalled shard.
     pub fn send_to_shards(&mut self, turn: &mut Turn, published: i64) {
         let now = turn.now.mono;
         if let Some((_, until)) = self
@@ -101,7 +101,7 @@ impl Lease {
     }
 }
 
-/// A shard answers [`ShardMessage::Lease`]; its journal is `writing` that block.
+/// Replies to [`ShardMessage::Lease`] with the number of the journal block that this shard is `writing`.
 pub fn attest(turn: &mut Turn, writing: Option<u64>) {
     turn.send_to_shard(turn.config.quorum(), ShardMessage::Attested(writing));
 }
@@ -113,7 +113,7 @@ pub fn attest(turn: &mut Turn, writing: Option<u64>) {
 pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool {
     use PartitionRequest::{Delete, Epoch, Fetch, Offset, Producers};
     if matches!(what, Offset(_)) && !what.needs_leader(turn.config.node) {
-        // The answer claims only what this replica holds.
+        // The response claims only what this replica holds.
         return replica.leader_epoch() < 0 && !replica.is_follower();
     }
     if replica.leader_epoch() < 0
@@ -135,7 +135,7 @@ fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
         && replica.diverging(fetch.last_fetched_epoch, offset) == Ok(None)
 }
 
-/// The answer to a request for the coordinator of this partition, while there is none.
+/// Refuses a request for this partition's coordinator, because this shard has none.
 pub fn refuse(
     turn: &mut Turn,
     Caller { shard: to, token }: Caller,
@@ -143,7 +143,7 @@ pub fn refuse(
     request: &Request,
 ) {
     let code = match request {
-        // To this one the other code says that another broker lists them.
+        // For these APIs, NOT_COORDINATOR would mean that another broker lists the partition's entries.
         Request::ListGroups(_) | Request::ListTransactions(_) => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::NotCoordinator,
     };

@@ -13,7 +13,7 @@ use crate::ids::NodeId;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// What this node knows of recoveries, and of its own and its peers' earlier processes.
+/// This node's knowledge of quorum recoveries, and of its own and its peers' earlier incarnations.
 #[derive(Clone, Debug)]
 pub struct Lineage {
     /// The last recovery that this node is part of, and the one in its local store.
@@ -23,9 +23,9 @@ pub struct Lineage {
     outdated: BTreeMap<NodeId, Instant>,
     /// The last epoch and the end of the metadata log, once it is open.
     log: Option<(i32, i64)>,
-    /// How far the directory was at this start.
+    /// The progress that this node found in its directory at its start.
     at_start: FormerProcess,
-    /// How far each peer's previous process had come.
+    /// The progress of each peer's previous incarnation.
     former: BTreeMap<NodeId, FormerProcess>,
 }
 
@@ -46,12 +46,12 @@ impl Lineage {
         }
     }
 
-    /// The recovery that the local store is to hold.
+    /// The recovery to write to the local store.
     pub fn recovery(&self) -> &Recovery {
         &self.recovery
     }
 
-    /// The recovery that a status names.
+    /// The recovery in the local store, which this node's statuses name.
     pub fn durable(&self) -> &Recovery {
         &self.durable
     }
@@ -97,7 +97,7 @@ impl Lineage {
             if log > (theirs.last_epoch, theirs.end) {
                 return Err(HaltCause::AheadOfRecovery(theirs.survivor));
             }
-            // Its log may have been ahead of that one.
+            // This node has missed a recovery, and its log may have been ahead of that one's survivor.
             if !is_new && theirs.previous_epoch != self.recovery.epoch {
                 return Err(HaltCause::MissedRecovery(theirs.survivor));
             }
@@ -113,12 +113,12 @@ impl Lineage {
         heard.filter_map(|(node, at)| within(Some(*at), SESSION_MS, turn).then_some(*node))
     }
 
-    /// Remembers how far a peer's process had come, because another process of that peer is heard.
+    /// Remembers the progress of a peer's incarnation, because a new one has replaced it.
     pub fn remember(&mut self, node: NodeId, former: FormerProcess) {
         self.former.insert(node, former);
     }
 
-    /// How far the previous process of `node` had come, if this process has heard it.
+    /// The progress of the previous incarnation of `node`, if this incarnation has heard it.
     pub fn former(&self, node: NodeId) -> FormerProcess {
         self.former.get(&node).copied().unwrap_or_default()
     }
@@ -148,7 +148,7 @@ pub fn has_later_start(
         && (known.directory != own.directory || known.starts >= own.starts)
 }
 
-/// What the sender of a status had on its disk.
+/// The durable progress of a status's sender.
 pub fn progress_of(status: &Status) -> FormerProcess {
     FormerProcess {
         directory: status.registration.directory,

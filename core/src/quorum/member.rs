@@ -24,10 +24,10 @@ use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A controlled shutdown waits no longer for the controller, ms.
+/// The longest time for which a controlled shutdown waits for the controller.
 const HAND_OVER_MS: u64 = 2_000;
-/// Followers of one leader repeat themselves to each other in one of so many rounds: often enough for its successor to know
-/// who lives. Such pairs grow with the square of the nodes, and the others do not.
+/// Followers of one leader repeat their status to each other once in this many rounds. The leader's successor then
+/// still knows who is alive. Only these pairs of nodes grow quadratically with the cluster.
 const QUIET_ROUNDS: u64 = 5;
 
 fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
@@ -55,7 +55,7 @@ fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
     }
 }
 
-/// How far a stop is.
+/// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Serving,
@@ -64,7 +64,7 @@ enum Stage {
     Left,
 }
 
-/// What of a status is news whenever it changes.
+/// The fields of a status whose change is sent at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SentStatus {
     to: Address,
@@ -77,30 +77,30 @@ struct SentStatus {
 #[derive(Clone, Debug)]
 pub struct Member {
     election: Election,
-    /// What the local store holds for sure, and what follows from that.
+    /// The vote that the local store is known to hold. `state` is the role in the metadata log that follows from it.
     durable: Vote,
     state: QuorumState,
     registration: Registration,
-    /// Offsets of the metadata: applied here, and known to be committed.
+    /// The metadata offset that this node has applied. `committed` is the high watermark that it knows.
     applied: i64,
     committed: i64,
     /// See [`NodeState::registered_at`].
     registered_at: i64,
-    /// All nodes at `applied`.
+    /// The registrations of all nodes at the offset `applied`.
     registered: BTreeMap<NodeId, Registered>,
-    /// What the driver was told of them.
+    /// The peer addresses that were reported to the driver.
     addresses: BTreeMap<NodeId, String>,
-    /// Nodes of which the operator knows that they are of another cluster.
+    /// The nodes that were already reported as members of another cluster.
     foreigners: BTreeSet<NodeId>,
     stage: Stage,
-    /// Its disk is full, or its log has a faulty range.
+    /// Whether the metadata log's disk is full, or that log has a damaged range.
     is_unhealthy: bool,
-    /// While it is: a committed offset that it has not applied, and since when.
+    /// While the node is unhealthy: a committed offset that it has not applied, and since when it has known of that.
     lacks: Option<(i64, Instant)>,
-    /// What each node was last told of the election, and when all are told again.
+    /// The last status that was sent to each node. `send_at` is the time of the next round.
     sent: BTreeMap<NodeId, SentStatus>,
     send_at: Instant,
-    /// No other node was known at the end of the last turn, so no status or lease is due.
+    /// Whether no other node was known at the end of the last turn, so that no status or lease is due.
     was_only_node: bool,
     rounds: u64,
     sequence: u64,
@@ -111,7 +111,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// After a start, with what the local store holds.
+    /// Creates the member at a start, from the state in the local store.
     pub fn new(
         turn: &Turn,
         facts: NodeState,
@@ -177,7 +177,7 @@ impl Member {
         }
     }
 
-    /// The voters, as they are durable here.
+    /// The voter set in the local store.
     pub fn voters(&self) -> &VoterSet {
         &self.durable.voters
     }
@@ -222,10 +222,10 @@ impl Member {
         self.state.leader == Some(self.state.me)
     }
 
-    /// Any datagram that is not of replication.
+    /// Handles a datagram that does not belong to replication.
     ///
     /// # Errors
-    /// Why the broker cannot go on.
+    /// The cause of a halt, if a peer's status shows that this broker must stop.
     pub fn receive(
         &mut self,
         turn: &mut Turn,
@@ -308,7 +308,7 @@ impl Member {
         Ok(())
     }
 
-    /// The driver is to know where this node listens.
+    /// Reports a node's peer address to the driver, if it is new.
     fn locate(&mut self, turn: &mut Turn, node: NodeId, address: &String) {
         if !address.is_empty()
             && node != turn.config.node
@@ -336,7 +336,7 @@ impl Member {
         }
     }
 
-    /// Say so, once there is nothing more to wait for.
+    /// Reports the end of the hand-over once this broker is in no ISR, has no controller, or has waited too long.
     fn finish_handing_over(&mut self, turn: &mut Turn) {
         let Stage::HandingOver { until } = self.stage else {
             return;
@@ -355,7 +355,7 @@ impl Member {
     /// See [`Election::set_unhealthy`].
     pub fn set_unhealthy(&mut self, turn: &Turn, is_unhealthy: bool) {
         self.is_unhealthy = is_unhealthy;
-        // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
+        // A controller with a stalled disk cannot serve a lagging voter, and may need that voter to commit.
         let is_stalled = self.lease.is_stalled() && !planted!(turn, StalledControllerKeepsLeading);
         self.election
             .set_unhealthy(turn, is_unhealthy || is_stalled);
@@ -370,7 +370,7 @@ impl Member {
             .find(|it| is_unhealthy && self.applied < it.0);
     }
 
-    /// It cannot store or read the metadata, so its leaders know no partition epoch by which they could give way.
+    /// Whether the broker has long failed to apply metadata. Its leaders then lack the partition epochs to resign with.
     fn is_left_behind(&self, turn: &Turn) -> bool {
         self.lacks
             .is_some_and(|(_, since)| since.plus_millis(SESSION_MS) <= turn.now.mono)
@@ -382,8 +382,8 @@ impl Member {
         self.election.lose(self.election.address_of(node), 0);
     }
 
-    /// The broker stops: the others need not wait for its silence. A cluster's only node stays the controller, and
-    /// decides the requests that it has accepted.
+    /// Announces the shutdown, so that the other nodes need not wait for a timeout. A cluster's only node stays the
+    /// controller, and decides the requests that it has accepted.
     pub fn leave(&mut self, turn: &mut Turn) {
         if self.is_registered() && self.is_only_node(turn) {
             return;
@@ -400,8 +400,8 @@ impl Member {
         }
     }
 
-    /// Act on what was heard. `stored` is what the local store holds, unless it is being written. Returns what it is to
-    /// hold, and how this broker stands to the metadata log, each if it has changed.
+    /// Acts on the received statuses. `stored` is the local store's content, or `None` during a write. Returns the
+    /// state to store and this broker's role in the metadata log, each only if it has changed.
     pub fn advance(
         &mut self,
         turn: &mut Turn,
@@ -448,7 +448,7 @@ impl Member {
         (wanted, Some(self.state).filter(|it| *it != before))
     }
 
-    /// What the local store is to hold, if `stored` lacks something.
+    /// Returns the state to write to the local store, if `stored` is out of date.
     fn to_store(&self, stored: NodeState) -> Option<NodeState> {
         let (vote, recovery) = (self.election.vote(), self.lineage.recovery());
         let is_stored = *vote == self.durable
@@ -466,7 +466,7 @@ impl Member {
         })
     }
 
-    /// It leads or follows anew only once its vote is durable.
+    /// Updates the role in the metadata log. The node takes a new role only once its vote is durable.
     fn stand(&mut self, turn: &mut Turn, may_act: bool) {
         let (before, vote, has_left) =
             (self.state, self.election.vote(), self.stage == Stage::Left);
@@ -494,7 +494,7 @@ impl Member {
         }
     }
 
-    /// True if this is the controller, and may answer heartbeats: it knows all that is committed, and has a lease itself.
+    /// Renews the lease. Returns true if this controller may grant leases: it knows all commits, and has a lease.
     fn renew_lease(&mut self, turn: &Turn, replica: &Replica) -> bool {
         let (Some(leader), Some(at)) = (self.election.leader(), self.election.answered_at(turn))
         else {
@@ -514,7 +514,7 @@ impl Member {
         is_informed && turn.now.mono < until
     }
 
-    /// Voters, registered nodes, whoever speaks to this one, and those of its config while it looks for a leader.
+    /// The nodes that get statuses: voters, registered nodes, recent senders and, without a leader, configured voters.
     fn audience(&self, turn: &Turn) -> Vec<NodeId> {
         let heard = self
             .election
@@ -541,7 +541,7 @@ impl Member {
         all
     }
 
-    /// Tell each node what has changed for it, and in a round also what has not.
+    /// Sends a status to each node for which it has changed. A round also repeats the unchanged ones.
     fn tell(&mut self, turn: &mut Turn, log: (i32, i64), is_round: bool, grants: bool) {
         for node in self.audience(turn) {
             let (to, stance) = (
@@ -590,7 +590,7 @@ impl Member {
         }
     }
 
-    /// What the metadata log is told, if this broker leads it. One that has removed itself commits nothing more.
+    /// The leadership of the metadata log, if this broker has it. A leader that has removed itself commits nothing.
     pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
         let (voters, me) = (self.voters(), turn.config.node);
         self.leads().then(|| Leadership {
@@ -609,11 +609,11 @@ impl Member {
         })
     }
 
-    /// This is the metadata that is committed, and durable here. True if shards may act on it: it is not a part of a
-    /// snapshot, and has this process in it, so it is newer than all that they have seen before the start.
+    /// Takes note of the metadata that is committed and durable here. Returns true if the shards may act on it. It must
+    /// not end inside a snapshot, and must register this incarnation, which makes it newer than any before the start.
     ///
     /// # Errors
-    /// Why the broker cannot go on.
+    /// The cause of a halt, if the metadata is invalid or has removed or replaced this broker.
     pub fn applied(&mut self, turn: &mut Turn, image: &Image) -> Result<bool, HaltCause> {
         for member in image.members().values() {
             self.locate(turn, member.node, &member.peer_address);
@@ -664,13 +664,13 @@ impl Member {
         self.outgoing.observe(turn.image, from, records);
     }
 
-    /// A client of this broker asks the controller.
+    /// Queues a client's request for the controller.
     pub fn forward(&mut self, turn: &Turn, caller: Caller, client: &Identity, request: &Request) {
         self.outgoing.ask(turn, caller, client, request);
     }
 
-    /// The turn ends, and the shards are told of the metadata up to this offset. Returns the answers to those requests
-    /// that may go out.
+    /// Ends a turn in which the shards got the metadata up to this offset. Returns the responses of the forwarded
+    /// requests that have ended.
     pub fn published(&mut self, turn: &mut Turn, offset: i64) -> Vec<(Caller, Response)> {
         if self.stage == Stage::Left {
             return self
@@ -688,15 +688,15 @@ impl Member {
             .finished(turn.now.mono, self.state.epoch, offset)
     }
 
-    /// The controller here answers what [`Member::next_command`] has asked; the log is committed up to `offset`.
+    /// Sends the response to a command of [`Member::next_command`]. The metadata log is committed up to `offset`.
     pub fn reply(&mut self, turn: &mut Turn, caller: Caller, offset: i64, response: Response) {
         self.controlling
             .reply(turn, self.state.me, caller.token, offset, response);
     }
 
-    /// What the controller here is to decide next, and who waits for that. `image` has all that was appended.
+    /// Returns this controller's next command, with the caller that waits for it. `image` includes uncommitted records.
     ///
-    /// Without `space` only the start of a cluster's only node goes on, because nobody else could delete a topic.
+    /// Without `space`, it returns only the start of a cluster's only node, because no other node could delete a topic.
     pub fn next_command(
         &mut self,
         turn: &Turn,
@@ -766,7 +766,7 @@ impl Member {
         all.min().filter(|_| self.stage != Stage::Left)
     }
 
-    /// Requests that have no answer yet.
+    /// The number of forwarded requests and ISR proposals that are pending.
     pub fn unfinished(&self) -> usize {
         self.outgoing.unfinished() + self.controlling.unfinished()
     }

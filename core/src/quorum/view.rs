@@ -18,11 +18,11 @@ pub struct Process<'a> {
     pub applied: i64,
 }
 
-/// What one decision is made with.
+/// The inputs of one decision of the controller.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     pub turn: &'a Turn<'a>,
-    /// With all that was appended.
+    /// The metadata, including uncommitted records.
     pub image: &'a Image,
     pub election: &'a Election,
     /// The election's state in the local store.
@@ -30,7 +30,7 @@ pub struct View<'a> {
     pub own: Process<'a>,
     /// The high watermark of the metadata log.
     pub committed: i64,
-    /// The disk of that log is full or damaged.
+    /// Whether the disk of that log is full or damaged.
     pub is_unhealthy: bool,
     /// The last recovery of the cluster.
     pub recovery: &'a Recovery,
@@ -41,7 +41,7 @@ impl View<'_> {
         &self.election.vote().voters.nodes
     }
 
-    /// That of this node, if it follows now or is the controller's own.
+    /// The running process of `node`, if that follows the controller now or is the controller.
     pub fn process(&self, node: NodeId) -> Option<Process<'_>> {
         if node == self.turn.config.node {
             return Some(self.own);
@@ -58,7 +58,7 @@ impl View<'_> {
         })
     }
 
-    /// Those that are registered, or ask for that. A build of level 1 speaks to voters alone.
+    /// The nodes that are registered, vote, or ask to register. A build of feature level 1 talks only to voters.
     pub fn nodes(&self) -> BTreeSet<NodeId> {
         let heard = self.election.statuses().map(|it| it.0);
         let new = heard.filter(|it| self.image.level() > 1 && self.process(*it).is_some());
@@ -71,7 +71,7 @@ impl View<'_> {
             .collect()
     }
 
-    /// This is a later process of a broker whose former one is not fenced yet.
+    /// Whether the broker has restarted, and its former incarnation is not fenced yet.
     fn is_restarted(&self, node: NodeId, Process { incarnation, .. }: Process) -> bool {
         let former = self
             .image
@@ -80,10 +80,10 @@ impl View<'_> {
         former.is_some_and(|it| it.incarnation != incarnation)
     }
 
-    /// The registered process of this broker is to be fenced now.
+    /// Whether the controller must now fence this broker's registered incarnation.
     ///
-    /// One that is back with its folder waits until each other broker follows or has expired. Fenced together they stay eligible
-    /// together: else, after a power cut, it would leave its ISRs to brokers that are not back.
+    /// A broker that returns with its directory waits until each other broker follows or has expired. Brokers that are
+    /// fenced together all stay eligible. Otherwise, after a power cut, its ISRs would shrink to brokers that are down.
     fn is_gone(&self, node: NodeId) -> bool {
         let View {
             turn,
@@ -121,7 +121,7 @@ impl View<'_> {
     pub fn begin_epoch(&self) -> Vec<Record> {
         let (image, config, own) = (self.image, self.turn.config, self.own);
         let epoch = self.election.vote().epoch;
-        // One that was not heard since this start is taken to be as this one is.
+        // A voter that was not heard since this start is assumed to have the controller's own registration.
         let founder = |node: &NodeId| {
             let status = self.election.status_of(*node);
             (
@@ -153,8 +153,8 @@ impl View<'_> {
         records
     }
 
-    /// The next change of who is the controller, fenced or registered, of so many partitions at `most`. All fences come before any
-    /// ISR shrinks.
+    /// Returns the next records that begin the epoch, continue a recovery, or fence or register a broker. They change
+    /// up to `most` partitions. All fencing comes before any ISR shrinks.
     pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
         let View { turn, image, .. } = *self;
         let gone = image.members().keys().filter(|node| self.is_gone(**node));

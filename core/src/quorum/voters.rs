@@ -15,9 +15,9 @@ use crate::ids::NodeId;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Voters at most.
+/// The largest voter set.
 const VOTERS_MAX: usize = 15;
-/// After so long the client is told that the outcome is not known, ms.
+/// The timeout of a change. The client is then told that the outcome is unknown.
 const CHANGE_MS: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -25,13 +25,13 @@ enum Stage {
     Asked,
     /// The first condition holds.
     Ready,
-    /// The second does once the record at this offset is committed.
+    /// The second condition holds once the record at this offset is committed.
     Appended(i64),
-    /// It can be undone by another leader until most of the new voters have it.
+    /// The leader has the new set. Another leader can undo that until a majority of the new voters has it.
     Changed,
 }
 
-/// One that is under way.
+/// A change of the voter set in progress.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Change {
     nodes: Vec<NodeId>,
@@ -40,7 +40,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// To these voters.
+    /// Begins a change to this voter set.
     pub fn new(turn: &Turn, nodes: Vec<NodeId>) -> Change {
         Change {
             nodes,
@@ -53,7 +53,7 @@ impl Change {
         &self.nodes
     }
 
-    /// True if some record is to be appended now to the log that ends there.
+    /// Whether the leader must now append the record of the second condition, at the log end `end`.
     pub fn needs_record(&mut self, end: i64) -> bool {
         let is_ready = self.stage == Stage::Ready;
         if is_ready {
@@ -62,7 +62,7 @@ impl Change {
         is_ready
     }
 
-    /// Go on, where the log is `committed` so far. Once it is over: whether it is known to be made.
+    /// Advances the change. Returns `Some(true)` once it is committed, and `Some(false)` at its timeout.
     pub fn advance(
         &mut self,
         turn: &Turn,
@@ -88,7 +88,7 @@ impl Change {
     }
 }
 
-/// The voters that this request wants, or why it cannot have them; `None` if it is about something else.
+/// Returns the voter set that the request asks for, or the reason for refusing it. `None` for another API.
 pub fn wanted(
     view: &View,
     request: &Request,
