@@ -8,12 +8,12 @@ use crate::ids::Uuid;
 
 /// A topic's id and a partition index.
 pub type Partition = (Uuid, i32);
-/// Some partitions.
+/// A set of partitions.
 pub type Partitions = BTreeSet<Partition>;
-/// Partitions of a member, each with the epoch at which it got it.
+/// A member's partitions, each with the member epoch at which it was assigned.
 pub type Held = BTreeMap<Partition, i32>;
 
-/// The partitions of such a list.
+/// Flattens per-topic lists into a set of partitions.
 pub fn partitions_of(topics: &[PartitionsById]) -> Partitions {
     let each = topics
         .iter()
@@ -21,7 +21,7 @@ pub fn partitions_of(topics: &[PartitionsById]) -> Partitions {
     each.collect()
 }
 
-/// Rising partitions, listed by topic.
+/// Groups sorted partitions by topic.
 pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<PartitionsById> {
     let mut topics: Vec<PartitionsById> = Vec::new();
     for (topic_id, index) in partitions.into_iter().copied() {
@@ -36,35 +36,35 @@ pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<
     topics
 }
 
-/// How far a member is on its way to its target (Kafka's `MemberState`).
+/// A member's progress towards its target assignment (Kafka's `MemberState`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Progress {
-    /// It has all of it, as of its epoch.
+    /// The member owns the whole target assignment of its epoch.
     #[default]
     Stable = 0,
-    /// It is yet to say that it has given partitions up, and stays in its epoch until then.
+    /// The member has yet to confirm that it has revoked partitions, and keeps its epoch until then.
     Unrevoked = 1,
-    /// It waits for partitions that others have.
+    /// The member waits for partitions that other members still own.
     Unreleased = 2,
 }
 
-/// What a member has.
+/// A member's current assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Current {
-    /// Its epoch.
+    /// The member epoch.
     pub epoch: i32,
-    /// The one before: the answer that told of the change may be lost.
+    /// The previous member epoch, kept because the response with the new epoch may be lost.
     pub previous_epoch: i32,
-    /// How far it is.
+    /// The member's progress towards its target.
     pub progress: Progress,
-    /// What it may have.
+    /// The assigned partitions.
     pub assigned: Held,
-    /// What it is to give up. Nobody else gets those until it has.
+    /// The partitions that the member must revoke. No other member gets them until it has.
     pub revoking: Held,
 }
 
 impl Current {
-    /// As a record has it.
+    /// Converts from a record's value.
     pub fn of(value: &CurrentValue) -> Current {
         let held = |topics: &[HeldPartitions]| {
             let each = topics.iter().flat_map(|topic| {
@@ -94,7 +94,7 @@ impl Current {
         }
     }
 
-    /// For a record.
+    /// Converts to a record's value.
     pub fn value(&self) -> CurrentValue {
         let listed = |held: &Held| {
             let mut epochs = held.values().copied();
@@ -114,7 +114,7 @@ impl Current {
         }
     }
 
-    /// All that nobody else may have.
+    /// Returns the partitions that no other member may get: the assigned ones and those being revoked.
     pub fn owned(&self) -> impl Iterator<Item = &Partition> {
         self.assigned.keys().chain(self.revoking.keys())
     }

@@ -25,22 +25,22 @@ use crate::seed::Stream;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
 
-/// Bytes of groups that one decision looks through for what has expired, nearly.
+/// The approximate bytes of groups that one decision scans for expired offsets.
 const SWEPT_AT_ONCE: u64 = 1 << 20;
 
-/// What a coordinator is asked.
+/// A request to the coordinator, from a client or from a timer.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// A client's request, as far as it is about groups of this partition.
+    /// The part of a client's request that concerns the groups of this partition.
     Client(Arc<Request>),
-    /// A timer of a group.
+    /// A group's timer is due.
     Due(Arc<str>, Due),
-    /// Look for what has expired.
+    /// The expiry scan is due.
     Sweep,
 }
 
 impl Command {
-    /// The producer whose transaction the command's records belong to.
+    /// Returns the producer whose transaction the command's records belong to.
     fn producer(&self) -> Option<ProducerIdAndEpoch> {
         let Command::Client(request) = self else {
             return None;
@@ -54,13 +54,13 @@ impl Command {
     }
 }
 
-/// The search for what has expired.
+/// The progress of the scan for expired offsets and groups.
 #[derive(Clone, Debug)]
 struct Sweep {
     at: Instant,
-    /// Where it goes on.
+    /// The group id at which the scan continues.
     from: Bound<Arc<str>>,
-    /// When the last one ended. A wall clock that has jumped ahead since is not believed before the next.
+    /// The time at which the last scan ended. A forward jump of the wall clock since then is ignored for one scan.
     last: Now,
 }
 
@@ -71,7 +71,7 @@ pub struct Sessions {
     bytes: u64,
     schedule: Schedule,
     sweep: Sweep,
-    /// The partition has a group: without one nothing is swept, and an idle broker sleeps.
+    /// Whether the partition has any group. Without one there is no expiry scan, so an idle broker can sleep.
     has_groups: bool,
     draws: Stream,
     events: Vec<ShardEvent>,
@@ -83,8 +83,8 @@ impl Sessions {
         std::mem::take(&mut self.events)
     }
 
-    /// Move rows to their timers' times, until the first is at its own or behind the next reading of the clock. No turn
-    /// is then taken for a timer that was put off.
+    /// Moves the schedule entries of postponed timers to their real deadlines, so that they cause no needless turn.
+    /// Stops at the first entry that is exact, or that lies beyond the next reading of the clock.
     fn reschedule(&mut self, now: Instant) {
         let soon = now.plus_millis(POLL_MS);
         while let Some((row, (id, due))) = self.schedule.first().filter(|it| it.0 <= soon) {
@@ -127,7 +127,7 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    /// Do something with the group of this id. The answer rests on its members, and if so on its `offsets`.
+    /// Runs `act` on a group. The response waits for the commit of its members, and of its offsets if `offsets` is set.
     fn with<T>(
         &mut self,
         id: &str,
@@ -174,14 +174,14 @@ impl<'a> Deciding<'a> {
         outcome
     }
 
-    /// A request about one group.
+    /// Handles a request about one group.
     fn of_one(&mut self, id: &str, request: &Request) {
         self.with(
             id,
             matches!(request, Request::OffsetDelete(_)),
             |group, step| {
                 let outcome = match request {
-                    // An empty id has always done for offsets.
+                    // Kafka has always accepted an empty group id for offset commits.
                     Request::OffsetCommit(it) => {
                         let response = group.commit(step, it);
                         return step.answer(Response::OffsetCommit(response));
@@ -218,8 +218,8 @@ impl<'a> Deciding<'a> {
 
     /// Makes the response wait for a commit, which a former coordinator cannot get.
     ///
-    /// Within its lease it would return an offset that its successor has replaced, and a transactional application
-    /// would copy records twice. The record is a tombstone for a key that no offset has.
+    /// Within its lease a former coordinator could return an offset that its successor has replaced, and a
+    /// transactional application would copy records twice. The record is a tombstone for a key that no offset has.
     fn confirm_leadership(&mut self) {
         let turn = self.context.turn;
         planted!(turn, FormerCoordinatorServesStableOffsets => return);
@@ -231,7 +231,7 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    /// A request about some groups, or all.
+    /// Handles a request about several groups, or about all.
     fn of_many(&mut self, request: &Request) -> Response {
         match request {
             Request::OffsetFetch(it) => {
@@ -294,7 +294,7 @@ impl<'a> Deciding<'a> {
         }
     }
 
-    /// Those that do not fit into one batch any more are to be asked for again.
+    /// Deletes groups. Those that no longer fit into one batch get a retriable error.
     fn delete(&mut self, ids: &[String]) -> DeleteGroupsResponse {
         let mut room = self.context.turn.config.batch_bytes_max() / 2;
         let groups = ids.iter().map(|id| {
@@ -435,7 +435,7 @@ impl Ledger for GroupCoordinator {
         } = deciding;
         soft.reschedule(context.now);
         soft.has_groups = !hard.all().is_empty() || !records.is_empty();
-        // A list rests also on the groups that are not in it.
+        // ListGroups also depends on the groups that it does not list.
         let lists =
             matches!(&command, Command::Client(it) if matches!(**it, Request::ListGroups(_)));
         let producer = command.producer();
@@ -457,7 +457,7 @@ impl Ledger for GroupCoordinator {
         }
     }
 
-    /// Groups whose members were to change are loaded anew, as after a start.
+    /// Reloads from the hard state each group whose members the refused records would have changed.
     fn refused(
         hard: &Groups,
         soft: &mut Sessions,

@@ -10,26 +10,26 @@ use std::sync::Arc;
 use crate::time::Instant;
 use crate::timers::Timers;
 
-/// What a group's timer is for.
+/// The purpose of a group's timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Due {
-    /// A classic rebalance waits no longer for members to join, or to sync.
+    /// A classic rebalance stops waiting for members to join or to sync.
     Rebalance,
-    /// Regular expressions are held against more topics.
+    /// The matching of regular expressions continues with more topics.
     Patterns,
-    /// This member has sent no heartbeat.
+    /// This member's session expires.
     Session(String),
-    /// This member of a consumer group has not given partitions up, or has not joined or synced as it was told to.
+    /// This member of a consumer group has not revoked partitions, rejoined or synced within its rebalance timeout.
     Revocation(String),
 }
 
-/// One row for each timer of all groups of a partition, at the timer's time or before it.
+/// One entry for each timer of a partition's groups, at the timer's deadline or earlier.
 pub type Schedule = Timers<(Arc<str>, Due)>;
 
 #[derive(Clone, Copy, Debug)]
 struct Timer {
     at: Instant,
-    /// The time of its row in the schedule.
+    /// The time of this timer's entry in the schedule.
     scheduled_at: Instant,
 }
 
@@ -41,7 +41,7 @@ pub struct Deadlines {
 }
 
 impl Deadlines {
-    /// None is set.
+    /// Creates an empty set of timers.
     pub fn new(group: Arc<str>) -> Deadlines {
         let timers = BTreeMap::new();
         Deadlines { group, timers }
@@ -55,12 +55,12 @@ impl Deadlines {
         self.timers.is_empty()
     }
 
-    /// When this is due, if it is set.
+    /// Returns the deadline of this timer, if it is set.
     pub fn get(&self, due: &Due) -> Option<Instant> {
         self.timers.get(due).map(|it| it.at)
     }
 
-    /// Set a timer, in place of the one that was set for the same.
+    /// Sets or replaces a timer. Postponing a timer leaves its schedule entry in place.
     pub fn set(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
         match self.timers.get_mut(&due) {
             Some(timer) if timer.scheduled_at <= at => timer.at = at,
@@ -68,7 +68,7 @@ impl Deadlines {
         }
     }
 
-    /// Set a timer, and its row to the same time.
+    /// Sets a timer, and moves its schedule entry to the same time.
     pub fn put(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
         let before = self.timers.insert(
             due.clone(),

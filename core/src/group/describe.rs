@@ -11,8 +11,8 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::Image;
 
-/// What a client may do with a group where nobody is kept from anything: read, delete and describe it, and describe
-/// and alter its configs (`AclEntry.supportedOperations`).
+/// The authorized operations on a group when no ACL restricts them: Read, Delete, Describe, DescribeConfigs and
+/// AlterConfigs (`AclEntry.supportedOperations`).
 const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 fn operations(asked: bool) -> i32 {
@@ -54,7 +54,7 @@ fn named<'a>(
     }
 }
 
-/// What a member of a consumer group keeps it waiting for; empty if nothing.
+/// Explains why this member delays its consumer group's rebalance. Returns an empty string if it does not.
 fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
     let (member, current) = (&group.members[id], group.current_of(id));
     let left_ms = step.left_ms(Due::Revocation(id.into()));
@@ -93,7 +93,7 @@ impl GroupView<'_> {
             .map_or(Phase::Empty, |it| it.phase)
     }
 
-    /// Its row of ListGroups, if it is asked for.
+    /// Returns the group's entry for ListGroups, if the group passes the request's filters.
     pub fn listed(&self, id: &str, request: &ListGroupsRequest) -> Option<ListedGroup> {
         let (state, group_type) = match self.consumer() {
             Some(group) => (state_of(group).to_string(), "consumer"),
@@ -112,7 +112,7 @@ impl GroupView<'_> {
         })
     }
 
-    /// DescribeGroups, of this one.
+    /// Handles DescribeGroups for this group.
     pub fn describe(&self, step: &Step, request: &DescribeGroupsRequest) -> DescribedGroup {
         let mut told = DescribedGroup {
             group_id: step.group.to_string(),
@@ -158,7 +158,7 @@ impl GroupView<'_> {
         told
     }
 
-    /// ConsumerGroupDescribe, of this one.
+    /// Handles ConsumerGroupDescribe for this group.
     pub fn describe_consumer(
         &self,
         step: &Step,

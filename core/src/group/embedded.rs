@@ -12,44 +12,44 @@ use crate::schema;
 
 /// The protocol type of consumers.
 pub const CONSUMER: &str = "consumer";
-/// The last version that is known. Later ones only add fields at the end.
+/// The highest known version. Later ones only add fields at the end.
 const VERSION_MAX: i16 = 3;
-/// Names and indexes in one of these at most.
+/// The most topic names and partition indexes in one subscription or assignment.
 const ITEMS_MAX: u32 = 200_000;
 
 schema! {
-    /// What a consumer offers with each assignor.
+    /// The metadata that a consumer sends with each assignor that it supports.
     pub struct Subscription {
-        /// The topics that it reads.
+        /// The subscribed topics.
         topics: Vec<String>;
-        /// The assignor's own.
+        /// The assignor's opaque data.
         user_data: Option<Bytes>;
-        /// What it keeps during a cooperative rebalance (KIP-429).
+        /// The partitions that the consumer keeps during a cooperative rebalance (KIP-429).
         owned: Vec<PartitionsByName>, since(1);
-        /// The generation in which it got those.
+        /// The generation in which the consumer got the `owned` partitions.
         generation: i32 = -1, since(2);
-        /// Where it runs.
+        /// The consumer's rack.
         rack_id: Option<String>, since(3);
     }
 
-    /// What the leader gives to a consumer.
+    /// The assignment that the leader gives to a consumer.
     pub struct Assignment {
-        /// By topic.
+        /// The partitions, by topic.
         topics: Vec<PartitionsByName>;
-        /// The assignor's own.
+        /// The assignor's opaque data.
         user_data: Option<Bytes>;
     }
 
     /// Some partitions of a topic.
     pub struct PartitionsByName {
-        /// The topic.
+        /// The topic name.
         topic: String;
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 }
 
-/// A [`Subscription`] or an [`Assignment`], unless the bytes are something else.
+/// Parses a [`Subscription`] or an [`Assignment`]. Returns `None` if the bytes are malformed.
 pub fn read<T: Wire>(bytes: &Bytes) -> Option<T> {
     let mut reader = Reader::new(bytes.clone(), 0, Form::Classic).with_items(ITEMS_MAX);
     let version = i16::read(&mut reader).ok().filter(|it| *it >= 0)?;
@@ -57,7 +57,7 @@ pub fn read<T: Wire>(bytes: &Bytes) -> Option<T> {
     T::read(&mut reader).ok()
 }
 
-/// The bytes of one of them at this version.
+/// Encodes a [`Subscription`] or an [`Assignment`] at this version.
 pub fn write(message: &impl Wire, version: i16) -> Bytes {
     let mut writer = Writer::new(version, Form::Classic);
     version.write(&mut writer);
@@ -65,7 +65,7 @@ pub fn write(message: &impl Wire, version: i16) -> Bytes {
     writer.into_bytes()
 }
 
-/// Those of these partitions that there are.
+/// Resolves topic names to ids, and drops the partitions that do not exist.
 pub(super) fn by_id(image: &Image, topics: &[PartitionsByName]) -> Partitions {
     let known = topics
         .iter()
@@ -79,7 +79,7 @@ pub(super) fn by_id(image: &Image, topics: &[PartitionsByName]) -> Partitions {
     each.collect()
 }
 
-/// An assignment of these rising partitions, at the version that every consumer reads.
+/// Encodes sorted partitions as an assignment of version 0, which every consumer reads.
 pub(super) fn assignment<'a>(
     image: &Image,
     partitions: impl IntoIterator<Item = &'a Partition>,

@@ -1,4 +1,4 @@
-//! What the group ledger reads from its log: a record, which may belong to a transaction, or a transaction's marker.
+//! The entries of the group ledger's log: a record, which may belong to a transaction, or a transaction marker.
 
 use super::record::{Change, Record};
 use super::state::Groups;
@@ -6,7 +6,7 @@ use crate::batch::Marker;
 use crate::ids::ProducerIdAndEpoch;
 use std::sync::Arc;
 
-/// One record of `__consumer_offsets`, with what its batch says of it.
+/// One record of `__consumer_offsets`, with the transaction state from its batch header.
 #[derive(Clone, Debug)]
 pub enum Entry {
     Plain(Record),
@@ -17,7 +17,7 @@ pub enum Entry {
     BelowPending(Record),
 }
 
-/// What a response can depend on. A heartbeat does not wait for an offset commit.
+/// The state that a response can depend on. Offsets have their own key, so a heartbeat does not wait for their commit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
     Members(Arc<str>),

@@ -21,37 +21,37 @@ pub struct Live {
 }
 
 impl Live {
-    /// Bytes of memory, near enough.
+    /// Estimates the bytes of memory that the soft state takes.
     pub fn memory(&self) -> u64 {
         self.classic.as_ref().map_or(0, |it| it.memory()) + self.subscribed.memory()
     }
 
-    /// Drop what is over. False if nothing is left.
+    /// Drops a classic group that is empty. Returns whether any soft state is left.
     pub fn prune(&mut self) -> bool {
         self.classic.take_if(|it| it.is_over());
         self.is_used()
     }
 
-    /// It holds something.
+    /// Whether there is any soft state to keep.
     pub fn is_used(&self) -> bool {
         self.classic.is_some() || self.subscribed.is_used()
     }
 }
 
-/// What the members of a group read.
+/// The topics that a group's members subscribe to.
 pub enum Reading<'a> {
-    /// It has none.
+    /// The group has no members.
     Nothing,
-    /// These topics.
+    /// The topics in the subscriptions of a classic group.
     Named(BTreeSet<String>),
-    /// What their subscriptions say.
+    /// The topic names and regular expressions of a consumer group.
     Subscribed(&'a Subscribed, &'a ConsumerGroup),
-    /// That cannot be told now, or not from their bytes.
+    /// The subscriptions are not settled yet, or cannot be parsed.
     Unknown,
 }
 
 impl Reading<'_> {
-    /// They read this topic, or may.
+    /// Whether a member subscribes to this topic, or might.
     pub fn includes(&self, image: &Image, topic: &str) -> bool {
         match self {
             Reading::Nothing => false,
@@ -62,7 +62,7 @@ impl Reading<'_> {
     }
 }
 
-/// A group, or the place of one.
+/// The hard and soft state of one group id. The group may not exist.
 pub struct GroupView<'a> {
     pub(super) hard: Option<&'a Group>,
     pub(super) live: &'a mut Live,
@@ -86,7 +86,7 @@ impl<'a> GroupView<'a> {
         classic || self.consumer().is_some_and(|it| !it.members.is_empty())
     }
 
-    /// Empty for a group that has only ever committed offsets.
+    /// Returns the protocol type, which is empty for a group that has only ever committed offsets.
     pub fn protocol_type(&self) -> &str {
         match (
             &self.live.classic,
@@ -98,7 +98,7 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// It is a classic group whose members are joining or syncing.
+    /// Whether this is a classic group whose members are joining or syncing.
     pub fn is_rebalancing(&self) -> bool {
         let classic = self.live.classic.as_ref();
         classic.is_some_and(|it| !matches!(it.phase, Phase::Empty | Phase::Stable))
@@ -127,7 +127,7 @@ impl<'a> GroupView<'a> {
         Draft::new(self.consumer(), &mut self.live.subscribed)
     }
 
-    /// Make the soft state anew from the hard one, with full timeouts. Returns what was parked.
+    /// Rebuilds the soft state from the hard state, with full timeouts. Returns the requests that were parked.
     pub fn load(&mut self, step: &mut Step) -> Vec<Ticket> {
         let before = std::mem::take(self.live).classic;
         step.cancel_all();
@@ -141,7 +141,7 @@ impl<'a> GroupView<'a> {
             .collect()
     }
 
-    /// Have the consumer group do something. It is a classic one afterwards if only such members are left.
+    /// Runs `act` on the consumer group, and then downgrades the group if only classic members are left.
     fn as_consumer<T>(
         &mut self,
         step: &mut Step,
@@ -161,7 +161,7 @@ impl<'a> GroupView<'a> {
         outcome
     }
 
-    /// One of its timers is due.
+    /// Handles a timer that is due.
     pub fn due(&mut self, step: &mut Step, due: Due) {
         match &mut self.live.classic {
             Some(classic) => classic.due(step, due),
@@ -172,7 +172,7 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// JoinGroup.
+    /// Handles JoinGroup.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
         check_join(step.settings(), request)?;
         if self.consumer().is_some() && self.has_members() {
@@ -191,7 +191,7 @@ impl<'a> GroupView<'a> {
         self.live.classic.insert(classic.into()).join(step, request)
     }
 
-    /// SyncGroup.
+    /// Handles SyncGroup.
     pub fn sync(&mut self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         match &mut self.live.classic {
             Some(classic) => classic.sync(step, request),
@@ -199,7 +199,7 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// Heartbeat.
+    /// Handles Heartbeat.
     pub fn heartbeat(
         &mut self,
         step: &mut Step,
@@ -211,7 +211,7 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// LeaveGroup.
+    /// Handles LeaveGroup.
     pub fn leave(&mut self, step: &mut Step, request: &LeaveGroupRequest) -> Result<(), ErrorCode> {
         let is_consumer = self.consumer().is_some();
         let outcomes = match &mut self.live.classic {
@@ -237,14 +237,14 @@ impl<'a> GroupView<'a> {
         Ok(())
     }
 
-    /// ConsumerGroupHeartbeat.
+    /// Handles ConsumerGroupHeartbeat. A member that joins a classic group upgrades it.
     pub fn consumer_heartbeat(
         &mut self,
         step: &mut Step,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<(), Refusal> {
         check_heartbeat(request)?;
-        // Kafka says GROUP_ID_NOT_FOUND where there is no consumer group, which ends a Java client for good.
+        // Without a consumer group this yields UNKNOWN_MEMBER_ID. Kafka's GROUP_ID_NOT_FOUND is fatal to a Java client.
         if self.consumer().is_some() || request.member_epoch != 0 {
             return self.as_consumer(step, |it, step| it.heartbeat(step, request));
         }

@@ -1,8 +1,8 @@
 //! The group coordinator: consumer groups and their committed offsets, as a ledger on `__consumer_offsets`.
 //!
-//! It never appends and knows no connection. `ledger/` loads it for each partition that this broker leads, and holds
-//! every response until the records behind it are committed. The rules are those of Kafka 4.3's group coordinator, and
-//! each file says where it differs. Start at `coordinator.rs`; `classic/` and `consumer/` hold the two protocols.
+//! The coordinator never appends and knows no connection. `ledger/` loads it for each partition that this broker leads,
+//! and holds every response until the records behind it are committed. The rules are Kafka 4.3's, and each file says
+//! where it differs. Start at `coordinator.rs`; `classic/` and `consumer/` hold the two protocols.
 
 mod assignment;
 mod classic;

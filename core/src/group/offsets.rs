@@ -15,7 +15,7 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 
-/// The topic of this name is the one that the offset was committed for.
+/// Whether the topic of this name still has the id that the offset was committed for.
 fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
     step.image()
         .names()
@@ -23,7 +23,7 @@ fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
         .is_some_and(|id| *id == value.topic_id || planted!(step, OffsetsSurviveTopicDeletion))
 }
 
-/// The answer for a key that an open transaction may change.
+/// Builds the OffsetFetch result for a partition whose offset an open transaction may change.
 fn unstable(index: i32) -> PartitionCommitted {
     PartitionCommitted {
         index,
@@ -72,7 +72,7 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// OffsetCommit.
+    /// Handles OffsetCommit.
     pub fn commit(
         &mut self,
         step: &mut Step,
@@ -83,7 +83,7 @@ impl<'a> GroupView<'a> {
         OffsetCommitResponse { topics }
     }
 
-    /// TxnOffsetCommit. A request that names no member is from before KIP-447, and is not checked against the group.
+    /// Handles TxnOffsetCommit. A request that names no member predates KIP-447, and is not checked against the group.
     pub fn commit_in_transaction(
         &mut self,
         step: &mut Step,
@@ -108,7 +108,7 @@ impl<'a> GroupView<'a> {
             commit.epoch >= 0 || !commit.member_id.is_empty() || commit.group_instance_id.is_some();
         let allowed = match names_member.then(|| self.check_commit(step, &commit)) {
             None | Some(Ok(()) | Err(ErrorCode::RebalanceInProgress)) => Ok(()),
-            // Producers know only the classic protocol's error.
+            // Producers know only the classic protocol's error, ILLEGAL_GENERATION.
             Some(Err(ErrorCode::StaleMemberEpoch | ErrorCode::GroupIdNotFound)) => {
                 Err(ErrorCode::IllegalGeneration)
             }
@@ -188,7 +188,7 @@ impl<'a> GroupView<'a> {
         topics
     }
 
-    /// OffsetFetch of one group. An offset that is asked for twice is told once: its metadata may be large.
+    /// Handles OffsetFetch for one group. An offset requested twice is returned once, as its metadata may be large.
     pub fn fetch(
         &mut self,
         step: &Step,
@@ -261,7 +261,7 @@ impl<'a> GroupView<'a> {
         topics
     }
 
-    /// OffsetDelete: of topics that no member reads.
+    /// Handles OffsetDelete, which deletes only offsets of topics that no member subscribes to.
     pub fn delete_offsets(
         &self,
         step: &mut Step,
@@ -327,7 +327,7 @@ impl<'a> GroupView<'a> {
         Ok(())
     }
 
-    /// DeleteGroups, of this one.
+    /// Handles DeleteGroups for this group.
     pub fn delete(&mut self, step: &mut Step) -> Result<(), ErrorCode> {
         if !self.exists() {
             return Err(ErrorCode::GroupIdNotFound);
@@ -353,9 +353,9 @@ impl<'a> GroupView<'a> {
         Ok(())
     }
 
-    /// Offsets go once nobody has committed them, and nobody has read their topic, for the retention (KIP-211); and
-    /// with the last of them an empty group. When a member last read a topic is not kept: the group's last change
-    /// stands in for it, as it is never earlier.
+    /// Expires offsets that have had no commit and no subscriber for the retention time (KIP-211), and deletes an empty
+    /// group with its last offset. The end of a subscription is not stored. The group's last change stands in for it,
+    /// because that is never earlier.
     pub fn expire(&mut self, step: &mut Step, now_ms: i64) {
         let Some(group) = self.hard else {
             return;
@@ -391,8 +391,8 @@ impl<'a> GroupView<'a> {
                 planted!(step, ExpireOffsetsOfSubscribedTopic => Reading::Nothing, else reading);
             old.retain(|(name, _)| !reading.includes(step.image(), name));
         }
-        // Their topic is gone. No image is too old to know it: that by which they were committed came before the one
-        // that made this broker the coordinator.
+        // These offsets' topics are deleted. The metadata image cannot be too old to know such a topic: the image of
+        // the commit is no newer than this coordinator's image.
         let dead = self
             .offsets()
             .filter(|((name, _), value)| !counts(step, name, value));

@@ -28,12 +28,12 @@ impl PendingOffsets {
         self.by_key.keys()
     }
 
-    /// The producer ids and their values for this key.
+    /// Returns the producer ids and their values for this key.
     pub fn get(&self, key: &OffsetKey) -> &[(i64, OffsetValue)] {
         self.by_key.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// The keys that this producer has written.
+    /// Returns the keys that this producer has written.
     pub fn keys_of(&self, producer_id: i64) -> impl Iterator<Item = &OffsetKey> {
         let from = self
             .by_producer

@@ -16,141 +16,141 @@ use crate::schema;
 schema! {
     /// A committed offset.
     pub struct OffsetValue {
-        /// Offset of the next record to be read.
+        /// The offset of the next record to read.
         offset: i64;
-        /// Leader epoch of the record before it, or -1.
+        /// The leader epoch of the record before that offset, or -1.
         leader_epoch: i32;
-        /// What the client keeps with it.
+        /// The metadata string that the client stores with the offset.
         metadata: String;
-        /// When it was committed, ms since 1970.
+        /// The time of the commit, in ms since 1970.
         committed_ms: i64;
-        /// The topic that had its name then.
+        /// The id that the topic had at the commit.
         topic_id: Uuid, tag(0);
-        /// When it expires, if its client said so. Kafka has this only in a version without the topic's id.
+        /// The expiry time that the client set, in ms since 1970, or -1. Kafka has it only in a version without ids.
         expires_ms: i64 = -1, tag(OWN_TAG);
     }
 
-    /// A classic group when it was last stable or empty.
+    /// A classic group, as of its last record: usually the last time it was stable or empty.
     pub struct ClassicValue {
-        /// Such as `consumer`.
+        /// The protocol type, such as `consumer`.
         protocol_type: String;
-        /// Its generation.
+        /// The generation id.
         generation: i32;
         /// The chosen protocol.
         protocol: Option<String>;
-        /// Null beside members if the assignment is not to be gone on with: a load begins a rebalance.
+        /// The leader's member id. Null in a group with members means that a load must start a rebalance.
         leader: Option<String>;
-        /// Since when it is so, ms since 1970.
+        /// The time of this state, in ms since 1970.
         since_ms: i64;
-        /// Members.
+        /// The members.
         members: Vec<ClassicMember>;
     }
 
-    /// A member of it.
+    /// A member of a classic group.
     pub struct ClassicMember {
-        /// Id.
+        /// The member id.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         instance_id: Option<String>;
         /// See [`crate::api::Client`].
         client_id: String;
         /// See [`crate::api::Client`].
         client_host: String;
-        /// Its rebalance timeout.
+        /// The rebalance timeout, in ms.
         rebalance_ms: i32;
-        /// Its session timeout.
+        /// The session timeout, in ms.
         session_ms: i32;
-        /// What it offered with the chosen protocol.
+        /// The member's metadata for the chosen protocol.
         subscription: Bytes;
-        /// What the leader gave it.
+        /// The assignment that the leader gave the member.
         assignment: Bytes;
     }
 
     /// The epoch of a consumer group.
     #[derive(Copy)]
     pub struct EpochValue {
-        /// The epoch.
+        /// The group epoch.
         epoch: i32;
-        /// Of the ids and sizes of the topics that its members read.
+        /// A hash of the ids and partition counts of the subscribed topics.
         topics_hash: i64, tag(0);
     }
 
-    /// What a member of a consumer group has said of itself.
+    /// The metadata and the subscription of a member of a consumer group.
     pub struct MemberValue {
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         instance_id: Option<String>;
-        /// Where it runs.
+        /// The member's rack.
         rack_id: Option<String>;
         /// See [`crate::api::Client`].
         client_id: String;
         /// See [`crate::api::Client`].
         client_host: String;
-        /// The topics that it names, rising.
+        /// The names of the subscribed topics, sorted.
         topic_names: Vec<String>;
-        /// Its regular expression.
+        /// The subscribed regular expression.
         topic_regex: Option<String>;
-        /// Its rebalance timeout.
+        /// The rebalance timeout, in ms.
         rebalance_ms: i32;
-        /// The assignor that it prefers.
+        /// The server-side assignor that the member prefers.
         assignor: Option<String>;
-        /// Only if it speaks the classic protocol.
+        /// The metadata of a member that uses the classic protocol; otherwise null.
         classic: Option<ClassicSpeaker>, tag(0), nullable_since(0);
-        /// If it has a regular expression: the principal whose rights decide what that matches.
+        /// For a member with a regular expression, the principal whose ACLs limit the matched topics.
         principal: String, tag(OWN_TAG);
-        /// And the address of that client.
+        /// The client address that those ACLs are checked with.
         address: String, tag(OWN_TAG + 1);
     }
 
-    /// What it takes to make a classic member of it again.
+    /// The metadata of a classic member in a consumer group, which a downgrade needs.
     pub struct ClassicSpeaker {
-        /// Its session timeout.
+        /// The session timeout, in ms.
         session_ms: i32;
-        /// What it offers.
+        /// The protocols that the member supports.
         protocols: Vec<Protocol>;
     }
 
-    /// For which epoch of a consumer group its target assignment was made.
+    /// The metadata of a consumer group's target assignment.
     #[derive(Copy)]
     pub struct TargetEpochValue {
-        /// The epoch.
+        /// The group epoch that the assignment was computed for.
         epoch: i32;
-        /// When, ms since 1970.
+        /// The time of the computation, in ms since 1970.
         made_ms: i64, tag(0);
     }
 
-    /// What a member is to have.
+    /// The target assignment of one member.
     pub struct TargetValue {
-        /// By topic.
+        /// The partitions, by topic.
         topics: Vec<PartitionsById>;
     }
 
-    /// What a member has.
+    /// The current assignment of one member.
     pub struct CurrentValue {
-        /// Its epoch.
+        /// The member epoch.
         epoch: i32;
-        /// The one before.
+        /// The previous member epoch.
         previous_epoch: i32;
-        /// 0 stable, 1 it is yet to revoke partitions, 2 it waits for some that others have.
+        /// The member's state: 0 is stable, 1 must revoke partitions, 2 waits for partitions that other members own.
         state: i8;
-        /// What it may have.
+        /// The assigned partitions.
         assigned: Vec<HeldPartitions>;
-        /// What it is to give up.
+        /// The partitions that the member must revoke.
         revoking: Vec<HeldPartitions>;
     }
 
-    /// Partitions of one topic that a member has.
+    /// The partitions of one topic that a member owns.
     pub struct HeldPartitions {
-        /// The topic.
+        /// The topic id.
         topic_id: Uuid;
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
-        /// For each, the member's epoch when it got it (KIP-1251).
+        /// For each partition, the member epoch at which it was assigned (KIP-1251).
         epochs: Option<Vec<i32>>, tag(0);
     }
 }
 
 impl ClassicMember {
-    /// As it states itself when it joins.
+    /// Builds a member from its JoinGroup, without a subscription or an assignment.
     pub(super) fn of(request: &JoinGroupRequest) -> ClassicMember {
         ClassicMember {
             member_id: request.member_id.clone(),
@@ -167,31 +167,31 @@ impl ClassicMember {
     }
 }
 
-/// One key of a group gets a value, or loses it.
+/// A new value for one key of a group. `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// Of a topic's name and a partition index.
+    /// The committed offset for a topic name and a partition index.
     Offset(Arc<str>, i32, Option<OffsetValue>),
-    /// All of a classic group.
+    /// The whole state of a classic group.
     Classic(Option<Arc<ClassicValue>>),
-    /// A consumer group is there while it has this.
+    /// The group epoch. A consumer group exists while this key has a value.
     Epoch(Option<EpochValue>),
-    /// Of a member.
+    /// The metadata of the member with this id.
     Member(String, Option<Arc<MemberValue>>),
-    /// Of the target assignment as a whole.
+    /// The metadata of the target assignment.
     TargetEpoch(Option<TargetEpochValue>),
-    /// Of a member.
+    /// The target assignment of the member with this id.
     Target(String, Option<TargetValue>),
-    /// Of a member.
+    /// The current assignment of the member with this id.
     Current(String, Option<CurrentValue>),
 }
 
-/// One record.
+/// One record of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     /// The group's id.
     pub group: Arc<str>,
-    /// What changes of it.
+    /// The change to the group.
     pub change: Change,
 }
 
@@ -208,7 +208,7 @@ fn read_value<T: Wire>(bytes: Option<&[u8]>, format: (i16, Form)) -> Result<Opti
 }
 
 impl Record {
-    /// Its key and its value.
+    /// Encodes the record as a key and a value.
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
         let (kind, name, value): (i16, Option<&str>, _) = match &self.change {
             Change::Offset(topic, _, it) => (1, Some(topic), write_value(it.as_ref(), OFFSET)),
@@ -230,10 +230,10 @@ impl Record {
         (key.into_bytes(), value)
     }
 
-    /// The way back.
+    /// Decodes a record from its key and its value.
     ///
     /// # Errors
-    /// If this build cannot have written it.
+    /// If this build cannot have written the record.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, Malformed> {
         let key = &mut Reader::new(Bytes::copy_from_slice(key), 0, Form::Classic);
         let (kind, group) = (i16::read(key)?, String::read(key)?.into());

@@ -7,10 +7,10 @@ use super::classic::{joined_with, synced_with};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
-/// How often one request is answered for the same group. Kafka has no limit, but each answer may take megabytes.
+/// The most results for one group that a request repeats. Kafka has no limit, but each result may take megabytes.
 const REPEATS_MAX: usize = 4;
 
-/// The partition of a group, as Kafka has it: Java's hash of its id, without its sign.
+/// Returns a group's partition as Kafka does: the absolute Java hash of the group id, modulo the partition count.
 pub fn partition_of(group_id: &str, partitions: u32) -> u32 {
     let hash = group_id.encode_utf16().fold(0i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(unit.into())
@@ -18,7 +18,7 @@ pub fn partition_of(group_id: &str, partitions: u32) -> u32 {
     hash.checked_abs().unwrap_or(0).unsigned_abs() % partitions.max(1)
 }
 
-/// The group of a request that is about one.
+/// Returns the group id of a request that concerns a single group.
 pub fn group_of(request: &Request) -> Option<&str> {
     Some(match request {
         Request::JoinGroup(it) => &it.group_id,
@@ -33,7 +33,7 @@ pub fn group_of(request: &Request) -> Option<&str> {
     })
 }
 
-/// Sorts the groups of a request by their partitions, each group up to `repeats` times.
+/// Builds one request per partition from these groups. Each group is included at most `repeats` times.
 fn each<T>(
     all: Vec<T>,
     partitions: u32,
@@ -58,7 +58,7 @@ fn each<T>(
         .collect()
 }
 
-/// What each of so many partitions is asked.
+/// Splits a request into one request for each partition of `__consumer_offsets` that it concerns.
 pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
     match request {
         Request::OffsetFetch(it) => each(
@@ -112,7 +112,7 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
     }
 }
 
-/// A filter that passes the same states or types, and is small enough to be copied for every partition.
+/// Returns an equivalent filter of states or types that is small enough to be copied for every partition.
 fn bounded(filter: Vec<String>) -> Vec<String> {
     const KNOWN: [&str; 8] = [
         "Empty",
@@ -133,7 +133,7 @@ fn bounded(filter: Vec<String>) -> Vec<String> {
         .collect()
 }
 
-/// The answer of one more partition.
+/// Merges one partition's response into the whole response.
 pub fn join(whole: &mut Response, part: Response) {
     match (whole, part) {
         (Response::OffsetFetch(whole), Response::OffsetFetch(part)) => {
@@ -151,7 +151,7 @@ pub fn join(whole: &mut Response, part: Response) {
         (Response::ListGroups(whole), Response::ListGroups(part)) => {
             match (whole.error, part.error) {
                 (ErrorCode::None, ErrorCode::None) => whole.groups.extend(part.groups),
-                // Another broker lists those.
+                // Another broker lists that partition's groups.
                 (ErrorCode::None, ErrorCode::NotCoordinator) => {}
                 (ErrorCode::None, _) => *whole = part,
                 _ => {}
@@ -161,7 +161,7 @@ pub fn join(whole: &mut Response, part: Response) {
     }
 }
 
-/// The answer to an OffsetFetch of this group that fails.
+/// Builds one group's OffsetFetch result with this error.
 pub(crate) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
     let failed = |index: &i32| PartitionCommitted {
         index: *index,
@@ -193,7 +193,7 @@ fn uncommitted(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitR
     }
 }
 
-/// The answer that is this error for all that was asked.
+/// Builds the response that fails a whole request with this error.
 pub fn refusal(request: &Request, error: ErrorCode) -> Response {
     match request {
         Request::JoinGroup(it) => joined_with(error, &it.member_id),
@@ -267,7 +267,7 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
 mod tests {
     use super::*;
 
-    /// The hashes are those of Java's `String.hashCode`; the last is the smallest there is.
+    /// The hashes are those of Java's `String.hashCode`. That of "polygenelubricants" is `i32::MIN`.
     #[test]
     fn a_group_has_the_partition_that_kafka_gives_it() {
         for (id, partition) in [

@@ -14,11 +14,11 @@ use super::record::{
 };
 use crate::codec::Wire;
 
-/// Bytes of memory that a key takes beside its texts, and more than its record does.
+/// The bytes of memory charged for a key, apart from its strings. This exceeds the overhead of its record.
 pub const KEY_BYTES: u64 = 160;
-/// The same for a partition in an assignment.
+/// The bytes of memory charged for a partition in an assignment.
 const PARTITION_BYTES: u64 = 48;
-/// The same for a group: its tables take a whole node each, however few rows they have.
+/// The bytes of memory charged for a group: each of its B-trees takes a whole node, however few entries it has.
 const GROUP_BYTES: u64 = 2_048;
 
 /// The groups of one partition of `__consumer_offsets`.
@@ -30,17 +30,17 @@ pub struct Groups {
     bytes: u64,
 }
 
-/// A group of either protocol, or only offsets.
+/// A group of either protocol, or a group that has only offsets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Group {
     pub(super) classic: Option<Arc<ClassicValue>>,
     pub(super) consumer: ConsumerGroup,
-    /// By a topic's name and a partition index.
+    /// The committed offsets, by topic name and partition index.
     pub(super) offsets: BTreeMap<OffsetKey, OffsetValue>,
     pub(super) pending: PendingOffsets,
-    /// Of all its keys and values: no batch that names each key once is larger.
+    /// The bytes of all keys and values. No batch that names each key once is larger.
     pub(super) bytes: u64,
-    /// The part of those that its offsets have, pending ones included.
+    /// The part of `bytes` that the offsets take, pending ones included.
     pub(super) offset_bytes: u64,
 }
 
@@ -52,16 +52,16 @@ pub struct ConsumerGroup {
     pub(super) members: BTreeMap<String, Arc<MemberValue>>,
     pub(super) targets: BTreeMap<String, Arc<Partitions>>,
     pub(super) current: BTreeMap<String, Arc<Current>>,
-    /// How many members have each partition, name each topic, have each expression, and speak the classic protocol.
+    /// The number of members per owned partition, per topic name, per regular expression, and on the classic protocol.
     pub(super) owners: BTreeMap<Partition, u32>,
     pub(super) topics: BTreeMap<String, u32>,
     pub(super) patterns: BTreeMap<String, u32>,
     pub(super) classic_members: usize,
-    /// Instance id and member id of static members.
+    /// The instance id and member id of each static member.
     instances: BTreeSet<(String, String)>,
 }
 
-/// Bytes of a value that is there, or is not.
+/// Returns the heap bytes of a value, or `None` for a tombstone.
 fn weight(value: Option<&impl Wire>) -> Option<u64> {
     value.map(Wire::heap_bytes)
 }
@@ -88,17 +88,17 @@ fn count<'a, K: Ord + Clone + 'a>(
 }
 
 impl Groups {
-    /// The group of this id.
+    /// Returns the group with this id.
     pub fn get(&self, id: &str) -> Option<&Group> {
         self.groups.get(id)
     }
 
-    /// All of them, by id.
+    /// Returns all groups, by id.
     pub fn all(&self) -> &BTreeMap<Arc<str>, Group> {
         &self.groups
     }
 
-    /// Bytes of memory, near enough.
+    /// Estimates the bytes of memory that the groups take.
     pub fn bytes(&self) -> u64 {
         self.bytes + GROUP_BYTES * self.groups.len() as u64
     }
@@ -201,7 +201,7 @@ impl Groups {
 }
 
 impl Group {
-    /// Returns the length of the name in the key, and the bytes of its value before and now.
+    /// Applies a change. Returns the length of the topic name or member id in its key, and its old and new value sizes.
     fn apply(&mut self, change: &Change) -> (usize, [Option<u64>; 2]) {
         match change {
             Change::Offset(topic, index, value) => {
@@ -216,7 +216,7 @@ impl Group {
         }
     }
 
-    /// It is of the consumer protocol.
+    /// Returns the consumer group, if this group uses the consumer protocol.
     pub fn as_consumer(&self) -> Option<&ConsumerGroup> {
         self.consumer.epoch.map(|_| &self.consumer)
     }
@@ -286,7 +286,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The member that has this instance id.
+    /// Returns the id of the member that has this instance id.
     pub fn instance(&self, instance_id: &str) -> Option<&str> {
         let (found, member) = self
             .instances
@@ -295,22 +295,22 @@ impl ConsumerGroup {
         (found == instance_id).then_some(member)
     }
 
-    /// Rises when members, their subscriptions or their topics change.
+    /// Returns the group epoch, which rises when members, their subscriptions or their topics change.
     pub fn epoch(&self) -> i32 {
         self.epoch.map_or(0, |it| it.epoch)
     }
 
-    /// The epoch for which its target assignment was made.
+    /// Returns the group epoch that the target assignment was computed for.
     pub fn target_epoch(&self) -> i32 {
         self.target_epoch.map_or(0, |it| it.epoch)
     }
 
-    /// What a member has; nothing if it is none.
+    /// Returns a member's current assignment, which is empty for an unknown member.
     pub fn current_of(&self, id: &str) -> Arc<Current> {
         self.current.get(id).cloned().unwrap_or_default()
     }
 
-    /// What it is to have.
+    /// Returns a member's target assignment, which is empty for an unknown member.
     pub fn target_of(&self, id: &str) -> Arc<Partitions> {
         self.targets.get(id).cloned().unwrap_or_default()
     }

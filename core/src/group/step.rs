@@ -12,11 +12,11 @@ use crate::ledger::{Context, Ticket};
 use crate::planted::Knobs;
 use crate::seed::Stream;
 
-/// A decision about one group while it is made.
+/// A decision about one group that is in progress.
 pub struct Step<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) group: Arc<str>,
-    /// Bytes that the group's records have, but for its offsets.
+    /// The bytes of the group's records, without its offsets.
     pub(super) stored: u64,
     pub(super) deadlines: &'a mut Deadlines,
     pub(super) schedule: &'a mut Schedule,
@@ -37,7 +37,7 @@ impl<'a> Step<'a> {
         self.context.turn.image
     }
 
-    /// Ms since 1970.
+    /// Returns the wall clock, in ms since 1970.
     pub fn wall_ms(&self) -> i64 {
         self.context.turn.now.wall_ms
     }
@@ -46,8 +46,8 @@ impl<'a> Step<'a> {
         self.context.turn.knobs()
     }
 
-    /// There is memory for so many bytes more of a group that holds so many. Its members take no more than half of the
-    /// largest batch, and so do its offsets: all of either may change, or be deleted, in one.
+    /// Whether a group that holds `held` bytes may grow by `more`, within the memory limit. Its members and its offsets
+    /// may each take half of the largest batch, because one batch may have to change or delete all of them.
     pub fn has_capacity(&self, held: u64, more: u64) -> bool {
         let config = self.context.turn.config;
         let fits = held + more <= config.batch_bytes_max() / 2;
@@ -64,7 +64,7 @@ impl<'a> Step<'a> {
         self.cause.get_or_insert_with(|| (cause, member.into()));
     }
 
-    /// Reports a rebalance towards this epoch. If no member has caused it, the subscribed topics have.
+    /// Reports a rebalance to this epoch. Without a noted cause, the cause is a change of the subscribed topics.
     pub fn report_rebalance(&mut self, epoch: i32) {
         let by_topics = (RebalanceCause::TopicsChanged, String::new());
         let (cause, member) = self.cause.take().unwrap_or(by_topics);
@@ -76,17 +76,17 @@ impl<'a> Step<'a> {
         });
     }
 
-    /// Answer the request that is being decided.
+    /// Responds to the request that is being decided.
     pub fn answer(&mut self, response: Response) {
         self.reply(self.context.ticket, response);
     }
 
-    /// Answer one that was parked.
+    /// Responds to a parked request.
     pub fn reply(&mut self, to: Ticket, response: Response) {
         self.replies.push((to, response));
     }
 
-    /// Set a timer, in place of the one that was set for the same.
+    /// Sets a timer, and replaces an earlier one for the same `due`.
     pub fn set(&mut self, due: Due, after_ms: u64) {
         let at = self.context.now.plus_millis(after_ms);
         self.deadlines.set(self.schedule, due, at);
@@ -96,25 +96,25 @@ impl<'a> Step<'a> {
         self.deadlines.cancel(self.schedule, due);
     }
 
-    /// How long a timer has yet to go, if it is set, ms.
+    /// Returns the ms until a timer is due, if it is set.
     pub fn left_ms(&self, due: Due) -> Option<u64> {
         let at = self.deadlines.get(&due)?;
         Some(at.millis_since(self.context.now))
     }
 
-    /// Cancel all timers of the group.
+    /// Cancels all timers of the group.
     pub fn cancel_all(&mut self) {
         self.deadlines.cancel_all(self.schedule);
     }
 
-    /// A member id that nobody has: what the client calls itself, as far as people read it, and a random part.
+    /// Returns a unique member id: the first 255 characters of `name`, for people to read, and a random suffix.
     pub fn new_member_id(&mut self, name: &str) -> String {
         let name: String = name.chars().take(255).collect();
         format!("{name}-{}", self.draws.uuid().to_base64())
     }
 }
 
-/// A timeout that a client has sent, ms.
+/// Converts a client's timeout in ms. A negative timeout becomes 0.
 pub fn millis(timeout_ms: i32) -> u64 {
     u64::try_from(timeout_ms).unwrap_or(0)
 }

@@ -17,13 +17,13 @@ use crate::group::step::{millis, Step};
 use crate::ledger::Ticket;
 use crate::time::Instant;
 
-/// Protocols that a member may offer: clients have a handful, and each is looked for among those of the others.
+/// The most protocols that a member may offer. Clients have a handful, and each is compared with the other members'.
 const PROTOCOLS_MAX: usize = 64;
 
-/// Bytes of memory that a member takes beside its texts: its rows and its timer.
+/// The bytes of memory charged for a member, apart from its strings: its map entries and its timer.
 const MEMBER_BYTES: u64 = 4 * KEY_BYTES;
 
-/// Bytes of memory that an id takes which was given out, until somebody joins with it.
+/// Returns the bytes of memory charged for a pending member id, until a client joins with it.
 pub(super) fn pending_bytes(id: &str) -> u64 {
     MEMBER_BYTES + 3 * id.len() as u64
 }
@@ -40,17 +40,17 @@ pub enum Phase {
 
 #[derive(Clone, Debug, Default)]
 pub struct Member {
-    /// All that its record has, but for the subscription.
+    /// The member's fields in the group's record, without the subscription.
     pub(in crate::group) saved: ClassicMember,
-    /// Each name once. After a load only the chosen one is known.
+    /// The offered protocols, each name once. After a load only the chosen one is known.
     pub(in crate::group) protocols: Vec<Protocol>,
-    /// Its JoinGroup or SyncGroup that is parked.
+    /// The member's parked JoinGroup and SyncGroup.
     pub(super) joining: Option<Ticket>,
     pub(super) syncing: Option<Ticket>,
 }
 
 impl Member {
-    /// What it offers with this protocol.
+    /// Returns the member's metadata for this protocol.
     pub fn metadata(&self, protocol: Option<&str>) -> Bytes {
         let offered = self
             .protocols
@@ -64,7 +64,7 @@ impl Member {
     }
 }
 
-/// A classic group while it has members, or has given out ids for some.
+/// The soft state of a classic group, which exists while the group has members or pending member ids.
 #[derive(Clone, Debug, Default)]
 pub struct ClassicGroup {
     pub(in crate::group) phase: Phase,
@@ -73,26 +73,26 @@ pub struct ClassicGroup {
     pub(in crate::group) protocol: Option<String>,
     pub(in crate::group) members: BTreeMap<String, Member>,
     pub(super) leader: Option<String>,
-    /// Since when it waits for members to join, or to sync.
+    /// The time since which the group has waited for members to join or to sync.
     pub(super) since: Instant,
-    /// Member ids by instance id.
+    /// The member ids, by instance id.
     pub(super) instances: BTreeMap<String, String>,
-    /// Ids that were given out, and with which nobody has joined yet (KIP-394).
+    /// The member ids that were handed out, and with which no client has joined yet (KIP-394).
     pub(super) pending: BTreeSet<String>,
-    /// How many members offer each protocol, and how many have a JoinGroup parked.
+    /// The number of members that offer each protocol, and the number with a parked JoinGroup.
     offered: BTreeMap<String, usize>,
     pub(super) joined: usize,
-    /// Members that have not synced in this generation.
+    /// The members that have not synced in this generation.
     pub(super) unsynced: BTreeSet<String>,
-    /// While the first rebalance waits for more members: whether one has come since it last looked.
+    /// `Some` during the initial rebalance delay: whether a member has joined since the delay last began.
     pub(super) gathers: Option<bool>,
-    /// The record may have an instance under an id that is gone. If the instance is back, it has another.
+    /// Whether the record may list a static member under a removed id. If that member has returned, it has a new id.
     pub(super) has_unsaved_id: bool,
     pub(super) bytes: u64,
 }
 
 impl ClassicGroup {
-    /// As its record has it, with full timeouts.
+    /// Rebuilds the group from its record, with full timeouts.
     pub fn load(step: &mut Step, value: &ClassicValue) -> ClassicGroup {
         let mut group = ClassicGroup {
             generation: planted!(step, LoadForgetsGeneration => 0, else value.generation),
@@ -130,7 +130,7 @@ impl ClassicGroup {
         group
     }
 
-    /// Write its record. Unless it is stable, a load will not go on with its assignment.
+    /// Writes the group's record. Unless the group is stable the record has no leader, so a load starts a rebalance.
     pub(super) fn save(&mut self, step: &mut Step) {
         let members = self.members.values().map(|member| ClassicMember {
             subscription: member.metadata(self.protocol.as_deref()),
@@ -155,7 +155,7 @@ impl ClassicGroup {
         self.begin_waiting(step, Phase::PreparingRebalance);
     }
 
-    /// It waits for its members to join or to sync, for as long as the slowest has asked for.
+    /// Enters a phase that waits for members to join or to sync, for the longest of their rebalance timeouts.
     pub(super) fn begin_waiting(&mut self, step: &mut Step, phase: Phase) {
         (self.phase, self.since) = (phase, step.context.now);
         step.set(Due::Rebalance, self.rebalance_ms());
@@ -199,12 +199,12 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// All members offer it.
+    /// Whether all members offer this protocol.
     pub(super) fn all_offer(&self, protocol: &str) -> bool {
         self.offered.get(protocol).copied().unwrap_or(0) == self.members.len()
     }
 
-    /// Of the protocols that all offer, the one that most prefer.
+    /// Selects the protocol that most members prefer, among those that all members offer.
     pub(super) fn vote(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
@@ -219,7 +219,7 @@ impl ClassicGroup {
             .map(|(name, _)| name.into())
     }
 
-    /// This is a member, and the one that has this instance id.
+    /// Validates that the member exists, and that the instance id, if any, belongs to it.
     pub fn check_member(&self, id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
         match instance_id.map(|it| self.instances.get(it)) {
             Some(None) => Err(ErrorCode::UnknownMemberId),
@@ -228,25 +228,25 @@ impl ClassicGroup {
         }
     }
 
-    /// The member was heard, or answered: its session begins anew.
+    /// Restarts the member's session timeout, after a request from the member or a response to it.
     pub fn refresh(&self, step: &mut Step, id: &str) {
         if let Some(member) = self.members.get(id) {
             step.set(Due::Session(id.into()), millis(member.saved.session_ms));
         }
     }
 
-    /// Nothing is left of it that its record does not say.
+    /// Whether the soft state can be dropped, because it holds nothing that the record lacks.
     pub fn is_over(&self) -> bool {
         self.phase == Phase::Empty && self.pending.is_empty()
     }
 
-    /// Bytes of memory, near enough.
+    /// Estimates the bytes of memory that the group takes.
     pub fn memory(&self) -> u64 {
         let names = self.protocol_type.len() + self.protocol.as_ref().map_or(0, String::len);
         4 * MEMBER_BYTES + self.bytes + names as u64
     }
 
-    /// The requests that are parked, and whether each is a JoinGroup.
+    /// Returns the parked requests, and for each whether it is a JoinGroup.
     pub fn parked(&self) -> impl Iterator<Item = (Ticket, bool)> + '_ {
         let each = self
             .members
@@ -255,7 +255,7 @@ impl ClassicGroup {
         each.flatten()
     }
 
-    /// What this member keeps the group waiting for; empty if nothing.
+    /// Explains why this member delays the rebalance. Returns an empty string if it does not.
     pub fn why(&self, member: &Member, now: Instant) -> String {
         let what = match self.phase {
             Phase::PreparingRebalance if member.joining.is_none() => "joined",
@@ -266,7 +266,7 @@ impl ClassicGroup {
     }
 }
 
-/// What is wrong with a JoinGroup, whatever its group is.
+/// Validates the fields of a JoinGroup that do not depend on its group.
 pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
     if !(settings.min_session_ms..=settings.max_session_ms)
         .contains(&millis(request.session_timeout_ms))
@@ -281,7 +281,7 @@ pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(),
     }
 }
 
-/// The answer to a JoinGroup that fails.
+/// Builds a JoinGroup response with this error.
 pub fn joined_with(error: ErrorCode, member_id: &str) -> Response {
     let member_id = member_id.into();
     Response::JoinGroup(JoinGroupResponse {
@@ -291,7 +291,7 @@ pub fn joined_with(error: ErrorCode, member_id: &str) -> Response {
     })
 }
 
-/// The answer to a SyncGroup that fails.
+/// Builds a SyncGroup response with this error.
 pub fn synced_with(error: ErrorCode) -> Response {
     Response::SyncGroup(SyncGroupResponse {
         error,

@@ -1,11 +1,11 @@
 //! The classic group protocol: members join, the coordinator picks a leader, and the leader's assignment goes to all
-//! (Kafka's `ClassicGroup.java`).
+//! members (Kafka's `ClassicGroup.java`).
 //!
 //! | from | when | to |
 //! |---|---|---|
 //! | Empty | a member joins | PreparingRebalance, for at least the initial delay |
-//! | PreparingRebalance | all have joined, or the rebalance times out | CompletingRebalance; Empty if no member is left
-//! |
+//! | PreparingRebalance | all members have joined, or the rebalance times out | CompletingRebalance |
+//! | PreparingRebalance | the same, and no member is left | Empty |
 //! | CompletingRebalance | the leader syncs | Stable |
 //! | CompletingRebalance, Stable | a member joins, leaves, changes or fails to sync | PreparingRebalance |
 //!

@@ -8,7 +8,7 @@ use crate::group::deadlines::Due;
 use crate::group::step::Step;
 
 impl ClassicGroup {
-    /// Members have come, gone or changed: a rebalance begins, or may be complete now.
+    /// Starts a rebalance after members have joined, left or changed, and completes the join phase if it can.
     pub(super) fn rebalance(&mut self, step: &mut Step) {
         match self.phase {
             Phase::Empty if self.members.is_empty() => return,
@@ -39,7 +39,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A generation begins with those who have joined. Static members stay until their sessions end.
+    /// Starts a generation with the members that have joined. Absent static members stay until their sessions expire.
     fn complete_join(&mut self, step: &mut Step) {
         self.gathers = None;
         let is_late = |it: &&Member| it.joining.is_none() && it.saved.instance_id.is_none();
@@ -57,7 +57,7 @@ impl ClassicGroup {
             .find(|it| it.joining.is_some());
         self.leader = leader.map(|it| it.saved.member_id.clone());
         if self.leader.is_none() && !self.members.is_empty() {
-            // Nobody could assign. The first to join ends the wait as any other.
+            // No member has joined, so there is no leader. Keep waiting; a later join ends the wait as usual.
             return step.set(Due::Rebalance, self.rebalance_ms().max(1_000));
         }
         self.generation = self.generation.checked_add(1).unwrap_or(1);
@@ -69,8 +69,8 @@ impl ClassicGroup {
         }
         self.begin_waiting(step, Phase::CompletingRebalance);
         self.unsynced = self.members.keys().cloned().collect();
-        // Kafka waits with the record until the leader has synced. A coordinator that loads the old id before that
-        // answers the new one FENCED_INSTANCE_ID, which ends its client.
+        // Kafka writes the record only after the leader has synced. A coordinator that loads the old id before then
+        // rejects the new id with FENCED_INSTANCE_ID, which is fatal to the client.
         if self.has_unsaved_id && !planted!(step, StaticMemberIdNotStored) {
             self.save(step);
         }
@@ -85,7 +85,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The generation as this member is told of it.
+    /// Builds this member's JoinGroup response for the current generation. Only the leader gets the member list.
     pub(super) fn generation_for(&self, id: &str) -> JoinGroupResponse {
         let leads = self.leader.as_deref() == Some(id);
         let members = self
@@ -123,7 +123,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Take a member out. What it has parked is answered with this error.
+    /// Removes a member, and fails its parked requests with this error.
     pub(super) fn remove(&mut self, step: &mut Step, id: &str, error: ErrorCode) -> Option<Member> {
         let mut member = self.take(id)?;
         if let Some(ticket) = member.joining.take() {
@@ -138,7 +138,7 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// Nobody joins with this id any more. False if it was not given out.
+    /// Removes a pending member id. Returns false if the id was not pending.
     pub(super) fn forget_pending(&mut self, step: &mut Step, id: &str) -> bool {
         let was = self.pending.remove(id);
         if was {
@@ -148,12 +148,12 @@ impl ClassicGroup {
         was
     }
 
-    /// One of its timers is due.
+    /// Handles a timer that is due.
     pub fn due(&mut self, step: &mut Step, due: Due) {
         match due {
             Due::Session(id) if self.forget_pending(step, &id) => self.complete_if_joined(step),
             Due::Session(id) => {
-                // It cannot send a heartbeat while it waits for an answer.
+                // A member cannot send heartbeats while its JoinGroup or SyncGroup is parked.
                 let waits = |it: &Member| {
                     it.joining.or(it.syncing).is_some() && !planted!(step, SessionExpiresDuringJoin)
                 };
@@ -176,7 +176,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The initial delay begins anew while members keep coming, within the rebalance timeout (KIP-134).
+    /// Ends the join phase, or restarts the initial delay while members keep joining, up to the timeout (KIP-134).
     fn stop_waiting(&mut self, step: &mut Step) {
         let left_ms = self
             .rebalance_ms()

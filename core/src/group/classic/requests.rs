@@ -12,7 +12,7 @@ use crate::group::deadlines::Due;
 use crate::group::record::ClassicMember;
 use crate::group::step::{millis, Step};
 
-/// A member as this request states it. Its bytes are copied: a slice would keep the whole frame.
+/// Builds a member from its JoinGroup. The metadata is copied, because a slice would keep the whole frame in memory.
 fn stated(request: &JoinGroupRequest, member_id: String) -> Member {
     let mut names = BTreeSet::new();
     let protocols = request.protocols.iter().filter(|it| names.insert(&it.name));
@@ -32,7 +32,7 @@ fn stated(request: &JoinGroupRequest, member_id: String) -> Member {
 }
 
 impl ClassicGroup {
-    /// JoinGroup.
+    /// Handles JoinGroup.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_deref());
         let shares = request.protocols.iter().any(|it| self.all_offer(&it.name));
@@ -77,7 +77,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// A client that asks again and again for want of an answer must not become as many members (KIP-394).
+    /// Responds with MEMBER_ID_REQUIRED, so that a client's retries do not each create a member (KIP-394).
     fn give_id(&mut self, step: &mut Step, Member { saved, .. }: Member) {
         step.answer(joined_with(ErrorCode::MemberIdRequired, &saved.member_id));
         step.set(
@@ -99,8 +99,8 @@ impl ClassicGroup {
         self.rebalance(step);
     }
 
-    /// A member that has lost the answer gets it again. The leader of a stable group joins to have it rebalance, as
-    /// when a topic has got more partitions.
+    /// Handles JoinGroup from a known member. A member that has lost its response gets it again. The leader of a stable
+    /// group rejoins to force a rebalance, for example when a topic has gained partitions.
     fn rejoin(&mut self, step: &mut Step, mut member: Member) {
         let id = member.saved.member_id.clone();
         let is_same = self
@@ -129,8 +129,8 @@ impl ClassicGroup {
         self.park_join(step, member);
     }
 
-    /// A static member is back, and gets a new id: whoever still uses the old one is fenced. A stable group that would
-    /// choose the same protocol does not rebalance (KIP-345).
+    /// Gives a returning static member a new member id, which fences the old one. A stable group that would choose the
+    /// same protocol does not rebalance (KIP-345).
     fn replace(&mut self, step: &mut Step, old: &str, mut member: Member, may_skip: bool) {
         let id = member.saved.member_id.clone();
         let before = self.remove(step, old, ErrorCode::FencedInstanceId);
@@ -155,7 +155,7 @@ impl ClassicGroup {
         let mut told = self.generation_for(&id);
         match (leads, may_skip) {
             (true, true) => told.skip_assignment = true,
-            // What it assigned would be dropped, so it is not told that it leads.
+            // The group would ignore a new assignment, so the response hides that this member is the leader.
             (true, false) => (told.leader, told.members) = (old.into(), Vec::new()),
             (false, _) => {}
         }
@@ -175,7 +175,7 @@ impl ClassicGroup {
         }
     }
 
-    /// SyncGroup.
+    /// Handles SyncGroup.
     pub fn sync(&mut self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let id = &request.member_id;
         self.check_generation(
@@ -211,7 +211,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Members that the leader does not name get nothing; whom else it names is dropped.
+    /// Stores the leader's assignment. Members that it omits get no partitions, and unknown member ids are ignored.
     fn assign(
         &mut self,
         step: &mut Step,
@@ -229,7 +229,7 @@ impl ClassicGroup {
             .sum();
         let after: usize = self.members.keys().map(|id| of(id).len()).sum();
         if !step.has_capacity(self.bytes, 2 * after.saturating_sub(before) as u64) {
-            // As Kafka answers an assignment that is too large for a batch.
+            // Kafka returns this error for an assignment that is too large for a batch.
             return Err(ErrorCode::UnknownServerError);
         }
         self.bytes = self.bytes + 2 * after as u64 - 2 * before as u64;
@@ -257,7 +257,7 @@ impl ClassicGroup {
         })
     }
 
-    /// Heartbeat. REBALANCE_IN_PROGRESS too keeps the session.
+    /// Handles Heartbeat. The session is renewed even if the response is REBALANCE_IN_PROGRESS.
     pub fn heartbeat(&self, step: &mut Step, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
         self.check_generation(
             &request.member_id,
@@ -275,7 +275,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// LeaveGroup: the outcome for each of these.
+    /// Handles LeaveGroup, and returns an error code for each member.
     pub fn leave(&mut self, step: &mut Step, members: &[LeavingMember]) -> Vec<ErrorCode> {
         let before = self.members.len();
         let outcomes = members
@@ -303,8 +303,8 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Whether this may be committed: by a member in its generation, also while it is to join again, or by anybody
-    /// while the group is empty.
+    /// Validates an OffsetCommit. Accepts a member of the current generation, also during PreparingRebalance, and a
+    /// commit without a generation while the group is empty.
     pub fn check_commit(
         &self,
         step: &mut Step,

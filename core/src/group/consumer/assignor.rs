@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::group::assignment::Partitions;
 use crate::ids::Uuid;
 
-/// Their names; the first is the default.
+/// The assignors' names. The first is the default.
 pub const ASSIGNORS: [&str; 2] = ["uniform", "range"];
-/// Where members read different topics, the uniform assignor goes through all of them so often at most.
+/// The most balancing passes of the uniform assignor over all topics. Differing subscriptions can need several.
 const ROUNDS_MAX: usize = 16;
 
-/// The topics that are read: how many partitions each has, and who reads it, rising.
+/// For each subscribed topic, its partition count and its subscribers in ascending order.
 pub type Topics = BTreeMap<Uuid, (u32, Vec<usize>)>;
 
-/// Every topic is cut into adjacent ranges, so that those who read the same topics have the same indexes of them.
+/// Cuts each topic into contiguous ranges, so that members with the same topics get the same partition indexes.
 pub fn range(topics: &Topics, members: usize) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); members];
     for (id, (count, readers)) in topics {
@@ -26,8 +26,8 @@ pub fn range(topics: &Topics, members: usize) -> Vec<Partitions> {
     targets
 }
 
-/// Members have as many partitions as each other, as far as their subscriptions allow, and keep what they can of what
-/// they had `before`.
+/// Balances the members' partition counts as far as their subscriptions allow. Members keep as many of their partitions
+/// from `before` as possible.
 pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
     let mut loads = vec![0; before.len()];
     let unowned = topics
@@ -48,7 +48,7 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
             }
         }
     }
-    // Topics that few can take go first, while those few have room.
+    // Topics with few subscribers go first, before other topics have loaded those members.
     let mut order = Vec::from_iter(
         owners
             .iter_mut()
@@ -78,7 +78,7 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
     targets
 }
 
-/// Each partition of a topic that nobody has goes to the reader who has least.
+/// Gives each unowned partition of a topic to the subscriber with the fewest partitions.
 fn give_out(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) {
     if !owners.contains(&None) {
         return;
@@ -93,8 +93,8 @@ fn give_out(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]
     }
 }
 
-/// Partitions of a topic go from the owner who has most to the reader who has least, while they are two apart. Returns
-/// how many moved.
+/// Moves a topic's partitions from the most loaded owner to the least loaded subscriber, while their loads differ by at
+/// least two. Returns the number of moves.
 fn level(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) -> usize {
     let least = readers.iter().map(|it| loads[*it]).min().unwrap_or(0);
     if owners.iter().flatten().all(|it| loads[*it] <= least + 1) {

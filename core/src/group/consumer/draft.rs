@@ -15,18 +15,18 @@ use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::{millis, Step};
 use crate::image::{AuthorizerMode, GroupConfig};
 
-/// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.
+/// The epoch of a new group's empty assignment. It is not 0, because member epoch 0 means that a member is joining.
 pub(super) const FIRST_EPOCH: i32 = 1;
-/// After a target assignment the next waits a millisecond for so many partitions and subscriptions that it had: a large
-/// group that changes all the time leaves the shard to others (Kafka waits a second, KIP-1263).
+/// The number of partitions and subscriptions in a target assignment that delay the next one by 1 ms. So a large
+/// group that changes constantly cannot monopolise its shard. Kafka waits one second (KIP-1263).
 const WORK_PER_MS: usize = 100;
 
-/// Bytes of a member's keys: it has three records, and each names the group.
+/// Returns the bytes of a member's keys. A member has three records, and each key contains the group id.
 pub(super) fn key_bytes(step: &Step, member_id: &str) -> u64 {
     3 * (KEY_BYTES + (step.group.len() + member_id.len()) as u64)
 }
 
-/// The assignor that most members prefer.
+/// Returns the assignor that most members prefer.
 pub fn preferred_assignor(group: &ConsumerGroup) -> &'static str {
     let votes = |name: &&str| {
         group
@@ -42,12 +42,12 @@ pub fn preferred_assignor(group: &ConsumerGroup) -> &'static str {
         .unwrap_or_default()
 }
 
-/// The hard state is copied when the decision first changes something that it reads again. A heartbeat that only moves
-/// its own member does not.
+/// A copy-on-write view of a consumer group during one decision. The hard state is copied when the decision first
+/// changes something that it reads again. A heartbeat that only reconciles its own member copies nothing.
 pub struct Draft<'a> {
     pub(super) group: Cow<'a, ConsumerGroup>,
     subscribed: &'a mut Subscribed,
-    /// Members or their subscriptions have changed.
+    /// Whether the members or their subscriptions have changed.
     changed: bool,
 }
 
@@ -66,7 +66,7 @@ impl<'a> Draft<'a> {
         step.write(change);
     }
 
-    /// Its timers begin anew.
+    /// Restarts the session and revocation timers of all members.
     pub fn load(&self, step: &mut Step) {
         for (id, member) in &self.group.members {
             self.refresh(step, id);
@@ -78,7 +78,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The member was heard: its session begins anew.
+    /// Restarts the member's session timeout.
     pub(super) fn refresh(&self, step: &mut Step, id: &str) {
         let own = self
             .group
@@ -92,7 +92,7 @@ impl<'a> Draft<'a> {
         );
     }
 
-    /// There is room for this member, in place of that one or as one more.
+    /// Whether the group has capacity for this member, either in place of the member `before` or as a new one.
     pub(super) fn has_capacity(
         &self,
         step: &Step,
@@ -110,7 +110,7 @@ impl<'a> Draft<'a> {
             )
     }
 
-    /// A member is new, or has said something else of itself.
+    /// Adds a member or updates its metadata, and marks the group as changed if that needs a new epoch.
     pub(super) fn set_member(&mut self, step: &mut Step, id: &str, member: MemberValue) {
         let before = self.group.members.get(id);
         if before.is_some_and(|it| **it == member) {
@@ -135,7 +135,7 @@ impl<'a> Draft<'a> {
         self.write(step, Change::Member(id.into(), Some(Arc::new(member))));
     }
 
-    /// Write the tombstones of a member.
+    /// Writes a member's tombstones, and cancels its timers.
     pub(super) fn forget(&mut self, step: &mut Step, id: &str) {
         self.write(step, Change::Current(id.into(), None));
         self.write(step, Change::Target(id.into(), None));
@@ -144,14 +144,14 @@ impl<'a> Draft<'a> {
         step.cancel(Due::Revocation(id.into()));
     }
 
-    /// A member has left, or is fenced.
+    /// Removes a member that has left or is fenced.
     pub(super) fn remove(&mut self, step: &mut Step, id: &str) {
         step.note_cause(RebalanceCause::Left, id);
         self.forget(step, id);
         self.changed = true;
     }
 
-    /// A static member is back under a new id, and has what it had.
+    /// Moves a returning static member's metadata and partitions to its new member id.
     pub(super) fn replace(&mut self, step: &mut Step, old: &str, new: &str) {
         let (member, target) = (
             self.group.members.get(old).cloned(),
@@ -181,7 +181,7 @@ impl<'a> Draft<'a> {
         self.write(step, Change::Current(new.into(), Some(current.value())));
     }
 
-    /// One of its timers is due.
+    /// Handles a timer that is due.
     pub fn due(&mut self, step: &mut Step, due: Due) {
         let cause = match due {
             Due::Session(_) => RebalanceCause::SessionTimeout,
@@ -197,7 +197,7 @@ impl<'a> Draft<'a> {
         self.update(step);
     }
 
-    /// Raise the epoch if something has changed, and make a target assignment for it if it is time.
+    /// Raises the group epoch if members or topics have changed, and computes a target assignment when one is due.
     pub(super) fn update(&mut self, step: &mut Step) {
         let (image, changed) = (step.image(), std::mem::take(&mut self.changed));
         let resolved = self.subscribed.resolve(step, &self.group);
@@ -222,7 +222,7 @@ impl<'a> Draft<'a> {
     }
 
     fn assign(&mut self, step: &mut Step) {
-        // By instance ids first, so that static members keep their ranges when they are back.
+        // Sort by instance id, so that static members keep their ranges when they return.
         let mut members = Vec::from_iter(&self.group.members);
         members.sort_by_key(|(_, it)| (it.instance_id.is_none(), &it.instance_id));
         let mut topics = Topics::new();
@@ -264,8 +264,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The member, which has said that it has these partitions or has not said which, takes its next step. This is the
-    /// last thing that a decision does: the draft does not learn of it. Returns what the member has then.
+    /// Moves a member one step towards its target, and returns its new assignment. `owned` has the partitions that the
+    /// member has reported, if any. This must be a decision's last change, because the draft does not apply it.
     pub(super) fn reconcile(
         &self,
         step: &mut Step,

@@ -11,12 +11,12 @@ use crate::group::record::{Change, MemberValue};
 use crate::group::step::Step;
 use crate::image::{GroupConfig, SECURITY_SINCE};
 
-/// An error, and why.
+/// An error code and its message.
 pub type Refusal = (ErrorCode, &'static str);
 
 const UNKNOWN: Refusal = (ErrorCode::UnknownMemberId, "the group has no such member");
 
-/// What is wrong with a heartbeat, whatever its group is (`GroupCoordinatorService.java`).
+/// Validates the fields of a heartbeat that do not depend on its group (`GroupCoordinatorService.java`).
 pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|it| it.trim().is_empty());
     let (epoch, joins) = (request.member_epoch, request.member_epoch == 0);
@@ -74,7 +74,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
     }
 }
 
-/// Names of topics as a record has them.
+/// Sorts and deduplicates topic names, as a record stores them.
 pub(super) fn rising(names: &[String]) -> Vec<String> {
     let mut names = names.to_vec();
     names.sort();
@@ -82,7 +82,7 @@ pub(super) fn rising(names: &[String]) -> Vec<String> {
     names
 }
 
-/// The member with what this heartbeat says of it; `None` if that is nothing new.
+/// Merges a heartbeat's fields into the member's metadata. Returns `None` if the heartbeat carries no update.
 fn restated(
     before: Option<&MemberValue>,
     request: &ConsumerGroupHeartbeatRequest,
@@ -130,7 +130,7 @@ fn restated(
     })
 }
 
-/// The member's epoch is this one; or it has lost the answer that told it so, and has nothing that is not its own.
+/// Accepts the current epoch, or, after a lost response, the previous one if the member owns only assigned partitions.
 fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
     let has_only_its_own =
         || owned.is_some_and(|it| it.iter().all(|one| current.assigned.contains_key(one)));
@@ -146,7 +146,7 @@ fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Res
 }
 
 impl Draft<'_> {
-    /// This is a member, and the one that has this instance id.
+    /// Validates that the member exists, and that the instance id, if any, belongs to it.
     pub(super) fn check_member(
         &self,
         id: &str,
@@ -162,13 +162,13 @@ impl Draft<'_> {
         }
     }
 
-    /// The member that one who joins takes the place of, if any.
+    /// Returns the id of the static member that a joining member replaces, if any.
     fn predecessor(&self, id: &str, instance_id: Option<&str>) -> Result<Option<String>, Refusal> {
         let Some(known) = instance_id.and_then(|it| self.group.instance(it)) else {
             return Ok(None);
         };
         let has_left = self.group.current_of(known).epoch == LEAVES_FOR_NOW;
-        // A classic member does not say that it leaves.
+        // A static member of the classic protocol does not announce that it leaves.
         match has_left || known == id || self.group.members[known].classic.is_some() {
             true => Ok(Some(known.into())),
             false => Err((
@@ -178,7 +178,7 @@ impl Draft<'_> {
         }
     }
 
-    /// A heartbeat that [`check_heartbeat`] has passed.
+    /// Handles a heartbeat that has passed [`check_heartbeat`].
     pub fn heartbeat(
         &mut self,
         step: &mut Step,
@@ -228,7 +228,7 @@ impl Draft<'_> {
             self.reconcile(step, &id, owned.as_ref()),
         );
         self.refresh(step, &id);
-        // After any error a client says all of itself again, and is told all.
+        // After an error a client sends a full heartbeat, and gets its full assignment.
         let names_topics = request.topic_names.is_some() || request.topic_regex.is_some();
         let is_full = request.rebalance_timeout_ms >= 0
             && names_topics
@@ -251,7 +251,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// A static member that will be back keeps its partitions until its session ends.
+    /// Handles a leave. A static member that leaves temporarily keeps its partitions until its session expires.
     fn leave(
         &mut self,
         step: &mut Step,
@@ -282,8 +282,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Whether this may be committed: by a member in its epoch; in an earlier one for partitions that it has had ever
-    /// since (KIP-1251); or by anybody while the group is empty.
+    /// Validates an OffsetCommit. Accepts the member's current epoch, an earlier epoch for partitions that the member
+    /// has owned ever since (KIP-1251), and a commit without an epoch while the group is empty.
     pub fn check_commit(
         &self,
         step: &Step,
@@ -322,7 +322,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Whether offsets are told to one who names itself a member.
+    /// Validates the member id and epoch of an OffsetFetch.
     pub fn check_fetch(&self, query: &GroupOffsetQuery) -> Result<(), ErrorCode> {
         let id = query.member_id.as_deref().unwrap_or_default();
         if id.is_empty() && query.member_epoch < 0 {

@@ -2,8 +2,8 @@
 //! Upgrade").
 //!
 //! A classic group becomes a consumer group when the first member of that protocol joins, and converts back when the
-//! last one leaves. Meanwhile its classic members see their member epoch as the generation, have no leader, and are
-//! told to rejoin whenever their assignment must change.
+//! last one leaves. Meanwhile its classic members see their member epoch as the generation, have no leader, and get
+//! REBALANCE_IN_PROGRESS whenever their assignment must change.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::group::record::*;
 use crate::group::step::{millis, Step};
 use crate::image::Image;
 
-/// A classic member that offers these protocols, and what it says that it has.
+/// Converts a classic member, and parses the subscription of its first protocol. Returns `None` if that is malformed.
 fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue, Subscription)> {
     let subscription: Subscription = embedded::read(&protocols.first()?.metadata)?;
     let protocols = protocols.iter().map(|it| Protocol {
@@ -52,7 +52,7 @@ fn offers(member: &MemberValue, protocol: &str) -> Option<bytes::Bytes> {
     offered.map(|it| it.metadata.clone())
 }
 
-/// The partitions that the last generation has assigned to any member.
+/// Returns the partitions that the last generation has assigned to any member.
 fn assigned_in(classic: &ClassicGroup, image: &Image) -> Partitions {
     let assignments = classic
         .members
@@ -64,7 +64,7 @@ fn assigned_in(classic: &ClassicGroup, image: &Image) -> Partitions {
 }
 
 impl Draft<'_> {
-    /// Write what makes this classic group a consumer group. Its timers are the caller's.
+    /// Writes the records that turn this classic group into a consumer group. The caller resets the timers.
     pub fn upgrade(&mut self, step: &mut Step, classic: &ClassicGroup) -> Result<(), Refusal> {
         let unfit = (
             ErrorCode::GroupIdNotFound,
@@ -84,7 +84,7 @@ impl Draft<'_> {
                 true => Some(Assignment::default()),
                 false => embedded::read(&member.saved.assignment),
             };
-            // An assignor that keeps data of its own there would not get it back.
+            // Refuse an assignment with user data, because the client's assignor would not get that data back.
             let assignment = assignment
                 .filter(|it: &Assignment| it.user_data.as_ref().is_none_or(|it| it.is_empty()));
             let both = stated(&member.saved, &member.protocols).zip(assignment);
@@ -95,7 +95,7 @@ impl Draft<'_> {
                 step.image(),
                 planted!(step, MigrationForgetsAssignment => &[], else &assignment.topics),
             );
-            // A cooperative member owns what it is no longer assigned until it joins again.
+            // A cooperative member still owns the partitions that it must revoke, until it rejoins.
             let revoking = by_id(step.image(), &subscription.owned)
                 .into_iter()
                 .filter(|it| taken.insert(*it));
@@ -132,12 +132,12 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// It has members, and none of them speaks the consumer protocol.
+    /// Whether the group has members, and all of them use the classic protocol.
     pub fn is_all_classic(&self) -> bool {
         self.group.classic_members > 0 && self.group.classic_members == self.group.members.len()
     }
 
-    /// Write what makes it a classic group, which begins with a rebalance. It has only classic members, or none.
+    /// Writes the records that make this a classic group, which then rebalances. All members, if any, must be classic.
     pub fn downgrade(&mut self, step: &mut Step) -> Arc<ClassicValue> {
         let group = &self.group;
         let first = group
@@ -160,7 +160,7 @@ impl Draft<'_> {
                 .as_ref()
                 .and_then(|name| offers(member, name))
                 .unwrap_or_default(),
-            // With what it has yet to give up: an upgrade right after this would hand that to another member.
+            // Include unrevoked partitions. Otherwise an immediate upgrade would give them to another member.
             assignment: embedded::assignment(
                 step.image(),
                 &Partitions::from_iter(group.current_of(id).owned().copied()),
@@ -168,8 +168,8 @@ impl Draft<'_> {
         });
         let value = Arc::new(ClassicValue {
             protocol_type: CONSUMER.into(),
-            // Most members are in the newest epoch that any has, and can commit before they join again. A static
-            // member that is just back has none yet.
+            // Most members are at the highest member epoch, so they can commit before they rejoin. A static member
+            // that has just returned has no epoch yet.
             generation: group
                 .current
                 .values()
@@ -195,7 +195,7 @@ impl Draft<'_> {
         value
     }
 
-    /// JoinGroup: as a heartbeat that says all. The member is to sync next.
+    /// Handles a classic member's JoinGroup like a full heartbeat. The member must send SyncGroup next.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
         let saved = ClassicMember::of(request);
         let classic = || {
@@ -253,7 +253,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// This is a classic member in this generation.
+    /// Validates that this is a classic member, and that its epoch is this generation.
     fn check_speaker(
         &self,
         id: &str,
@@ -270,7 +270,7 @@ impl Draft<'_> {
         }
     }
 
-    /// SyncGroup: what the member may have now.
+    /// Handles a classic member's SyncGroup, and responds with its currently assigned partitions.
     pub fn sync(&self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let id = &request.member_id;
         let member = self.check_speaker(
@@ -306,7 +306,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Heartbeat of the classic protocol.
+    /// Handles a classic member's Heartbeat.
     pub fn classic_heartbeat(
         &mut self,
         step: &mut Step,
@@ -341,7 +341,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// LeaveGroup: the outcome for each of these. An administrator removes members of either protocol with it.
+    /// Handles LeaveGroup, and returns an error code for each member. Admin clients use it for both protocols.
     pub fn classic_leave(&mut self, step: &mut Step, members: &[LeavingMember]) -> Vec<ErrorCode> {
         let outcomes = members.iter().map(|leaving| {
             let instance = leaving.group_instance_id.as_deref();

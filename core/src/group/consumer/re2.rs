@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-/// Stands in for a class that matches nothing: no topic name contains it.
+/// A character that no topic name contains. It stands in for a class that matches nothing.
 const NEVER: &str = r"\x{10FFFF}";
 
 /// The characters of topic names, in groups, and the Unicode classes that contain each group.
@@ -22,16 +22,16 @@ const OTHER_CLASSES: &str =
     "C Cc Cf Co Cs Lm Lo Lt M Mc Me Mn Nl No Pe Pf Pi Ps S Sc Sk Sm So Z Zl Zp Zs \
     Arabic Cyrillic Devanagari Greek Han Hangul Hebrew Hiragana Inherited Katakana Thai";
 
-/// What one character or escape stands for.
+/// The meaning of one character or escape.
 enum Atom<'a> {
     Literal(char),
     /// The inside of a character class.
     Class(String),
-    /// An escape that both syntaxes write alike, such as `\b`. `regex_lite` refuses it if it is none.
+    /// An escape that both syntaxes write alike, such as `\b`. `regex_lite` refuses an invalid one.
     Same(&'a str),
 }
 
-/// The expression in the syntax of `regex_lite`; `None` if it is found to be invalid on the way.
+/// Rewrites an expression into the syntax of `regex_lite`. Returns `None` if the rewrite finds it invalid.
 pub fn rewrite(pattern: &str) -> Option<String> {
     let (mut rest, mut out) = (pattern, String::new());
     while let Some(next) = rest.chars().next() {
@@ -67,7 +67,7 @@ fn take_char(rest: &mut &str) -> Option<char> {
     take(rest, next.len_utf8()).map(|_| next)
 }
 
-/// What stands in braces, or else the next `length` bytes.
+/// Takes the text in braces, or else the next `length` bytes.
 fn take_argument<'a>(rest: &mut &'a str, length: usize) -> Option<&'a str> {
     let Some(inside) = rest.strip_prefix('{') else {
         return take(rest, length);
@@ -84,7 +84,7 @@ fn push_literal(out: &mut String, literal: char) {
     }
 }
 
-/// The length of `{n}`, `{n,}` or `{n,m}` at the start. In RE2 any other brace is a literal.
+/// Returns the length of a leading `{n}`, `{n,}` or `{n,m}`. In RE2 any other brace is a literal.
 fn repetition(rest: &str) -> Option<usize> {
     let inside = rest.strip_prefix('{')?;
     let counts = &inside[..inside.find(|it: char| !it.is_ascii_digit() && it != ',')?];
@@ -134,7 +134,7 @@ fn unicode_class(name: &str, is_negated: bool) -> Option<String> {
         .then(|| groups.map(|it| it.0).chain([NEVER]).collect())
 }
 
-/// In RE2 a class has no nested classes and no operators, and a `-` that ends no range is a literal.
+/// Rewrites a character class. RE2 has no nested classes and no operators, and a `-` outside a range is a literal.
 fn class(rest: &mut &str, out: &mut String) -> Option<()> {
     out.push_str(take(rest, 1 + usize::from(rest.starts_with("[^")))?);
     let empty = out.len();

@@ -21,17 +21,17 @@ use crate::image::{AuthorizerMode, Image};
 use crate::principal::Identity;
 use crate::time::Instant;
 
-/// Sizes that a compiled expression may have: matching a byte takes as long as it is large, at worst.
+/// The size limits that compilation tries, in bytes. At worst, the time to match one byte grows with the size.
 const SIZES: [usize; 2] = [4 << 10, 64 << 10];
-/// Capturing brackets of an expression at most: a search keeps room for each of them in every state.
+/// The most capture groups in an expression: a search keeps memory for each of them in every state.
 const BRACKETS_MAX: usize = 32;
-/// Bytes of an expression at most: parsing takes time also where little comes of it. Only half as many letters in a row
-/// compile to the largest size.
+/// The most bytes in an expression: parsing takes time even if the compiled result is small. Half as many literal
+/// letters already compile to the largest size.
 const LENGTH_MAX: usize = 4 << 10;
-/// One decision matches so many bytes of names times that size: some 10 ms at worst.
+/// The matching budget of one decision, in bytes of topic names times compiled size: about 10 ms at worst.
 const WORK_MAX: usize = 64 << 20;
 
-/// The expression that matches whole names as this one does, and the size that it has at most.
+/// Compiles an expression to match whole topic names. Returns it with the size limit that it fits.
 pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
     if pattern.len() > LENGTH_MAX {
         return None;
@@ -39,7 +39,7 @@ pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
     let pattern = &super::re2::rewrite(pattern)?;
     SIZES.into_iter().find_map(|size| {
         let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(size).build().ok();
-        // Alone first: `a)|(b` is none, and would be one in brackets.
+        // Compile it alone first: `a)|(b` is invalid, but would be valid in parentheses.
         build(pattern)
             .and_then(|_| build(&format!("^(?:{pattern})$")))
             .filter(|it| it.captures_len() <= 1 + BRACKETS_MAX)
@@ -47,17 +47,17 @@ pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
     })
 }
 
-/// What one expression matches.
+/// The topics that one regular expression matches.
 #[derive(Clone, Debug, Default)]
 struct Matches {
-    /// Topics, and the metadata offset at which the search for them began.
+    /// The result of the last complete search, and the metadata offset at which that search began.
     known: Option<(BTreeSet<Uuid>, i64)>,
-    /// The same of a search that goes on, and the last name that it has tried.
+    /// The search in progress: its matches so far, its metadata offset, and the last name that it has tried.
     search: Option<(BTreeSet<Uuid>, i64, String)>,
 }
 
 impl Matches {
-    /// Search on while there is `work` left. True if the search is over.
+    /// Continues the search while `work` is left. Returns true if the search is complete.
     fn search_on(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
         let (mut found, offset, mut last) =
             self.search
@@ -86,14 +86,14 @@ impl Matches {
 #[derive(Clone, Debug, Default)]
 pub struct Subscribed {
     patterns: BTreeMap<String, Matches>,
-    /// The metadata offset and group epoch at which the group's topics were last held against its record.
+    /// The metadata offset and group epoch at which the subscribed topics were last compared with the stored hash.
     pub(super) checked: Option<(i64, i32)>,
-    /// No target assignment is made before.
+    /// The earliest time for the next target assignment.
     pub(super) assigns_at: Instant,
 }
 
 impl Subscribed {
-    /// Search on for what the group's expressions match. True if that is known of each, if not of the newest metadata.
+    /// Continues matching the group's expressions. Returns true if each has a result, even one from older metadata.
     pub(in crate::group) fn resolve(&mut self, step: &mut Step, group: &ConsumerGroup) -> bool {
         let (image, mut work) = (step.image(), WORK_MAX);
         self.patterns
@@ -131,7 +131,7 @@ impl Subscribed {
             .map(|(topics, _)| topics)
     }
 
-    /// The topics of these names and expressions that there are, each with its number of partitions.
+    /// Returns the existing topics that these names and expressions select, each with its partition count.
     fn topics<'a>(
         &self,
         image: &Image,
@@ -149,14 +149,14 @@ impl Subscribed {
             .collect()
     }
 
-    /// What this member reads.
+    /// Returns the topics that this member subscribes to, each with its partition count.
     pub(super) fn of_member(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
         let mut topics = self.visible_matches(step, member);
         topics.extend(self.topics(step.image(), &member.topic_names, []));
         topics
     }
 
-    /// The topics that match this member's regular expression, and that it may describe.
+    /// Returns the topics that match this member's regular expression, and that the member may describe.
     fn visible_matches(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
         let (image, identity) = (
             step.image(),
@@ -173,8 +173,8 @@ impl Subscribed {
         topics
     }
 
-    /// Changes when a topic that the group reads comes, goes or grows. A topic that no member may see must not change
-    /// it, because the members would learn of that topic from their epoch.
+    /// Hashes the subscribed topics, to detect that one is created, deleted or given more partitions. A topic that no
+    /// member may describe must not change the hash, because the new epoch would reveal that topic.
     pub(super) fn hash(&self, step: &Step, group: &ConsumerGroup) -> i64 {
         let (image, mut hasher) = (step.image(), SipHasher13::new());
         let mut add = |topics: BTreeMap<Uuid, u32>| {
@@ -196,7 +196,7 @@ impl Subscribed {
         hasher.finish() as i64
     }
 
-    /// Some member reads this topic, or may for all that is known yet.
+    /// Whether a member subscribes to this topic, or might because an expression has no result yet.
     pub fn reads(&self, image: &Image, group: &ConsumerGroup, name: &str) -> bool {
         let matches = |pattern: &String| {
             let id = image.names().get(name);
@@ -206,12 +206,12 @@ impl Subscribed {
         group.topics.contains_key(name) || group.patterns.keys().any(matches)
     }
 
-    /// There is something to be kept.
+    /// Whether there is any state to keep.
     pub fn is_used(&self) -> bool {
         self.checked.is_some() || !self.patterns.is_empty()
     }
 
-    /// Bytes of memory, near enough.
+    /// Estimates the bytes of memory that the matches take.
     pub fn memory(&self) -> u64 {
         let known = self.patterns.values().filter_map(|it| it.known.as_ref());
         known
