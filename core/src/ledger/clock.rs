@@ -6,17 +6,17 @@
 
 use crate::time::Instant;
 
-/// While there are sessions the clock is read so often at least, ms, at the same moments in all ledgers.
+/// The longest time between two readings of the clock while there are sessions. All ledgers read at the same moments.
 pub(crate) const POLL_MS: u64 = 250;
-/// Of the time between two readings no more than this counts, ms; and a commit that takes longer stops the clock.
+/// The most time that counts between two readings. A commit that takes longer than this stops the clock.
 const LATE_MS: u64 = 2 * POLL_MS;
 
-/// The time by which a ledger's timers are due.
+/// The clock against which a ledger's timers are due.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     time: Instant,
     read_at: Instant,
-    /// Since when records wait for their commit, and none has come.
+    /// The time since which records have waited without any commit.
     waits_since: Option<Instant>,
 }
 
@@ -38,7 +38,7 @@ impl Clock {
             .is_some_and(|since| since.plus_millis(LATE_MS) <= now)
     }
 
-    /// Bring it up to `now`. Until `held_until` no request was decided, for want of room in the journal or in a pool.
+    /// Advances the clock to `now`. Until `held_until`, a lack of journal space, memory or a lease blocked requests.
     pub fn read(&mut self, now: Instant, held_until: Instant, has_sessions: bool) {
         let before = std::mem::replace(&mut self.read_at, now);
         let from = match has_sessions {
@@ -49,13 +49,13 @@ impl Clock {
         self.time.0 += now.0.saturating_sub(from.0);
     }
 
-    /// Some records `wait` for their commit, or none; others were `committed` only now.
+    /// Records whether any records `wait` for a commit, and whether some have just been `committed`.
     pub fn note(&mut self, wait: bool, committed: bool) {
         let since = self.waits_since.filter(|_| !committed);
         self.waits_since = wait.then(|| since.unwrap_or(self.read_at));
     }
 
-    /// When it is to be read next, for a timer that is due at `deadline`.
+    /// Returns when the clock must next be read, for a timer that is due at `deadline`.
     pub fn wake_at(&self, deadline: Instant, has_sessions: bool) -> Instant {
         let left = deadline.0.saturating_sub(self.time.0);
         let due = Instant(self.read_at.0.saturating_add(left));
@@ -77,7 +77,7 @@ mod tests {
         Instant(0).plus_millis(millis)
     }
 
-    /// When a timer of 6 s fires, if the clock is read whenever it asks for that.
+    /// Returns when a timer of 6 s fires, if the clock is read at every `wake_at`.
     fn fires_at(mut clock: Clock, commit_at: Instant) -> Instant {
         let mut now = clock.read_at;
         while clock.time() < ms(6_000) {

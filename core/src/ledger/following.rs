@@ -9,7 +9,7 @@ use crate::log::ColdRead;
 use crate::partition::Replica;
 use crate::turn::Turn;
 
-/// It goes as far as the log is both committed and durable here, so a start finds all that was acted on.
+/// Applies only records that are committed and locally durable, so a restart finds every record that was acted on.
 #[derive(Clone, Debug)]
 pub(crate) struct Following<L: Ledger> {
     loading: Loading<L>,
@@ -28,24 +28,24 @@ impl<L: Ledger> Following<L> {
         self.loading.fold().hard()
     }
 
-    /// [`Following::step`] has something to do.
+    /// Whether [`Following::step`] has records to apply.
     pub fn is_behind(&self, replica: &Replica) -> bool {
         self.read.is_none()
             && !replica.log().is_in_doubt_from(self.loading.fold().end())
             && self.loading.fold().end().max(replica.log().start()) < replica.log().stable_end()
     }
 
-    /// It waits for this operation.
+    /// Whether this disk operation is the read in flight.
     pub fn reads(&self, op: OpId) -> bool {
         self.read.as_ref().is_some_and(|(own, _)| *own == op)
     }
 
-    /// Take the `result` of its read, if that has ended, and fold the next piece or ask the disk for it. Returns the
-    /// records that are new, and the offset before them. That is another than the last end where the log has come to start
-    /// at a snapshot beyond it: the state has then begun anew.
+    /// Takes the `result` of a finished read, if any, then applies the next piece of the log or starts a disk read.
+    /// Returns the offset at which the new records begin, and the records. If the log start has moved to a snapshot
+    /// beyond the last applied record, the state is reset and the offset is the log start.
     ///
     /// # Errors
-    /// The file or folder, and why it cannot be read.
+    /// A text that names the file or directory, and why it cannot be read.
     pub fn step(
         &mut self,
         turn: &mut Turn,

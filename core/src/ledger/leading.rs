@@ -10,9 +10,9 @@ use crate::ids::ProducerIdAndEpoch;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Batches that a ledger wants appended. [`Ledgers::appended`](super::Ledgers::appended),
-/// [`Ledgers::refused`](super::Ledgers::refused) or [`Ledgers::hold`](super::Ledgers::hold) follows before anything
-/// else is asked of that ledger; only a snapshot may be dropped.
+/// The batches that a ledger wants appended. Before using that ledger again, the caller must pass the proposal to
+/// [`Ledgers::appended`](super::Ledgers::appended), [`Ledgers::refused`](super::Ledgers::refused) or
+/// [`Ledgers::hold`](super::Ledgers::hold). Only a snapshot may be dropped.
 #[must_use]
 #[derive(Clone, Debug)]
 pub struct Proposal<L: Ledger> {
@@ -23,32 +23,32 @@ pub struct Proposal<L: Ledger> {
 }
 
 impl<L: Ledger> Proposal<L> {
-    /// What to append: nothing for a read, one batch for another decision.
+    /// Returns the batches to append. A decision has one batch, or none if it only reads; a snapshot may have several.
     pub fn batches(&self) -> &[Bytes] {
         &self.batches
     }
 
-    /// The records in those batches.
+    /// Returns the records in the batches.
     pub fn records(&self) -> &[L::Record] {
         &self.decision.records
     }
 
-    /// The producer whose transaction they belong to, if any.
+    /// Returns the producer whose transaction the records belong to, if any.
     pub fn producer(&self) -> Option<ProducerIdAndEpoch> {
         self.records().first().and_then(L::producer)
     }
 
-    /// Their size.
+    /// Returns the total size of the batches.
     pub fn bytes(&self) -> usize {
         self.batches.iter().map(Bytes::len).sum()
     }
 
-    /// The log will start with them.
+    /// Whether the batches are a snapshot, with which the log will start.
     pub fn is_snapshot(&self) -> bool {
         self.ticket.is_none()
     }
 
-    /// The request that was decided, if it has no answer yet.
+    /// Returns the ticket of the decided request, if the decision has no response for it.
     pub(super) fn parks(&self) -> Option<Ticket> {
         let replies = &self.decision.replies;
         self.ticket
@@ -56,7 +56,7 @@ impl<L: Ledger> Proposal<L> {
     }
 }
 
-/// These records in batches, each ending once it has so many bytes.
+/// Encodes records into batches. A batch ends once its keys and values have `enough` bytes.
 fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<Bytes> {
     let encoded: Vec<_> = records.iter().map(L::encode).collect();
     let (mut batches, mut next, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -81,13 +81,13 @@ pub struct Leading<L: Ledger> {
     fold: Fold<L>,
     soft: L::Soft,
     clock: Clock,
-    /// Bytes of the log from its start, or from its last snapshot, on.
+    /// The bytes of the log since its start or its last snapshot.
     bytes: u64,
-    /// It is not worth a snapshot before it has twice as many as these.
+    /// The expected bytes of a snapshot. The log needs more than twice as many before a snapshot is worth writing.
     snapshot_bytes: u64,
     /// See [`Ledger::needs_snapshot`].
     owes_snapshot: bool,
-    /// Offsets of a snapshot that is not committed.
+    /// The start and end offsets of an uncommitted snapshot.
     snapshot: Option<(i64, i64)>,
 }
 
@@ -119,7 +119,7 @@ impl<L: Ledger> Leading<L> {
         L::bytes(self.fold.hard(), &self.soft)
     }
 
-    /// See [`Clock::read`]: before anything else is done in a turn.
+    /// Advances the clock (see [`Clock::read`]). Call this before anything else in a turn.
     pub fn read_clock(&mut self, turn: &Turn, held_until: Instant) {
         let has_sessions = L::has_sessions(&self.soft) && !planted!(turn, SessionsRunDuringStall);
         // Without a lease every heartbeat is refused.
@@ -131,13 +131,13 @@ impl<L: Ledger> Leading<L> {
         self.clock.read(turn.now.mono, held_until, has_sessions);
     }
 
-    /// When a turn is needed for its timers.
+    /// Returns when the ledger's timers next need a turn.
     pub fn wake_at(&self) -> Option<Instant> {
         let has_sessions = L::has_sessions(&self.soft);
         L::deadline(&self.soft).map(|at| self.clock.wake_at(at, has_sessions))
     }
 
-    /// Take a timer that is due.
+    /// Removes a due timer, and returns its request.
     pub fn timer(&mut self) -> Option<L::Request> {
         L::timer(&mut self.soft, self.clock.time())
     }
@@ -151,7 +151,7 @@ impl<L: Ledger> Leading<L> {
         }
     }
 
-    /// `bytes`: see [`Context::bytes`].
+    /// Decides a request, and encodes the resulting records. `bytes` becomes [`Context::bytes`].
     pub fn decide(
         &mut self,
         turn: &Turn,
@@ -171,7 +171,7 @@ impl<L: Ledger> Leading<L> {
         }
     }
 
-    /// A snapshot, if the log is worth one. If it is dropped, the next comes a while later.
+    /// Proposes a snapshot if the log is large enough. If the caller drops it, the next one waits for the log to grow.
     pub fn snapshot(&mut self, turn: &Turn) -> Option<Proposal<L>> {
         let least = turn.config.journal_max_bytes / 256;
         let is_worth =
@@ -194,7 +194,7 @@ impl<L: Ledger> Leading<L> {
         (bytes > 0 && is_worth(bytes)).then_some(proposal)
     }
 
-    /// The log has these batches. Returns the answers, and the offset that they wait for if they do.
+    /// Applies an appended proposal. Returns its responses, and the offset whose commit they wait for, if any.
     pub fn appended(&mut self, proposal: Proposal<L>) -> (Vec<(Ticket, L::Reply)>, Option<i64>) {
         let (from, bytes) = (self.fold.end(), proposal.bytes() as u64);
         let (news, decision) = (!proposal.is_snapshot(), proposal.decision);
@@ -215,13 +215,13 @@ impl<L: Ledger> Leading<L> {
         (decision.replies, self.fold.awaited(&decision.reads))
     }
 
-    /// The log has a marker at this offset.
+    /// Applies a transaction marker that was appended at this offset.
     pub fn marker_appended(&mut self, offset: i64, marker: L::Record) {
         self.fold.apply(vec![(offset, marker)], offset + 1, true);
         self.clock.note(true, false);
     }
 
-    /// The log does not take these batches. Returns the requests that end without an answer.
+    /// Drops a proposal that the log has refused. Returns the requests that fail with it.
     pub fn refused(&mut self, turn: &Turn, proposal: Proposal<L>) -> Vec<Ticket> {
         let Some(own) = proposal.ticket else {
             return Vec::new();
@@ -247,7 +247,7 @@ impl<L: Ledger> Leading<L> {
         committed
     }
 
-    /// Where the log may start, once all of a snapshot is below this high watermark.
+    /// Returns the new log start offset, once a whole snapshot is below this high watermark.
     pub fn committed_snapshot(&mut self, high_watermark: i64) -> Option<i64> {
         self.snapshot
             .take_if(|(_, end)| *end <= high_watermark)

@@ -12,20 +12,20 @@ use crate::log::{ColdRead, Log, ReadPlan};
 use crate::partition::Replica;
 use crate::time::Instant;
 
-/// Bytes that are folded in a turn.
+/// The bytes of the log that one turn applies.
 const PIECE_BYTES: usize = 1 << 20;
-/// A read is tried so often: a disk may fail once and then answer.
+/// The most attempts at one read: a disk may fail once and then succeed.
 const TRIES: u8 = 8;
 
-/// Hard state, and which of it is not committed.
+/// The hard state, and the applied records that are not committed yet.
 #[derive(Clone, Debug)]
 pub struct Fold<L: Ledger> {
     hard: L::Hard,
-    /// Offset after the last batch.
+    /// The offset after the last applied batch.
     end: i64,
-    /// Batches that are not committed, each with its end.
+    /// The uncommitted batches, each with its end offset.
     pending: VecDeque<(i64, Vec<L::Record>)>,
-    /// End of the last of those that changes a key.
+    /// For each key, the end offset of the last uncommitted batch that changes it.
     uncommitted: BTreeMap<L::Key, i64>,
 }
 
@@ -47,7 +47,7 @@ impl<L: Ledger> Fold<L> {
         self.end
     }
 
-    /// Records at these offsets, up to `end`. Those of a snapshot are no `news`: nobody waits for them or is told.
+    /// Applies a batch that ends at `end`. Without `news`, as for a snapshot, no key waits and no record is reported.
     pub fn apply(&mut self, records: Vec<(i64, L::Record)>, end: i64, news: bool) {
         for (offset, record) in &records {
             L::apply(&mut self.hard, *offset, record);
@@ -63,7 +63,7 @@ impl<L: Ledger> Fold<L> {
         self.end = end;
     }
 
-    /// What is newly committed below this high watermark: its end and its records.
+    /// Commits the batches below this high watermark. Returns their end offset and their records, if there are any.
     pub fn commit(&mut self, high_watermark: i64) -> Option<(i64, Vec<L::Record>)> {
         let count = self
             .pending
@@ -78,7 +78,7 @@ impl<L: Ledger> Fold<L> {
         Some((end, records))
     }
 
-    /// The offset up to which the log is yet to be committed for these reads.
+    /// Returns the offset that the high watermark must reach before these reads are committed, or `None` if they are.
     pub fn awaited(&self, reads: &Reads<L::Key>) -> Option<i64> {
         match reads {
             Reads::All => self.pending.back().map(|(end, _)| *end),
@@ -91,26 +91,26 @@ impl<L: Ledger> Fold<L> {
     }
 }
 
-/// What a load needs next.
+/// The next thing that a load needs.
 #[derive(Debug)]
 pub enum Progress {
-    /// Another turn.
+    /// Another turn, to apply more records.
     More,
-    /// This read; [`Loading::read_done`] follows.
+    /// This disk read, whose result goes to [`Loading::read_done`].
     Read(ColdRead),
-    /// Nothing.
+    /// Nothing: the load is complete.
     Over,
 }
 
-/// A ledger that is being loaded. Errors name the file or folder and the reason.
+/// A ledger that is being loaded. Errors name the file or directory and the reason.
 #[derive(Clone, Debug)]
 pub struct Loading<L: Ledger> {
     fold: Fold<L>,
     bytes: u64,
     failures: u8,
-    /// [`Log::swaps`] when it began.
+    /// The value of [`Log::swaps`] when the load began.
     swaps: Option<u64>,
-    /// All records are kept until they are taken: [`Loading::take_news`].
+    /// Whether all applied records are kept for [`Loading::take_news`].
     keeps_news: bool,
 }
 
@@ -125,7 +125,7 @@ impl<L: Ledger> Loading<L> {
         }
     }
 
-    /// One that begins wherever the log starts at its first step.
+    /// Creates a load that begins at the log start offset as of its first step.
     pub fn anew() -> Self {
         Loading {
             fold: Fold::from(0),
@@ -136,7 +136,7 @@ impl<L: Ledger> Loading<L> {
         }
     }
 
-    /// One that is given only what is committed, from this offset on: [`Loading::read_to`].
+    /// Creates a load that begins at `start`, and that [`Loading::read_to`] feeds only committed records.
     pub fn of_committed(start: i64) -> Self {
         Loading {
             fold: Fold::from(start),
@@ -149,7 +149,7 @@ impl<L: Ledger> Loading<L> {
         &self.fold
     }
 
-    /// The records that such a one has folded since this was last asked.
+    /// Takes the records that a load from [`Loading::of_committed`] has applied since the last call.
     pub fn take_news(&mut self) -> Vec<L::Record> {
         self.fold
             .commit(i64::MAX)
@@ -157,16 +157,16 @@ impl<L: Ledger> Loading<L> {
             .unwrap_or_default()
     }
 
-    /// The fold, and the bytes of its log.
+    /// Returns the loaded state, and the bytes of the log that were read.
     pub fn finish(self) -> (Fold<L>, u64) {
         (self.fold, self.bytes)
     }
 
-    /// Go on, up to the log's end: what an earlier leader has left uncommitted, this one commits.
+    /// Continues the load up to the log end offset: this leader commits what an earlier leader has left uncommitted.
     pub fn step(&mut self, replica: &Replica) -> Result<Progress, String> {
         let log = replica.log();
-        // The log start has moved to a snapshot meanwhile, or compaction may have taken the tombstone of a record
-        // that is folded.
+        // Start over if the log start has moved to a snapshot, or if compaction may have removed the tombstone of a
+        // record that is already applied.
         if self.fold.end < log.start() || self.swaps != Some(log.swaps()) {
             *self = Loading::new(log);
         }
@@ -179,7 +179,7 @@ impl<L: Ledger> Loading<L> {
         Ok(progress)
     }
 
-    /// Fold the next piece below `end`.
+    /// Applies the next piece of the log below `end`, or returns the disk read that it needs.
     pub fn read_to(&mut self, replica: &Replica, end: i64) -> Result<Progress, String> {
         let log = replica.log();
         match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
@@ -224,7 +224,7 @@ impl<L: Ledger> Loading<L> {
             _ => {}
         }
         replica.log_mut().suspect(read.range(usize::MAX));
-        // The fold of what is committed waits for the repair, however long that takes.
+        // A load of committed records never gives up: it waits for the repair, however long that takes.
         self.failures += u8::from(!self.keeps_news);
         match result {
             _ if self.failures < TRIES => Ok(()),

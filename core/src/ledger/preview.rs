@@ -1,4 +1,4 @@
-//! Reads a ledger's whole log without leading it, so that a start can refuse the log before it has written anything.
+//! Reads a ledger's whole log without leading it, so that a starting broker can refuse the log before any write.
 
 use super::loading::{Loading, Progress};
 use super::rules::Ledger;
@@ -22,15 +22,15 @@ impl<L: Ledger> Preview<L> {
         }
     }
 
-    /// Whether it waits for this operation.
+    /// Whether this disk operation is the read in flight.
     pub fn reads(&self, op: OpId) -> bool {
         self.read.as_ref().is_some_and(|(own, _)| *own == op)
     }
 
-    /// Takes the `result` of its read, and goes on up to the next read. Returns the state once the log has ended.
+    /// Takes the `result` of the last read, and continues up to the next read. Returns the state at the log's end.
     ///
     /// # Errors
-    /// The file or directory, and why it cannot be read.
+    /// A text that names the file or directory, and why it cannot be read.
     pub fn step(
         &mut self,
         turn: &mut Turn,

@@ -12,52 +12,52 @@ use crate::turn::Turn;
 
 /// The rules of one kind of ledger.
 pub trait Ledger: Clone + Debug {
-    /// The fold of the log, uncommitted records included. Only [`Ledger::apply`] changes it.
+    /// The state that replaying the log yields, uncommitted records included. Only [`Ledger::apply`] changes it.
     type Hard: Clone + Debug + Default;
-    /// Sessions and timers. It begins anew with every leadership, and no replay is compared with it.
+    /// The state outside the log, such as sessions and timers. Every leadership rebuilds it, and no replay checks it.
     type Soft: Clone + Debug;
     /// One change of the hard state.
     type Record: Clone + Debug;
     /// A part of the hard state that can be read alone.
     type Key: Clone + Debug + Ord;
-    /// What is asked, by a client or by a timer.
+    /// A request from a client or from a timer.
     type Request: Clone + Debug;
-    /// What is answered.
+    /// The response to a request.
     type Reply: Clone + Debug;
 
-    /// Key and value of a record in the log; a tombstone has no value.
+    /// Encodes a record as a key and a value. A tombstone has no value.
     fn encode(record: &Self::Record) -> (Option<Bytes>, Option<Bytes>);
 
-    /// The way back; `None` for what neither this build nor an older one wrote.
+    /// Decodes a record. Returns `None` for bytes that neither this build nor an older one wrote.
     fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Self::Record>;
 
-    /// The record as part of this producer's transaction; `None` if the ledger takes part in no transactions.
+    /// Marks the record as part of this producer's transaction. Returns `None` if the ledger has no transactions.
     fn in_transaction(
         _record: Self::Record,
         _producer: ProducerIdAndEpoch,
     ) -> Option<Self::Record> {
         None
     }
-    /// The producer of a record from [`Ledger::in_transaction`]. All records of one decision have the same.
+    /// Returns the producer that [`Ledger::in_transaction`] set. All records of one decision have the same producer.
     fn producer(_record: &Self::Record) -> Option<ProducerIdAndEpoch> {
         None
     }
-    /// The record that stands for a marker. A ledger never decides on one: see
+    /// Returns the record that represents a transaction marker. No decision produces a marker: see
     /// [`Ledgers::marker_appended`](super::Ledgers::marker_appended).
     fn marker(_marker: Marker) -> Option<Self::Record> {
         None
     }
-    /// What a record changes.
+    /// Returns the key that a record changes.
     fn key(record: &Self::Record) -> Self::Key;
 
-    /// Fold the record at this offset. It cannot fail, and reads no clock.
+    /// Applies the record at this offset. This cannot fail, and reads no clock.
     fn apply(hard: &mut Self::Hard, offset: i64, record: &Self::Record);
 
-    /// The soft state of a leadership that begins now.
+    /// Builds the soft state for a leadership that begins now.
     fn lead(hard: &Self::Hard, turn: &Turn, draws: Stream) -> Self::Soft;
 
-    /// What to append and to answer. The soft state is changed as if the log had the records. Nothing else is decided
-    /// until they are applied, or [`Ledger::refused`].
+    /// Decides on a request, and changes the soft state as if the resulting records were in the log. The runtime starts
+    /// no other decision until it has applied those records or called [`Ledger::refused`].
     fn decide(
         hard: &Self::Hard,
         soft: &mut Self::Soft,
@@ -65,8 +65,8 @@ pub trait Ledger: Clone + Debug {
         request: Self::Request,
     ) -> Decision<Self>;
 
-    /// The log has no room for the records of the last decision: what of the soft state rests on them is made anew from
-    /// the hard state. Returns the earlier requests that will not be answered because of that.
+    /// Rebuilds the soft state that depends on the last decision's records, after the log has refused them. Returns the
+    /// parked requests that the rebuild drops.
     fn refused(
         _hard: &Self::Hard,
         _soft: &mut Self::Soft,
@@ -76,71 +76,71 @@ pub trait Ledger: Clone + Debug {
         Vec::new()
     }
 
-    /// When the first timer is due, by [`Context::now`], or a time before that.
+    /// Returns the time at which the first timer is due, or an earlier time, on the clock of [`Context::now`].
     fn deadline(_soft: &Self::Soft) -> Option<Instant> {
         None
     }
 
-    /// Take the first timer, if it is due: what it asks. If none is, [`Ledger::deadline`] is later than now from here on.
+    /// Removes the first due timer and returns its request. After `None`, [`Ledger::deadline`] is later than `now`.
     fn timer(_soft: &mut Self::Soft, _now: Instant) -> Option<Self::Request> {
         None
     }
 
-    /// Some timer punishes another's silence. The ledger's clock then counts only the time in which this broker
-    /// could have heard and answered.
+    /// Whether any timer is a session timeout, which heartbeats postpone. The ledger's clock then counts only the
+    /// time in which this broker can process heartbeats.
     fn has_sessions(_soft: &Self::Soft) -> bool {
         false
     }
 
-    /// Bytes of memory that clients have made it hold, near enough.
+    /// Estimates the bytes of memory that the ledger holds for clients.
     fn bytes(_hard: &Self::Hard, _soft: &Self::Soft) -> u64 {
         0
     }
 
-    /// A snapshot is to follow this record, however small the log is.
+    /// Whether a snapshot must follow this record, however small the log is.
     fn needs_snapshot(_record: &Self::Record) -> bool {
         false
     }
 
-    /// Records that fold to this state from nothing, and of which none changes it. They are appended once the log has
-    /// doubled, and the log starts with them once they are committed. None where compaction keeps the log small.
+    /// Returns records that rebuild this state from nothing, and that are no-ops on this state. They are appended once
+    /// the log has doubled, and become the log's start once committed. Empty if compaction keeps the log small.
     fn snapshot(_hard: &Self::Hard, _turn: &Turn) -> Vec<Self::Record> {
         Vec::new()
     }
 }
 
-/// Names a request until it is answered, which a later decision may do.
+/// Identifies a request until it has a response, which may come from a later decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub u64);
 
-/// What a decision is made with, beside its request and the ledger's state.
+/// The inputs of a decision, other than its request and the ledger's state.
 pub struct Context<'a> {
-    /// Configs, metadata and the wall clock.
+    /// The configs, the metadata and the wall clock.
     pub turn: &'a Turn<'a>,
-    /// The ledger's clock: see [`Ledger::has_sessions`]. It begins at the turn's time in [`Ledger::lead`].
+    /// The time on the ledger's clock (see [`Ledger::has_sessions`]). It starts at the turn's time in [`Ledger::lead`].
     pub now: Instant,
-    /// This request.
+    /// The ticket of the request that is being decided.
     pub ticket: Ticket,
     /// The sum of [`Ledger::bytes`] over all ledgers of this kind on the shard.
     pub bytes: u64,
 }
 
-/// What answers rest on beside their own records.
+/// The hard state that a decision has read. Its responses wait until that state and its own records are committed.
 #[derive(Clone, Debug)]
 pub enum Reads<K> {
-    /// These keys: they wait only if one of them has an uncommitted record.
+    /// Only these keys. The responses wait only if one of the keys has an uncommitted record.
     Keys(Vec<K>),
     /// All of the hard state.
     All,
 }
 
-/// What a ledger makes of a request.
+/// The result of deciding on one request.
 #[derive(Clone, Debug)]
 pub struct Decision<L: Ledger> {
-    /// One atomic batch; may be empty.
+    /// The records to append as one atomic batch; may be empty.
     pub records: Vec<L::Record>,
-    /// Answers, to this request or to earlier ones. If this one has none, it is parked.
+    /// The responses to this request or to parked ones. If this request gets none, it is parked.
     pub replies: Vec<(Ticket, L::Reply)>,
-    /// What it has read.
+    /// The hard state that the responses depend on.
     pub reads: Reads<L::Key>,
 }

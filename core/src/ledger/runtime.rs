@@ -27,36 +27,36 @@ use crate::time::Instant;
 use crate::timers::Timers;
 use crate::turn::Turn;
 
-/// A load that failed is tried again after so long, ms, and after twice as long each time up to 64 times that.
+/// The wait before a failed load is retried. It doubles with each failure, up to 64 times this value.
 const RETRY_MS: u64 = 2_000;
 
-/// What has become of a partition's ledger, in order. `C` names who asked.
+/// An event of one partition's ledger. Events come in order, and `C` identifies the sender of a request.
 #[derive(Clone, Debug)]
 pub enum Event<L: Ledger, C> {
-    /// It takes requests.
+    /// The ledger is loaded and accepts requests.
     Loaded,
-    /// It cannot be loaded: the text names the file and the reason. Told once in an epoch.
+    /// The load has failed; the text names the file and the reason. Reported once per leader epoch.
     Failed(String),
-    /// Its log is committed up to this offset, and with it these records.
+    /// The log is committed up to this offset, which newly commits these records.
     Committed(i64, Vec<L::Record>),
-    /// Its log may start at this offset.
+    /// A snapshot is committed, so the log may start at this offset.
     Snapshot(i64),
-    /// The request waits for others, or for a timer.
+    /// The request waits for other requests or for a timer.
     Parked(C),
-    /// An answer may go out.
+    /// The response may be sent.
     Reply(C, L::Reply),
     /// The request ends with this error, and nothing was appended for it.
     Refused(C, ErrorCode),
-    /// The leadership ended, or the partition fell below min ISR, before it was answered. It may take effect or not.
+    /// The leadership ended, or the partition fell below min ISR, before the response. The request's effect is unknown.
     Maybe(C),
 }
 
 #[derive(Clone, Debug)]
 enum State<L: Ledger> {
-    /// With the read that is out.
+    /// The load, and its disk read in flight.
     Loading(Loading<L>, Option<(OpId, ColdRead)>),
     Leading(Leading<L>),
-    /// It is loaded anew then.
+    /// The load has failed, and is retried at this time.
     Failed(Instant),
 }
 
@@ -64,10 +64,10 @@ enum State<L: Ledger> {
 struct Coordinator<L: Ledger, C> {
     epoch: i32,
     state: State<L>,
-    /// Who waits for an answer that is not decided yet.
+    /// The senders of the requests that have no decided response yet.
     callers: BTreeMap<Ticket, C>,
     failures: u32,
-    /// As [`Ledgers::index`] last found them.
+    /// The wake time and the memory that [`Ledgers::index`] last recorded.
     wake_at: Option<Instant>,
     bytes: u64,
 }
@@ -76,17 +76,17 @@ struct Coordinator<L: Ledger, C> {
 #[derive(Clone, Debug)]
 pub struct Ledgers<L: Ledger, C> {
     coordinators: BTreeMap<PartitionId, Coordinator<L, C>>,
-    /// What follows from the rooms, so that a turn need not look at each.
+    /// Summaries of the coordinators (wake times, running loads, memory), so that a turn need not visit each one.
     wakes: Timers<PartitionId>,
     loading: BTreeSet<PartitionId>,
     bytes: u64,
-    /// Requests that are not decided yet, in order.
+    /// The undecided requests, in arrival order.
     asked: VecDeque<(PartitionId, L::Request, C)>,
-    /// A proposal that waits for room in the journal, which all rooms share: none decides meanwhile.
+    /// A proposal that waits for journal space. All ledgers share the journal, so none decides meanwhile.
     held: Option<(PartitionId, Proposal<L>)>,
-    /// Shards through which no heartbeat passes: no timer is due while there is one.
+    /// The shards that cannot pass heartbeats on. No timer fires while there is one.
     congested: BTreeSet<ShardId>,
-    /// Until then requests could not be heard or decided; for ever while a shard is congested.
+    /// The time until which requests could not be read or decided; the maximum while a shard is congested.
     held_until: Instant,
     next_ticket: u64,
     waiters: Waiters<(C, L::Reply)>,
@@ -95,7 +95,7 @@ pub struct Ledgers<L: Ledger, C> {
 }
 
 impl<L: Ledger, C: Clone> Ledgers<L, C> {
-    /// None is loaded.
+    /// Creates a runtime with no ledger loaded.
     pub fn new(draws: Stream) -> Self {
         Ledgers {
             coordinators: BTreeMap::new(),
@@ -113,20 +113,20 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// What has come about since, first things first.
+    /// Takes the oldest event.
     pub fn next_event(&mut self) -> Option<(PartitionId, Event<L, C>)> {
         self.events.pop_front()
     }
 
-    /// Something has.
+    /// Whether an event waits to be taken.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
 
-    /// No heartbeat passes through this shard from now on, or they do again. Sessions stand still meanwhile.
+    /// Records that a shard has stopped or resumed passing heartbeats on. No session expires while it is congested.
     pub fn congested(&mut self, turn: &Turn, shard: ShardId, is_so: bool) {
         if self.congested.is_empty() && self.held.is_none() {
-            // The time up to now counts: else short congestions, one after the other, would keep the dead for good.
+            // Count the time up to now. Otherwise repeated short congestions would keep dead sessions forever.
             for coordinator in self.coordinators.values_mut() {
                 if let State::Leading(coordinator) = &mut coordinator.state {
                     coordinator.read_clock(turn, self.held_until);
@@ -143,7 +143,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         };
     }
 
-    /// A room has changed.
+    /// Updates `wakes`, `loading` and `bytes` after a coordinator has changed.
     fn index(&mut self, id: PartitionId) {
         let Some(coordinator) = self.coordinators.get_mut(&id) else {
             return;
@@ -165,7 +165,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         };
     }
 
-    /// The role or the high watermark of a ledger's partition may have changed, or its replica is gone.
+    /// Updates a ledger after its partition's role or high watermark may have changed, or its replica was removed.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, replica: Option<&Replica>) {
         let now = replica.map_or(Watermark::NONE, Replica::watermark);
         match self.coordinators.get_mut(&id) {
@@ -218,8 +218,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// Ends the requests that wait for a commit in a partition that `is_stuck`. Their memory is not freed before that,
-    /// so their retries would fill the pool for all other requests.
+    /// Ends the requests that wait for a commit in a partition that `is_stuck`. A waiting request keeps its memory, so
+    /// retries would otherwise fill the pool that all other requests need.
     pub(crate) fn end_waits(&mut self, is_stuck: impl Fn(PartitionId) -> bool) {
         for id in Vec::from_iter(self.waiters.partitions().filter(|it| is_stuck(*it))) {
             let ended = self.waiters.withdraw(id, |_| true).into_iter();
@@ -244,16 +244,16 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         );
     }
 
-    /// A partition whose load can go on: [`Ledgers::load`].
+    /// Returns a partition for which [`Ledgers::load`] can make progress.
     pub fn to_load(&self) -> Option<PartitionId> {
-        // Every turn asks several times, and even an empty iterator is costly to set up.
+        // Every turn calls this several times, and even an empty iterator is costly to set up.
         self.loading.first()?;
         let goes_on =
             |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, None));
         self.loading.iter().copied().find(goes_on)
     }
 
-    /// Fold the next piece of its log, or ask the disk for it. True if that took some time.
+    /// Applies the next piece of the replica's log, or starts a disk read. Returns true if it applied a piece.
     pub fn load(&mut self, turn: &mut Turn, replica: &Replica) -> bool {
         let id = replica.log().id();
         let Some(coordinator) = self.coordinators.get_mut(&id) else {
@@ -293,13 +293,13 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.index(id);
     }
 
-    /// The partition that this operation loads.
+    /// Returns the partition whose load waits for this disk operation.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
         let is_it = |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, Some((out, _))) if out == op);
         self.loading.iter().copied().find(is_it)
     }
 
-    /// That operation has ended.
+    /// Continues a load with the result of its disk read.
     pub fn read_done(&mut self, turn: &mut Turn, replica: &mut Replica, result: DiskResult) {
         let id = replica.log().id();
         let Some(State::Loading(loading, read)) =
@@ -312,7 +312,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             .map(|(_, read)| loading.read_done(replica, &read, result, turn.now.mono))
         {
             Some(Err(reason)) => self.fail(turn, id, reason),
-            // At once: rows that were read may not be kept beyond this turn.
+            // Continue at once: the index entries that were read may be evicted after this turn.
             Some(Ok(())) | None => drop(self.load(turn, replica)),
         }
     }
@@ -324,19 +324,19 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// The hard state of a ledger that is loaded, with all that was appended.
+    /// Returns the hard state of a loaded ledger, uncommitted records included.
     pub fn hard(&self, id: PartitionId) -> Option<&L::Hard> {
         self.leading(id)
             .map(|coordinator| coordinator.fold().hard())
     }
 
-    /// It is loaded, and all of it is committed.
+    /// Whether the ledger is loaded and all its records are committed.
     pub fn is_committed(&self, id: PartitionId) -> bool {
         self.leading(id)
             .is_some_and(|coordinator| coordinator.fold().awaited(&Reads::All).is_none())
     }
 
-    /// The soft state of a loaded ledger, so that its owner can collect what decisions have left there.
+    /// Returns the soft state of a loaded ledger, so that its owner can collect the events that decisions left there.
     pub(crate) fn soft_mut(&mut self, id: PartitionId) -> Option<&mut L::Soft> {
         match &mut self.coordinators.get_mut(&id)?.state {
             State::Leading(leading) => Some(leading.soft_mut()),
@@ -344,13 +344,13 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// A request is to be decided, behind those before it: see [`Ledgers::next_proposal`].
+    /// Queues a request. [`Ledgers::next_proposal`] decides the requests in order.
     pub fn submit(&mut self, id: PartitionId, request: L::Request, caller: C) {
         self.asked.push_back((id, request, caller));
     }
 
-    /// What is to be appended next: the proposal that was held, or that of the next request, or, behind all requests
-    /// and if `timers` may fire, that of a timer. A request that finds no ledger loaded is [`Event::Refused`].
+    /// Returns the next proposal to append: the held one, else that of the next request, else that of a due timer if
+    /// `timers` is set. A request whose ledger is not loaded ends with [`Event::Refused`].
     pub fn next_proposal(
         &mut self,
         turn: &Turn,
@@ -375,7 +375,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         None
     }
 
-    /// Look at a room whose time has come. Returns what its timer asks, if one is due.
+    /// Wakes a coordinator: retries its failed load, or returns the request of a timer that is due.
     fn wake(&mut self, turn: &Turn, id: PartitionId) -> Option<L::Request> {
         let coordinator = self.coordinators.get_mut(&id)?;
         coordinator.wake_at = None;
@@ -393,7 +393,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         request
     }
 
-    /// Decide a request now. Its answer goes to `caller` once it has one, and what that rests on is committed.
+    /// Decides a request now. `caller` gets the response once it is decided and the records behind it are committed.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or COORDINATOR_NOT_AVAILABLE if the log cannot be read.
@@ -420,7 +420,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         Ok(leading.decide(turn, ticket, self.bytes, request))
     }
 
-    /// See [`Ledger::snapshot`].
+    /// Proposes a snapshot if one is due. See [`Ledger::snapshot`].
     pub fn snapshot(&mut self, turn: &Turn, id: PartitionId) -> Option<Proposal<L>> {
         match &mut self.coordinators.get_mut(&id)?.state {
             State::Leading(coordinator) => coordinator.snapshot(turn),
@@ -428,7 +428,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// The log has the batches of this proposal.
+    /// Applies a proposal whose batches the log has appended. Its responses then wait for their commit.
     pub fn appended(&mut self, turn: &Turn, id: PartitionId, proposal: Proposal<L>) {
         let Some(Coordinator {
             epoch,
@@ -459,7 +459,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.index(id);
     }
 
-    /// A transaction's marker was appended to the ledger's log at this offset. A ledger that is loading will read it.
+    /// Applies a transaction marker that was appended at this offset. A loading ledger reads it from the log instead.
     pub fn marker_appended(&mut self, id: PartitionId, offset: i64, marker: Marker) {
         let state = self.coordinators.get_mut(&id).map(|it| &mut it.state);
         if let (Some(State::Leading(leading)), Some(record)) = (state, L::marker(marker)) {
@@ -468,7 +468,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// The log does not take them: all who would have been answered are told this instead.
+    /// Drops a proposal that the log has refused. Every request that depends on the proposal fails with `code`.
     pub fn refused(
         &mut self,
         turn: &Turn,
@@ -492,17 +492,17 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.index(id);
     }
 
-    /// The journal will have room for them later.
+    /// Holds a proposal until the journal has space for it.
     pub fn hold(&mut self, id: PartitionId, proposal: Proposal<L>) {
         self.held = Some((id, proposal));
     }
 
-    /// Bytes of a proposal that waits for room.
+    /// Returns the bytes of the proposal that waits for journal space.
     pub fn held_bytes(&self) -> Option<usize> {
         self.held.as_ref().map(|(_, proposal)| proposal.bytes())
     }
 
-    /// When a turn is needed even without input; for `timers` too, or not.
+    /// Returns when a turn is needed even without input. Timers and loads count only if `timers` is set.
     pub fn next_deadline(&self, timers: bool) -> Option<Instant> {
         match self.held {
             _ if timers && self.to_load().is_some() => Some(Instant(0)),
@@ -515,7 +515,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         }
     }
 
-    /// Requests that have no answer yet, and events that nobody has taken.
+    /// Counts the requests that have no response yet, and the events that have not been taken.
     pub fn unfinished(&self) -> usize {
         let undecided = self.asked.len() + usize::from(self.held.is_some());
         let parked = self
