@@ -17,7 +17,7 @@ use crate::server::Close;
 /// The first version of ApiVersions that has features (KIP-584).
 const LEVELS_SINCE: i16 = 3;
 
-/// The highest version at which a client that knows no topic ids can speak.
+/// Returns the highest version of an API that a client without topic ids can use.
 fn highest(api: &Api) -> i16 {
     match api.key {
         PRODUCE | FETCH => api.max.min(12),
@@ -28,7 +28,7 @@ fn highest(api: &Api) -> i16 {
     }
 }
 
-/// It is a Fetch or an OffsetCommit, and has the id of each of its topics.
+/// Whether the request is a Fetch or an OffsetCommit that has the id of each of its topics.
 fn has_ids(request: &Request) -> bool {
     match request {
         Request::Fetch(it) => it.topics.iter().all(|it| !it.topic.id.is_zero()),
@@ -45,14 +45,14 @@ pub struct Connection {
     next_correlation: i32,
     pending: BTreeMap<i32, (&'static Api, i16)>,
     versions: BTreeMap<i16, i16>,
-    /// The versions above those, which have topics' ids in place of their names (KIP-516).
+    /// The versions above `versions`, which have topic ids in place of names (KIP-516).
     versions_with_ids: BTreeMap<i16, i16>,
-    /// APIs of which the broker has no version that this build knows.
+    /// The APIs of which the broker serves no version that this build knows.
     unserved: BTreeSet<i16>,
 }
 
 impl Connection {
-    /// A connection under this client id, at the highest versions this build knows.
+    /// Creates a connection with this client id, at the highest versions that this build knows.
     pub fn new(client_id: &str) -> Connection {
         Connection {
             client_id: client_id.to_string(),
@@ -65,17 +65,17 @@ impl Connection {
         }
     }
 
-    /// The frame that asks which versions the broker serves: ApiVersions 0, which every one knows. The answer is
-    /// for [`Connection::take_versions`].
+    /// Returns the frame of an ApiVersions request of version 0, which every broker knows. Pass the response to
+    /// [`Connection::take_versions`].
     pub fn request_versions(&mut self) -> Bytes {
         self.frame((API_VERSIONS, 0), &[]).1
     }
 
-    /// Take the answer's frame, without its length. From now on each API is asked at the highest version that
+    /// Takes the ApiVersions response, without its length prefix. From then on each API uses the highest version that
     /// both sides know.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the response is malformed or has an error.
     pub fn take_versions(&mut self, mut frame: Bytes) -> Result<(), Close> {
         frame
             .try_get_i32()
@@ -99,7 +99,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The frame that asks for the cluster's feature levels. The answer is for [`Connection::levels_in`].
+    /// Returns the frame that requests the cluster's feature levels. Pass the response to [`Connection::levels_in`].
     pub fn request_levels(&mut self) -> Bytes {
         let request = ApiVersionsRequest {
             client_software_name: "seedlog".into(),
@@ -112,38 +112,38 @@ impl Connection {
         self.frame((API_VERSIONS, LEVELS_SINCE), &writer.finish()).1
     }
 
-    /// The levels in that answer's frame, which lacks its length.
+    /// Returns the finalized feature levels in an ApiVersions response, which comes without its length prefix.
     pub fn levels_in(mut frame: Bytes) -> Option<Vec<FinalizedFeature>> {
         frame.try_get_i32().ok()?;
         let told = ApiVersionsResponse::read(&mut Reader::new(frame, LEVELS_SINCE, Form::Flexible));
         Some(told.ok()?.finalized_features)
     }
 
-    /// The broker serves no version of this request's API that this build knows: returns its name.
+    /// Returns the name of the request's API, if the broker serves no version of it that this build knows.
     pub fn unserved(&self, request: &Request) -> Option<&'static str> {
         let api = request.api();
         self.unserved.contains(&api.key).then_some(api.name)
     }
 
-    /// The version at which the API `key` is asked.
+    /// Returns the version that requests of the API `key` use.
     pub fn version_of(&self, key: i16) -> i16 {
         let known = self.versions.get(&key).copied();
         known.unwrap_or_else(|| find(key).map_or(0, highest))
     }
 
-    /// The version at which this request is sent with its topics' ids, if it has them and the broker takes them. Then no topic
-    /// that has taken the name of one of them can be meant.
+    /// Returns the version that sends this request by topic ids, if it has them and the broker supports them. Such a
+    /// request cannot reach a recreated topic of the same name.
     pub fn version_with_ids(&self, request: &Request) -> Option<i16> {
         let version = self.versions_with_ids.get(&request.api().key);
         version.copied().filter(|_| has_ids(request))
     }
 
-    /// Use this version of the API `key`.
+    /// Sets the version that requests of the API `key` use.
     pub fn set_version(&mut self, key: i16, version: i16) {
         self.versions.insert(key, version);
     }
 
-    /// The frame for a request and its correlation id. Produce with acks=0 expects no answer.
+    /// Encodes a request, and returns its correlation id and its frame. A Produce with acks=0 expects no response.
     pub fn request(&mut self, request: &Request) -> (i32, Bytes) {
         let api = request.api();
         let version = (self.version_with_ids(request)).unwrap_or_else(|| self.version_of(api.key));
@@ -176,7 +176,7 @@ impl Connection {
         (correlation, frame.freeze())
     }
 
-    /// Take bytes from the socket; whole responses come out with their correlation ids.
+    /// Takes bytes from the socket, and returns the complete responses with their correlation ids.
     pub fn receive(&mut self, chunk: Bytes) -> Result<Vec<(i32, Response)>, Close> {
         self.input.extend_from_slice(&chunk);
         let mut responses = Vec::new();
@@ -238,7 +238,7 @@ mod tests {
         let metadata = Request::Metadata(MetadataRequest::default());
         let produce = Request::Produce(ProduceRequest::default());
         let mut client = Connection::new("test");
-        // As Kafka 2.1 tells them, and one that has left this build's range behind.
+        // Two ranges of Kafka 2.1, and one that lies above this build's versions.
         let told = client.take_versions(answer(&[(3, 0, 7), (1, 0, 10), (0, 99, 100)]));
         assert!(told.is_ok());
         assert_eq!((client.version_of(3), client.version_of(1)), (7, 10));

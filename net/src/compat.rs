@@ -1,5 +1,5 @@
 //! Translates between a message's version and the one shape that the core knows, where they differ by more than absent
-//! fields. It runs after decoding and before encoding. Most APIs need nothing here.
+//! fields. The translation runs after decoding and before encoding. Most APIs need none.
 
 use std::mem::take;
 
@@ -19,7 +19,7 @@ const DEBUGGING_REPLICA_ID: i32 = -2;
 /// The `upgrade_type` that `allow_downgrade` of UpdateFeatures version 0 stands for.
 const SAFE_DOWNGRADE: i8 = 2;
 
-/// Host and port by which a connection reached the broker.
+/// The host and port by which a connection reached the broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Address {
     pub host: String,
@@ -27,7 +27,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// It stands in where a broker does not say how it is reached.
+    /// Fills in this address for each endpoint that has no advertised host.
     fn fill<'a>(&self, endpoints: impl IntoIterator<Item = (&'a mut Option<String>, &'a mut i32)>) {
         for (host, port) in endpoints.into_iter().filter(|(host, _)| host.is_none()) {
             (*host, *port) = (Some(self.host.clone()), self.port.into());
@@ -35,7 +35,7 @@ impl Address {
     }
 }
 
-/// Where this request keeps who sent it, if it does.
+/// Returns the field for the sender's client id and host, if this request has one.
 pub fn client_of(request: &mut Request) -> Option<&mut Client> {
     match request {
         Request::JoinGroup(request) => Some(&mut request.client),
@@ -75,10 +75,10 @@ pub(crate) fn write_request(request: &mut Request, mut writer: Writer) -> Vec<By
     vec![writer.into_bytes(), body.slice(size_of_val(&replica_id)..)]
 }
 
-/// A broker has read this request.
+/// Converts a request that a broker has decoded into the core's shape.
 pub fn request_read(request: &mut Request, version: i16) {
     match (request, version) {
-        // It has no null: an empty list means all topics.
+        // Version 0 has no null: an empty list means all topics.
         (Request::Metadata(request), 0) => drop(request.topics.take_if(|all| all.is_empty())),
         (Request::Metadata(request), 10..=11) => {
             let mut topics = request.topics.iter().flatten();
@@ -119,7 +119,7 @@ pub fn request_read(request: &mut Request, version: i16) {
     }
 }
 
-/// A client is about to write this request.
+/// Converts a request into this version's shape, before a client encodes it.
 pub fn request_to_write(request: &mut Request, version: i16) {
     match (request, version) {
         (Request::DeleteTopics(request), ..=5) => {
@@ -144,7 +144,7 @@ pub fn request_to_write(request: &mut Request, version: i16) {
     }
 }
 
-/// A broker that was reached at `address` is about to write this response.
+/// Converts a response into this version's shape, before a broker that was reached at `address` encodes it.
 pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
     replace_newer_errors(response, version);
     match (response, version) {
@@ -182,7 +182,7 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
             }
         }
         (Response::OffsetFetch(response), _) => {
-            // Only version 1 has no other place for a group's error than its partitions.
+            // Only version 1 reports a group's error in its partitions. Later versions have a field for it.
             for group in response
                 .groups
                 .iter_mut()
@@ -204,7 +204,7 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
 /// Replaces the errors after which a client of this version would not retry.
 fn replace_newer_errors(response: &mut Response, version: i16) {
     match (response, version) {
-        // Clients of that age do not know this error, and take it for a final one
+        // Clients of these versions do not know KAFKA_STORAGE_ERROR, and treat it as fatal
         // (`KafkaApis.maybeDownConvertStorageError`).
         (Response::Fetch(response), ..=5) => {
             let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
@@ -212,14 +212,14 @@ fn replace_newer_errors(response: &mut Response, version: i16) {
                 part.error = ErrorCode::NotLeaderOrFollower;
             }
         }
-        // The same (KIP-207).
+        // Clients of these versions do not know OFFSET_NOT_AVAILABLE (KIP-207).
         (Response::ListOffsets(response), ..=4) => {
             let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
             for part in parts.filter(|it| it.error == ErrorCode::OffsetNotAvailable) {
                 part.error = ErrorCode::LeaderNotAvailable;
             }
         }
-        // The same (KAFKA-7296).
+        // Clients of these versions do not retry after COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
         (Response::TxnOffsetCommit(response), ..=1) => {
             let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
             for part in parts.filter(|it| it.error == ErrorCode::CoordinatorLoadInProgress) {
@@ -240,7 +240,7 @@ fn leave_out_offline_replicas(partition: &mut PartitionMetadata) {
     }
 }
 
-/// A client has read this response.
+/// Converts a response that a client has decoded into the core's shape.
 pub fn response_read(response: &mut Response, version: i16) {
     match (response, version) {
         (Response::FindCoordinator(response), ..=3) => {
@@ -253,8 +253,8 @@ pub fn response_read(response: &mut Response, version: i16) {
     }
 }
 
-/// A negative time that means nothing at this version (`ReplicaManager`, TIMESTAMP_MIN_VERSION): the
-/// partition is answered UNSUPPORTED_VERSION. Java and librdkafka ask in another way on that.
+/// Whether a negative timestamp has no meaning at this version (`ReplicaManager`, TIMESTAMP_MIN_VERSION). The partition
+/// then gets UNSUPPORTED_VERSION, after which Java and librdkafka fall back to another query.
 fn special_time_is_unknown(timestamp: i64, version: i16) -> bool {
     let since = match timestamp {
         -2.. => return false,

@@ -1,4 +1,4 @@
-//! Answers ApiVersions, the one request that needs no core.
+//! Handles ApiVersions, the one request that does not need the core.
 
 use seedlog_core::api::table::{Api, ApiRequest, APIS};
 use seedlog_core::api::*;
@@ -6,10 +6,10 @@ use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::{FEATURE, LEVEL, TRANSACTIONS_SINCE, TRANSACTION_FEATURE};
 
-/// In a cluster: its level of [`FEATURE`], and the offset of the metadata that says so.
+/// The cluster's finalized level of [`FEATURE`], and the metadata offset that it was read at. `None` outside a cluster.
 pub type Finalized = Option<(i16, i64)>;
 
-/// Reads the body of a request, and writes that of its response.
+/// Reads the body of an ApiVersions request, and writes the body of its response.
 pub fn api_versions(
     reader: &mut Reader,
     writer: &mut Writer,
@@ -29,7 +29,7 @@ pub fn api_versions(
     Ok(())
 }
 
-/// The answer, in version 0, to an ApiVersions of a version that is not served (KIP-511).
+/// Builds the version 0 response to an ApiVersions of an unsupported version (KIP-511).
 pub fn unsupported_version() -> ApiVersionsResponse {
     ranges(ErrorCode::UnsupportedVersion, &[ApiVersionsRequest::API])
 }
@@ -48,8 +48,8 @@ fn ranges(error: ErrorCode, apis: &[Api]) -> ApiVersionsResponse {
     }
 }
 
-/// `group.version` 1 is the consumer protocol, and `transaction.version` 2 that of KIP-890. Clients before version 4
-/// cannot read a range that begins at 0 (KAFKA-17011).
+/// Adds the features. `group.version` 1 is the consumer protocol, and `transaction.version` 2 is KIP-890's protocol.
+/// Clients before version 4 cannot read a range that begins at 0 (KAFKA-17011).
 fn with_features(
     mut response: ApiVersionsResponse,
     version: i16,
@@ -78,8 +78,8 @@ fn with_features(
     response
 }
 
-/// Letters, digits, '.' and '-' with a letter or digit at both ends (KIP-511, `ApiVersionsRequest.isValid`): metrics
-/// bear these names.
+/// Whether a name has only letters, digits, '.' and '-', with a letter or digit at both ends (KIP-511,
+/// `ApiVersionsRequest.isValid`). The names appear in metrics.
 fn is_client_name(name: &str) -> bool {
     let (name, outer) = (name.as_bytes(), |c: &u8| c.is_ascii_alphanumeric());
     let inner = |c: &u8| outer(c) || matches!(c, b'.' | b'-');

@@ -1,6 +1,6 @@
-//! What a connection may send before its login, and the bare tokens that follow SaslHandshake version 0.
+//! Limits a connection's requests before its login, and detects the bare tokens that follow SaslHandshake version 0.
 //!
-//! The core decides the login. This side only watches its responses, to keep the frames before it few and small.
+//! The core decides the login. This module only watches the core's responses, to keep earlier frames few and small.
 
 use seedlog_core::api::table::{ApiRequest, API_VERSIONS};
 use seedlog_core::api::{Response, SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -15,7 +15,7 @@ const FRAMES_MAX: u8 = 8;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PendingLogin {
     frames: u8,
-    /// The frames are tokens without a header.
+    /// Whether the frames are SASL tokens without a request header.
     is_bare: bool,
 }
 
@@ -24,7 +24,7 @@ impl PendingLogin {
         self.is_bare
     }
 
-    /// Counts a frame of this API, and says why the connection must close instead of decoding it.
+    /// Counts a frame of this API. Returns the reason to close the connection, if the frame is not allowed.
     pub fn objection(&mut self, key: i16) -> Option<String> {
         self.frames = self.frames.saturating_add(1);
         let allowed = [
@@ -41,7 +41,7 @@ impl PendingLogin {
             .then(|| format!("the client has sent {FRAMES_MAX} requests without logging in"))
     }
 
-    /// The state after the core's response to a request of this version; `None` once the client has logged in.
+    /// Returns the state after the core's response to a request of this version, or `None` after the login.
     pub fn after(self, response: &Response, version: i16) -> Option<PendingLogin> {
         match response {
             Response::SaslAuthenticate(it) if it.is_logged_in => None,

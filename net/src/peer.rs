@@ -20,22 +20,22 @@ use seedlog_core::schema;
 
 /// The one version that this build speaks.
 pub const VERSION: i16 = 1;
-/// Bytes of a frame before its body.
+/// The bytes of a frame before its body.
 pub const HEADER_LEN: usize = 10;
-/// Bytes of a [`Hello`]'s frame at most.
+/// The most bytes in a [`Hello`]'s frame.
 pub const HELLO_BYTES_MAX: usize = 1024;
 const LENGTH_LEN: usize = 4;
 
-/// Bytes of a frame at most: the largest batch, and what an answer may hold beside it. However large the journal, no
+/// Returns the most bytes in a frame: the largest batch, plus the rest of a response. However large the journal is, no
 /// client can send a batch of half a GiB.
 pub fn frame_bytes_max(config: &Config) -> usize {
     config.batch_bytes_max().min(512 << 20) as usize + (32 << 20)
 }
 
-/// Bytes of the whole frame that begins so.
+/// Returns the length in bytes of the whole frame that has this header.
 ///
 /// # Errors
-/// If it is of another version, or has more than `most`.
+/// If the frame has another version, is shorter than its header, or has more than `most` bytes.
 pub fn frame_len(head: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malformed> {
     let mut head = &head[..];
     let len = (head.get_u32() as usize).saturating_add(LENGTH_LEN);
@@ -49,15 +49,15 @@ pub fn frame_len(head: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malforme
     }
 }
 
-/// A frame, as pieces to be sent one after the other. Record batches are not copied.
+/// Encodes a datagram as one frame, in pieces to be sent in order. Record batches are not copied.
 pub fn encode(datagram: &Datagram) -> Vec<Bytes> {
     framed(|writer| datagram.write(writer))
 }
 
-/// The datagram in one whole frame. It takes a few times the frame's bytes at most, whatever its lengths say.
+/// Decodes one complete frame. The datagram takes at most a few times the frame's memory, whatever its lengths claim.
 ///
 /// # Errors
-/// If these bytes are anything else.
+/// If the bytes are not exactly one valid frame with a datagram.
 pub fn decode(frame: Bytes) -> Result<Datagram, Malformed> {
     unframed(frame, Datagram::read)
 }
@@ -68,7 +68,7 @@ pub(crate) fn framed(write: impl FnOnce(&mut Writer)) -> Vec<Bytes> {
     let mut pieces = writer.finish();
     let len = HEADER_LEN - LENGTH_LEN + pieces.iter().map(Bytes::len).sum::<usize>();
     let mut head = Vec::with_capacity(HEADER_LEN);
-    // No receiver takes the largest length.
+    // A length that overflows becomes the maximum, which every receiver refuses.
     head.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
     head.put_i16(VERSION);
     head.put_u32((pieces.iter()).fold(0, |crc, piece| crc32c::crc32c_append(crc, piece)));
@@ -97,27 +97,27 @@ fn unframed<T>(
 }
 
 schema! {
-    /// What each end of a connection says first, the dialer before the listener.
+    /// The first message from each end of a connection. The dialer sends its hello before the listener does.
     pub struct Hello {
-        /// Its cluster.
+        /// The sender's cluster id.
         cluster: Uuid;
-        /// Its `--voters`, in rising order. A build of level 1 has no other peers.
+        /// The sender's `--voters`, sorted. A build of feature level 1 has no other peers.
         voters: Vec<NodeId>;
-        /// Who speaks.
+        /// The sender's node id.
         from: NodeId;
-        /// Whom it takes the other end for.
+        /// The node id that the sender expects at the other end.
         to: NodeId;
-        /// The connection is for datagrams that are [`Datagram::is_bulk`].
+        /// Whether the connection is for datagrams that are [`Datagram::is_bulk`].
         is_bulk: bool;
-        /// It has a cluster key.
+        /// Whether the sender has a cluster key.
         has_key: bool;
-        /// Drawn for this connection, so that a proof of the key is good for no other.
+        /// A random nonce, so that a proof of the cluster key is valid only on this connection.
         challenge: Uuid;
-        /// Where it listens for peers; empty from a build of level 1.
+        /// The address at which the sender listens for peers. A build of feature level 1 leaves it empty.
         address: String, tag(0);
-        /// It offers TLS. If both ends do, the TLS handshake follows the two hellos.
+        /// Whether the sender offers TLS. If both ends do, the TLS handshake follows the two hellos.
         offers_tls: bool, tag(1);
-        /// The most bulk connections that it accepts from one peer. It is 0 from a build that always has one.
+        /// The most bulk connections that the sender accepts from one peer. It is 0 from a build that always has one.
         bulk_links: u16, tag(2);
         /// The shard that is to read this bulk connection.
         shard: u16, tag(3);
@@ -125,20 +125,20 @@ schema! {
 }
 
 impl Hello {
-    /// Its frame.
+    /// Encodes the hello as one frame.
     pub fn encode(&self) -> Bytes {
         framed(|writer| self.write(writer)).concat().into()
     }
 
-    /// The one in a whole frame.
+    /// Decodes a hello from one complete frame.
     ///
     /// # Errors
-    /// If these bytes are anything else.
+    /// If the bytes are not exactly one valid frame with a hello.
     pub fn decode(frame: Bytes) -> Result<Hello, Malformed> {
         unframed(frame, Hello::read)
     }
 
-    /// Why who said this cannot work with who said `theirs`, for an operator.
+    /// Explains to an operator why this broker cannot work with the sender of `theirs`. Returns `None` if it can.
     pub fn mismatch(&self, theirs: &Hello) -> Option<String> {
         let ids = |it: &Hello| Vec::from_iter(it.voters.iter().map(|node| node.0));
         let (me, other) = (self.from.0, theirs.from.0);

@@ -9,22 +9,22 @@ use seedlog_core::codec::Malformed;
 /// One record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Its offset; ignored when a batch is built.
+    /// The offset. It is ignored when a batch is built.
     pub offset: i64,
-    /// Timestamp, ms.
+    /// The timestamp, in ms since 1970.
     pub timestamp: i64,
-    /// Key.
+    /// The key.
     pub key: Option<Bytes>,
-    /// Value.
+    /// The value.
     pub value: Option<Bytes>,
-    /// Headers.
+    /// The headers, each a name and a value.
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// Who produces, for an idempotent producer: id, epoch, first sequence.
+/// The producer id, epoch and first sequence of an idempotent producer's batch.
 pub type Producer = (i64, i16, i32);
 
-/// A batch of these records.
+/// Builds an uncompressed batch of these records.
 pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
     let (producer_id, epoch, sequence) = producer.unwrap_or((-1, -1, -1));
     let base = records.first().map_or(-1, |record| record.timestamp);
@@ -33,7 +33,7 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
         .map(|record| record.timestamp)
         .max()
         .unwrap_or(-1);
-    // Nearly the size of most batches: growing step by step would copy each byte twice more.
+    // Reserve about the final size: growing step by step would copy each byte twice more.
     let sizes = records
         .iter()
         .map(|it| it.value.as_ref().map_or(0, Bytes::len) + 32);
@@ -71,8 +71,7 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
     out.freeze()
 }
 
-/// The records of the batches in `bytes`, with the head of each batch. A cut-off batch at the end is
-/// left out, as Kafka's clients do.
+/// Splits `bytes` into batches, each with its parsed header. Drops a truncated last batch, as Kafka's clients do.
 pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
     let mut found = Vec::new();
     while bytes.len() >= HEADER_LEN {
@@ -85,22 +84,22 @@ pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHeader, Bytes)>, Malformed>
     Ok(found)
 }
 
-/// A record where it stands.
+/// A record that borrows its fields from its batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Borrowed<'a> {
-    /// Its offset.
+    /// The offset.
     pub offset: i64,
-    /// Timestamp, ms.
+    /// The timestamp, in ms since 1970.
     pub timestamp: i64,
-    /// Key.
+    /// The key.
     pub key: Option<&'a [u8]>,
-    /// Value.
+    /// The value.
     pub value: Option<&'a [u8]>,
-    /// Headers. A name is any bytes, as nobody checks what a producer sends.
+    /// The headers. A name may be any bytes, because the broker does not validate it.
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
 }
 
-/// Go through the records of a batch whose plain (decompressed) records section is `plain`.
+/// Calls `take` for each record of a batch. `plain` is the batch's decompressed records section.
 pub fn each<'a>(
     head: &BatchHeader,
     plain: &'a [u8],
@@ -109,8 +108,8 @@ pub fn each<'a>(
     each_within(head, plain, usize::MAX, take)
 }
 
-/// Like [`each`], but fails at a record with more than `headers_max` headers. Two bytes make a header, which takes 32
-/// in memory.
+/// Like [`each`], but fails at a record with more than `headers_max` headers. A header can take two bytes in the batch,
+/// but takes 32 in memory.
 pub fn each_within<'a>(
     head: &BatchHeader,
     mut plain: &'a [u8],
@@ -138,7 +137,7 @@ pub fn each_within<'a>(
     Ok(())
 }
 
-/// The records of a batch whose plain (decompressed) records section is `plain`.
+/// Returns the records of a batch. `plain` is the batch's decompressed records section.
 pub fn read(head: &BatchHeader, plain: Bytes) -> Result<Vec<Record>, Malformed> {
     let mut records = Vec::new();
     let keep = |field: &[u8]| plain.slice_ref(field);

@@ -17,10 +17,10 @@ use crate::compat::{self, Address};
 use crate::handshake;
 use crate::login::{self, PendingLogin};
 
-/// Why the connection must be closed. Kafka closes without an answer here, too.
+/// The reason why the connection must be closed. Kafka also closes without a response in these cases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Close {
-    /// For the log.
+    /// The text for the log.
     pub reason: String,
 }
 
@@ -32,21 +32,21 @@ impl From<Malformed> for Close {
     }
 }
 
-/// A call whose answer has not been written yet.
+/// A request whose response has not been written yet.
 #[derive(Clone, Debug)]
 struct Slot {
     call: RequestId,
     api: &'static Api,
     version: i16,
-    /// `None` for a bare token, whose answer has no header.
+    /// The correlation id. `None` for a bare SASL token, whose response has no header.
     correlation: Option<i32>,
-    /// What a Produce holds.
+    /// The bytes of memory charged for a Produce; 0 for other requests.
     held: u64,
     answer: Option<Vec<Bytes>>,
 }
 
 impl Slot {
-    /// A writer for the body of its answer.
+    /// Returns a writer for the body of the response.
     fn writer(&self) -> Writer {
         let mut writer = Writer::new(self.version, self.api.form(self.version));
         if self.api.tagged_response_header {
@@ -56,42 +56,42 @@ impl Slot {
     }
 }
 
-/// Bytes of memory that an element of a decoded request is charged with, beside its frame.
+/// The bytes of memory charged for each element of a decoded request, in addition to its frame.
 const ITEM_BYTES: u64 = 96;
-/// The same for a Produce: each batch is in frames, rows and answers while it is under way. 49,000 partitions
-/// with a record each, from 20 clients, took 560 bytes a batch.
+/// The bytes charged for each element of a Produce: a batch in flight has journal frames, index entries and responses.
+/// With 49,000 partitions of one record each from 20 clients, a batch takes 560 bytes.
 const BATCH_BYTES: u64 = 512;
-/// Any other request holds so much, however small its frame is: it stands in the rows of those that wait.
+/// The fixed bytes charged for any request but Produce, for its entries in the tables of waiting requests.
 const CALL_BYTES: u64 = 320;
 
-/// An ApiVersions waits behind no more calls than this: its answer is made at once, and charged to nobody
-/// until its turn comes.
+/// The number of pending requests at which an ApiVersions waits undecoded. Its response is built at once, and is
+/// charged to no pool while it waits for earlier responses.
 const HELLOS_MAX: usize = 16;
-/// Frames that are cut out of what arrived before one of them is wanted, and more if they have so many
-/// bytes each: a read may bring thousands of small ones, and each costs memory beside its bytes.
+/// The most frames that are split off ahead of decoding, unless they average at least `FRAME_BYTES`. One read may bring
+/// thousands of small frames, and each costs memory beyond its bytes.
 const FRAMES_AT_ONCE: usize = 16;
 const FRAME_BYTES: usize = 1 << 10;
-/// A frame's room is taken at once up to this size; a larger one's grows as its bytes arrive, so that
-/// announcing them costs nobody memory.
+/// The largest frame buffer that is allocated at once. A larger buffer grows as its bytes arrive, so that a length
+/// prefix alone cannot claim more memory.
 const RESERVE_AT_ONCE: usize = 8 << 20;
 
-/// A whole request that waits to be decoded.
+/// A complete request that waits to be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Waiting {
-    /// It brings records: it is charged to a pool of its own.
+    /// Whether the request is a Produce, which is charged to a pool of its own.
     pub produce: bool,
-    /// It is a small one, for which some room is kept.
+    /// Whether the request is small, and so may use the memory that is reserved for small requests.
     pub small: bool,
 }
 
 /// A decoded request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DecodedRequest {
-    /// Its place on the connection.
+    /// The request's sequence number on its connection.
     pub call: RequestId,
-    /// What it asks.
+    /// The request's body.
     pub request: Request,
-    /// Bytes that it takes in memory.
+    /// The bytes of memory charged for the request.
     pub held: u64,
 }
 
@@ -99,30 +99,30 @@ pub struct DecodedRequest {
 #[derive(Clone, Debug)]
 pub struct Connection {
     address: Address,
-    /// The client's address, as members of groups are described.
+    /// The client's address, in the form that describes a group member's host.
     peer: String,
     level: handshake::Finalized,
     limits: Limits,
-    /// Whole frames, not decoded, without their lengths.
+    /// The complete frames that are not decoded yet, without their length prefixes.
     frames: VecDeque<Bytes>,
     frame_bytes: usize,
-    /// What arrived behind them and is not cut yet, and the memory that it keeps.
+    /// The bytes after those frames that are not split yet, and the size of the buffer that they keep alive.
     uncut: Bytes,
     uncut_bytes: usize,
-    /// What came after the last whole frame is none.
+    /// The error, if the bytes after the last complete frame do not begin a valid frame.
     bad: Option<Close>,
-    /// The length of the frame that is arriving, as far as that has come.
+    /// The length prefix of the incoming frame, as far as it has arrived.
     length: Length,
-    /// Its bytes, and how many of them are missing.
+    /// The bytes of the incoming frame, and the number that are missing.
     partial: BytesMut,
     missing: usize,
     calls: VecDeque<DecodedRequest>,
     slots: VecDeque<Slot>,
-    /// Produce requests among them that are not answered, and what they hold.
+    /// The number of Produce requests in `slots`, and the bytes charged for them.
     produces: usize,
     produce_bytes: u64,
-    /// The last Produce was large in memory, although its frame was small. Such requests name many partitions, and would take
-    /// the large requests' part of the pool without waiting for it.
+    /// Whether the last Produce had a small frame but was large in memory, because it named many partitions. If such
+    /// requests counted as small, they would take the large requests' part of the pool without waiting for it.
     has_wide_produces: bool,
     output: Vec<Bytes>,
     next_call: u64,
@@ -134,7 +134,7 @@ pub struct Connection {
     is_paused: bool,
 }
 
-/// Up to four bytes of a length.
+/// The received bytes of a four-byte length prefix.
 #[derive(Clone, Copy, Debug, Default)]
 struct Length {
     bytes: [u8; 4],
@@ -142,7 +142,7 @@ struct Length {
 }
 
 impl Connection {
-    /// A connection that reached the broker at this address.
+    /// Creates a connection that reached the broker at this address.
     pub fn new(host: String, port: u16, limits: Limits) -> Connection {
         Connection {
             address: Address { host, port },
@@ -171,8 +171,8 @@ impl Connection {
         }
     }
 
-    /// This connection, on a listener that asks for a SASL login. Until that has succeeded, the connection takes only
-    /// a few small frames of the login's APIs, one at a time.
+    /// Requires a SASL login. Until the login has succeeded, the connection accepts only a few small frames of the
+    /// login's APIs, one at a time.
     pub fn with_login(self) -> Connection {
         let login = Some(PendingLogin::default());
         Connection { login, ..self }
@@ -194,28 +194,28 @@ impl Connection {
         self.is_paused
     }
 
-    /// The client id, if it has changed since the last call. The driver passes it on as
+    /// Returns the client id, if it has changed since the last call. The driver passes it on as
     /// [`seedlog_core::contract::Input::ClientId`], before the request that it has just decoded.
     pub fn take_client_id(&mut self) -> Option<String> {
         std::mem::take(&mut self.has_new_client_id).then(|| self.last_header.1.clone())
     }
 
-    /// This connection, which comes from that address.
+    /// Sets the client's address.
     pub fn with_peer(self, address: &str) -> Connection {
         let peer = format!("/{address}");
         Connection { peer, ..self }
     }
 
-    /// ApiVersions tells the feature level of this metadata, if that is a cluster's.
+    /// Sets the feature level that ApiVersions reports, if this metadata belongs to a cluster.
     pub fn set_feature_level(&mut self, image: &seedlog_core::image::Image) {
         self.level = image.controller().map(|_| (image.level(), image.offset()));
     }
 
-    /// Take bytes from the socket. They are cut into frames here, a few at a time, and decoded by
-    /// [`Connection::decode`] one at a time.
+    /// Takes bytes from the socket, and splits them into frames, a few at a time. [`Connection::decode`] then decodes
+    /// the frames one at a time.
     ///
     /// # Errors
-    /// If the first that is not decoded is no request.
+    /// If the next frame to decode has an invalid length.
     pub fn arrived(&mut self, bytes: &[u8]) -> Result<(), Close> {
         if self.uncut.is_empty() {
             let rest = self.cut(bytes);
@@ -234,7 +234,7 @@ impl Connection {
         self.uncut = bytes;
     }
 
-    /// Cut frames out of these bytes, until some are there. Returns what is left.
+    /// Splits frames off these bytes until enough frames are queued. Returns the remaining bytes.
     fn cut<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
         while !bytes.is_empty() && self.bad.is_none() && !self.has_frames_enough() {
             if self.missing > 0 {
@@ -255,7 +255,7 @@ impl Connection {
             }
         }
         match self.bad {
-            // Nobody reads on behind that.
+            // The bytes after an invalid length are dropped.
             Some(_) => &[],
             None => bytes,
         }
@@ -279,20 +279,20 @@ impl Connection {
         }
     }
 
-    /// Bytes that the frame which is arriving still lacks; 0 if none has begun.
+    /// Returns the number of bytes that the incoming frame still lacks, or 0 if no frame has begun.
     pub fn missing(&self) -> usize {
         self.missing
     }
 
-    /// Room for bytes of the frame that is arriving, so that they need not be copied; how many came is
-    /// told by [`Connection::filled`].
+    /// Returns the buffer of the incoming frame, so that the driver can read into it without a copy. The driver then
+    /// calls [`Connection::filled`].
     pub fn read_buffer(&mut self) -> bytes::buf::Limit<&mut BytesMut> {
         self.make_room();
         let missing = self.missing;
         (&mut self.partial).limit(missing)
     }
 
-    /// So many bytes were put into [`Connection::read_buffer`].
+    /// Records that this many bytes were read into [`Connection::read_buffer`].
     pub fn filled(&mut self, bytes: usize) {
         self.missing -= bytes;
         self.end_frame();
@@ -338,23 +338,23 @@ impl Connection {
         }
     }
 
-    /// Bytes that have arrived and are not decoded.
+    /// Returns the number of bytes that have arrived and are not decoded.
     pub fn buffered_bytes(&self) -> usize {
         self.frame_bytes + self.uncut_bytes + self.partial.len() + self.length.len
     }
 
-    /// The next whole request that waits to be decoded, unless too many of this connection's are
-    /// unanswered.
+    /// Describes the next complete request. Returns `None` if there is none, if the connection is paused, or if too
+    /// many of its requests are in flight.
     pub fn waiting(&self) -> Option<Waiting> {
         if self.is_paused || (self.awaits_login() && !self.slots.is_empty()) {
             return None;
         }
         let produce = match self.frames.front() {
             Some(frame) => frame.starts_with(&[0, 0]) && !self.awaits_login(),
-            // Decoding it tells.
+            // There is no frame to inspect yet: `decode` splits one off or reports the error.
             None => self.has_frame().then_some(false)?,
         };
-        // ApiVersions is answered here, and its answer kept behind those of calls before it.
+        // The connection itself responds to ApiVersions, and queues that response behind those of earlier requests.
         let hello = self
             .frames
             .front()
@@ -372,16 +372,16 @@ impl Connection {
             || self.produce_bytes >= self.limits.produce_bytes_per_connection
     }
 
-    /// True if a whole request waits, whether or not it may be decoded now. Bytes that have arrived behind a request
-    /// of the login count as one.
+    /// Whether a complete request waits, even if it may not be decoded now. Bytes that have arrived behind a request of
+    /// the login count as one.
     pub fn has_frame(&self) -> bool {
         !self.frames.is_empty() || self.bad.is_some() || !self.uncut.is_empty()
     }
 
-    /// Decode the next whole request. `None` if it needed no call: ApiVersions is answered here.
+    /// Decodes the next complete request. Returns `None` if the core has nothing to handle, as for ApiVersions.
     ///
     /// # Errors
-    /// If what came next is no request.
+    /// If the next bytes are not a valid request.
     pub fn decode(&mut self) -> Result<Option<DecodedRequest>, Close> {
         let Some(frame) = self.frames.pop_front() else {
             self.cut_on();
@@ -401,8 +401,7 @@ impl Connection {
         decoded
     }
 
-    /// Take bytes from the socket and decode all requests that are whole; [`Connection::next_request`]
-    /// gives them.
+    /// Takes bytes from the socket, and decodes all complete requests for [`Connection::next_request`].
     pub fn receive(&mut self, bytes: Bytes) -> Result<(), Close> {
         self.arrived(&bytes)?;
         while self.has_frame() && (!self.awaits_login() || self.slots.is_empty()) {
@@ -412,7 +411,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The place of the next request in the order of responses.
+    /// Creates the next request's slot in the order of responses. Fails if a pending login forbids the request.
     fn next_slot(
         &mut self,
         api: &'static Api,
@@ -466,7 +465,7 @@ impl Connection {
             self.answer_at_once(slot, writer);
             return Ok(None);
         }
-        // The client id keeps its old form in every header version.
+        // The client id keeps its non-flexible encoding in every header version.
         let mut reader =
             Reader::new(frame, version, Form::Classic).with_items(self.limits.items_in(key));
         let client_id = Option::<String>::read(&mut reader)?.unwrap_or_default();
@@ -488,8 +487,8 @@ impl Connection {
         if let Some(client) = compat::client_of(&mut request) {
             (client.id, client.host) = (client_id, self.peer.clone());
         }
-        // What follows the message is ignored, as Kafka does: librdkafka 2.16 leaves three bytes of a
-        // longer array count behind in a Metadata request for all topics.
+        // Bytes after the message are ignored, as in Kafka. In a Metadata request for all topics, librdkafka 2.16
+        // leaves three bytes of a longer array count behind.
         let (least, each) = match key {
             PRODUCE => (0, BATCH_BYTES),
             _ => (CALL_BYTES, ITEM_BYTES),
@@ -510,19 +509,19 @@ impl Connection {
         }))
     }
 
-    /// A call that the core does not see takes its place in the order, with its answer.
+    /// Queues the response to a request that the core does not see, in request order.
     fn answer_at_once(&mut self, slot: Slot, answer: Writer) {
         let answer = Some(answer.finish());
         self.slots.push_back(Slot { answer, ..slot });
         self.flush();
     }
 
-    /// The next call of those that [`Connection::receive`] decoded.
+    /// Takes the next request that [`Connection::receive`] has decoded.
     pub fn next_request(&mut self) -> Option<DecodedRequest> {
         self.calls.pop_front()
     }
 
-    /// The core's answer to a call.
+    /// Encodes the core's response to a request, and queues it in request order.
     pub fn reply(&mut self, call: RequestId, mut response: Response) {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.call == call) else {
             return;
@@ -547,13 +546,13 @@ impl Connection {
         self.flush();
     }
 
-    /// Move answers that are due to the output.
+    /// Moves responses to the output, up to the first request that has none yet.
     fn flush(&mut self) {
         while self.slots.front().is_some_and(|slot| slot.answer.is_some()) {
             let Some(slot) = self.slots.pop_front() else {
                 return;
             };
-            // Answers that wait for an earlier one are held here, and counted nowhere else.
+            // A Produce counts until now, because nothing else accounts for a response that waits for an earlier one.
             self.produces -= usize::from(slot.api.key == PRODUCE);
             self.produce_bytes -= slot.held;
             let answer = slot.answer.unwrap_or_default();
@@ -561,7 +560,7 @@ impl Connection {
                 continue;
             }
             let size: usize = answer.iter().map(Bytes::len).sum();
-            // Requests and what a Fetch may answer are bounded far below 2 GiB.
+            // Requests and Fetch responses are bounded far below 2 GiB.
             debug_assert!(i32::try_from(size + 4).is_ok(), "the length of an answer");
             let correlation = slot.correlation.map(i32::to_be_bytes);
             let correlation = correlation.as_ref().map_or(&[][..], |it| it);
@@ -575,17 +574,17 @@ impl Connection {
         }
     }
 
-    /// Bytes for the socket, in order.
+    /// Takes the bytes for the socket, in order.
     pub fn take_output(&mut self) -> Vec<Bytes> {
         std::mem::take(&mut self.output)
     }
 
-    /// The API key of the request that was decoded last, and the first 128 characters of its client id.
+    /// Returns the API key of the request that was decoded last, and the first 128 characters of its client id.
     pub fn last_header(&self) -> (i16, &str) {
         (self.last_header.0, &self.last_header.1)
     }
 
-    /// Calls not answered yet.
+    /// Counts the requests whose responses are not in the output yet.
     pub fn pending_requests(&self) -> usize {
         self.slots.len()
     }

@@ -12,14 +12,14 @@ pub(super) fn server_side() -> server::Connection {
     server::Connection::new("broker".into(), 9092, Limits::DEFAULT)
 }
 
-/// The API of a key that is served, and the version that this byte chooses.
+/// Returns the API of a supported key, and the version that this byte selects.
 pub(super) fn version_of(key: i16, byte: u8) -> (&'static Api, i16) {
     let api = find(key).unwrap_or_else(|| panic!("API {key} is served"));
     let versions = i16::from(byte) % (api.max - api.min + 1);
     (api, api.min + versions)
 }
 
-/// A request that expects an answer.
+/// Returns a request of this API that expects a response.
 pub(super) fn asking(key: i16) -> Option<Request> {
     match key {
         0 => Some(Request::Produce(ProduceRequest {
@@ -37,13 +37,13 @@ fn sized(frame: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// A request of the API `key`: the first byte is its version, what follows its header from the client id
-/// on, and its body.
+/// Fuzzes a request of the API `key`. The first byte selects the version. The rest is the request header from the
+/// client id on, and the body.
 pub fn request(key: i16, input: &[u8]) {
     request_of(key, input, |_| {});
 }
 
-/// The same; `seen` is told what was decoded.
+/// Like [`request`], but also passes the decoded request to `seen`.
 pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
     let Some((byte, rest)) = input.split_first() else {
         return;
@@ -62,7 +62,7 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
     let call = match decoded {
         Err(_) => return,
         Ok(None) => {
-            // Answered by the connection itself: ApiVersions and SASL.
+            // The connection itself has responded, as it does to ApiVersions.
             assert!([17, API_VERSIONS, 36].contains(&api.key));
             let answer = broker.take_output().concat();
             let size = answer[..4]
@@ -79,9 +79,9 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
     assert_eq!(resent(key, version, &call.request), call.request);
 }
 
-/// The request as it comes out once a client has sent it.
+/// Encodes the request as a client, and returns it as a broker decodes it.
 fn resent(key: i16, version: i16, request: &Request) -> Request {
-    // The requests of members carry the client id of their header.
+    // The requests of group members carry the client id of their header.
     let client_id = compat::client_of(&mut request.clone()).map(|it| it.id.clone());
     let mut client = client::Connection::new(&client_id.unwrap_or_default());
     client.set_version(key, version);
@@ -94,8 +94,8 @@ fn resent(key: i16, version: i16, request: &Request) -> Request {
     }
 }
 
-/// A response of the API `key` to a client that asked: the first byte is the version asked with, what
-/// follows the response from its header's tagged fields on.
+/// Fuzzes a response of the API `key`. The first byte selects the request's version. The rest is the response from its
+/// header's tagged fields on.
 pub fn response(key: i16, input: &[u8]) {
     let Some((byte, rest)) = input.split_first() else {
         return;
@@ -110,7 +110,7 @@ pub fn response(key: i16, input: &[u8]) {
         panic!("a whole response was not taken");
     };
     assert!(answered == correlation && responses.is_empty());
-    // A broker tells old clients another error in place of one that they do not know.
+    // A broker replaces the errors that old clients do not know.
     let mut meant = response.clone();
     if matches!(meant, Response::Fetch(_) | Response::ListOffsets(_)) {
         compat::response_to_write(&mut meant, version, &compat::Address::default());
@@ -125,7 +125,7 @@ pub fn response(key: i16, input: &[u8]) {
     assert_eq!(sent_back(key, version, &response), meant);
 }
 
-/// A client that has asked: its correlation id, and the frame of its request.
+/// Returns a client that has sent a request, with the request's correlation id and frame.
 fn asked(key: i16, version: i16) -> (client::Connection, i32, Bytes) {
     let mut client = client::Connection::new("");
     client.set_version(key, version);
@@ -134,7 +134,7 @@ fn asked(key: i16, version: i16) -> (client::Connection, i32, Bytes) {
     (client, correlation, frame)
 }
 
-/// The response as it comes out once a broker has answered with it.
+/// Encodes the response as a broker, and returns it as a client decodes it.
 fn sent_back(key: i16, version: i16, response: &Response) -> Response {
     let (mut client, _, frame) = asked(key, version);
     let mut broker = server_side();

@@ -16,8 +16,8 @@ pub use streams::{client_connection, fetched, server_connection};
 use seedlog_core::api::table::{Api, APIS, CORE_APIS};
 use seedlog_core::decoders::Target;
 
-/// The fuzz targets. A field of one byte may become an element of a hundred in memory, which its list
-/// moves as it grows, and here stands in up to three messages at once.
+/// The fuzz targets. Their memory bounds are high: one input byte may become a list element of a hundred bytes, a
+/// growing list copies its elements, and a target holds up to three copies of a message.
 pub const TARGETS: &[Target] = &[
     Target {
         name: "requests",
@@ -34,7 +34,7 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "server_connection",
         run: server_connection,
-        // Two connections, each with the room that a frame may have at once.
+        // Two connections, each with the largest frame buffer that is allocated at once.
         memory: 17 << 20,
         memory_per_byte: 2048,
     },
@@ -59,12 +59,12 @@ fn one_of(apis: &[Api], decoder: fn(i16, &[u8]), input: &[u8]) {
     decoder(apis[usize::from(*which) % apis.len()].key, rest);
 }
 
-/// A request, by the first byte.
+/// Fuzzes a request. The first byte selects the API.
 pub fn requests(input: &[u8]) {
     one_of(&APIS, request, input);
 }
 
-/// A response, or the records in one, by the first byte.
+/// Fuzzes a response, or the record batches in one. The first byte selects which.
 pub fn responses(input: &[u8]) {
     match input.split_first() {
         Some((0xff, rest)) => fetched(rest),

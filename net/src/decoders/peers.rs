@@ -1,11 +1,11 @@
-//! The fuzz target for frames between brokers. `sim/src/cluster/tests/hostile.rs` tests how a shard handles their values.
+//! The fuzz target for frames between brokers. `sim/src/cluster/tests/hostile.rs` tests how a shard handles the values.
 
 use bytes::Bytes;
 use seedlog_core::codec::Wire;
 
 use crate::peer::{decode, encode, frame_len, framed, Hello, HEADER_LEN, HELLO_BYTES_MAX};
 
-/// The input as a frame, and as the body of one whose length and checksum are right: a hello or a datagram.
+/// Decodes the input as a hello and as a datagram: once as a frame, and once as the body of a well-formed frame.
 pub fn peer_frames(input: &[u8]) {
     if let Some(Ok(len)) = input
         .first_chunk()

@@ -10,7 +10,7 @@ use crate::server::Close;
 use crate::{client, records, server};
 use seedlog_core::api::table::APIS;
 
-/// The sizes in which a stream arrives: some bytes at the front say them, over and over.
+/// The sizes of the reads in which a stream arrives. They come from the front of the input, and repeat.
 struct Cuts<'a> {
     sizes: &'a [u8],
     at: usize,
@@ -25,7 +25,7 @@ impl<'a> Cuts<'a> {
         }
     }
 
-    /// The next piece of what is left.
+    /// Takes the next read from `rest`.
     fn next<'b>(&mut self, rest: &mut &'b [u8]) -> &'b [u8] {
         let size = self.sizes.get(self.at % self.sizes.len().max(1));
         self.at += 1;
@@ -36,7 +36,7 @@ impl<'a> Cuts<'a> {
     }
 }
 
-/// What a broker's side made of a stream.
+/// The result of decoding a stream on the broker's side.
 #[derive(Debug, Default, PartialEq)]
 struct Heard {
     calls: Vec<server::DecodedRequest>,
@@ -45,7 +45,7 @@ struct Heard {
 }
 
 impl Heard {
-    /// Decode what is whole, and answer it at once.
+    /// Decodes every complete request, and responds to it at once.
     fn decode(&mut self, broker: &mut server::Connection) {
         while self.closed.is_none() && broker.waiting().is_some() {
             match broker.decode() {
@@ -62,7 +62,7 @@ impl Heard {
     }
 }
 
-/// A broker's side of a connection: its frames' sizes are mended, unless the script says otherwise.
+/// Fuzzes the broker's side of a connection. The first byte selects valid length prefixes or a raw stream.
 pub fn server_connection(input: &[u8]) {
     let mut script = Script::new(input);
     let framed = script.byte().is_multiple_of(2);
@@ -73,7 +73,7 @@ pub fn server_connection(input: &[u8]) {
     };
     let (mut one, mut whole) = (server_side(), Heard::default());
     whole.closed = one.arrived(&stream).err();
-    // What came before the end of the stream is decoded first.
+    // The requests before an invalid frame are decoded first.
     let ended = whole.closed.take();
     whole.decode(&mut one);
     whole.closed = whole.closed.take().or(ended);
@@ -82,11 +82,11 @@ pub fn server_connection(input: &[u8]) {
     while !rest.is_empty() && parts.closed.is_none() {
         let piece = cuts.next(&mut rest);
         let ended = arrive(&mut other, piece, cuts.at.is_multiple_of(2)).err();
-        // Frames are copies: while some are left, what they were cut from counts as well.
+        // Frames are copies, so their bytes count twice while the buffer that they came from is alive.
         assert!(other.buffered_bytes() <= 2 * stream.len());
         parts.decode(&mut other);
         parts.closed = parts.closed.take().or(ended);
-        // One that is closed keeps what it had not decoded, and goes.
+        // A closed connection keeps its undecoded bytes until it is dropped.
         assert!(parts.closed.is_some() || other.buffered_bytes() <= stream.len());
     }
     assert_eq!(whole, parts);
@@ -97,7 +97,7 @@ pub fn server_connection(input: &[u8]) {
     }
 }
 
-/// Bytes come as a piece, or straight into the room of the frame that they belong to.
+/// Delivers bytes through `arrived`, or straight into the incoming frame's buffer.
 fn arrive(broker: &mut server::Connection, piece: &[u8], by_room: bool) -> Result<(), Close> {
     let missing = broker.missing();
     if !by_room || missing == 0 {
@@ -112,7 +112,7 @@ fn arrive(broker: &mut server::Connection, piece: &[u8], by_room: bool) -> Resul
     broker.arrived(later)
 }
 
-/// Frames of requests whose headers name an API that is served, with any bytes after that.
+/// Builds request frames whose headers name a supported API, followed by arbitrary bytes.
 fn frames(script: &mut Script) -> Vec<u8> {
     let mut out = BytesMut::new();
     while !script.is_over() {
@@ -129,7 +129,7 @@ fn frames(script: &mut Script) -> Vec<u8> {
     out.to_vec()
 }
 
-/// A client's side of a connection: it asks, and any bytes come back, cut anywhere.
+/// Fuzzes the client's side of a connection: it sends requests, and receives arbitrary bytes in arbitrary pieces.
 pub fn client_connection(input: &[u8]) {
     let mut script = Script::new(input);
     let mut client = client::Connection::new("fuzz");
@@ -154,11 +154,11 @@ pub fn client_connection(input: &[u8]) {
             Err(close) => parts = Err(close),
         }
     }
-    // Responses before a bad one are lost if all come at once: the connection is over either way.
+    // A single read loses the responses before a bad one, but the connection closes either way.
     assert_eq!(whole, parts);
 }
 
-/// Frames with small correlation ids, and what is left as it is.
+/// Builds response frames with small correlation ids, followed by the rest of the input unchanged.
 fn answers(script: &mut Script) -> Vec<u8> {
     let mut out = BytesMut::new();
     for _ in 0..script.byte() % 5 {
@@ -173,7 +173,7 @@ fn answers(script: &mut Script) -> Vec<u8> {
     out.to_vec()
 }
 
-/// The record batches in an answer to Fetch, as a client reads them.
+/// Fuzzes a client's parsing of the record batches in a Fetch response.
 pub fn fetched(input: &[u8]) {
     let bytes = Bytes::copy_from_slice(input);
     let Ok(batches) = records::batches(bytes) else {
@@ -187,7 +187,7 @@ pub fn fetched(input: &[u8]) {
             continue;
         };
         assert_eq!(read.len(), head.record_count as usize);
-        // No batch of none is built.
+        // An empty batch is never built.
         if read.is_empty() {
             continue;
         }

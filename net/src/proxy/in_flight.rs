@@ -16,7 +16,7 @@ const ATTEMPT_MS: i32 = 5_000;
 /// The first and the longest wait before an attempt is repeated.
 const BACKOFF_MS: (u64, u64) = (10, 250);
 
-/// A request with invalid records is halved at most so often. Each refused part costs a round trip, and quota.
+/// The most times that a request with invalid records is halved. Each refused part costs a round trip and quota.
 const SPLITS_MAX: u8 = 6;
 
 /// A topic's name and a partition's index.
@@ -28,16 +28,16 @@ pub struct InFlightBatch {
     pub target: Target,
     pub identity: Identity,
     pub records: Vec<Record>,
-    /// References to the last records. Those before them belong to requests that have timed out.
+    /// The references to the last entries of `records`. The earlier entries belong to requests that have timed out.
     pub refs: Vec<RecordRef>,
     /// See [`super::partition::PendingBatch::splits`].
     pub splits: u8,
-    /// `None` if the client has chosen the producer id and the sequence.
+    /// The index of the batch's slot. `None` if the client has chosen the producer id and the sequence.
     pub slot: Option<usize>,
     pub producer: records::Producer,
-    /// When to send it again. `None` while an attempt is under way.
+    /// The time of the next attempt. `None` while an attempt is in flight.
     pub due: Option<Instant>,
-    /// What its records are told if it ends now.
+    /// The failure that the records get if the batch is given up now.
     pub failure: Failure,
     pub backoff_ms: u64,
 }
@@ -64,7 +64,7 @@ impl InFlightBatch {
     /// Records an attempt that has failed.
     pub fn fail(&mut self, error: ErrorCode, message: Option<String>) {
         use ErrorCode::*;
-        // A leader gives these errors also after it has appended a batch.
+        // A leader can return these errors even after it has appended the batch.
         let may_be_appended = matches!(
             error,
             NotLeaderOrFollower

@@ -1,7 +1,7 @@
 //! The producer of the HTTP API. It merges requests into batches, and resends a batch without writing it twice.
 //!
-//! The driver submits requests, carries out [`Producer::poll`]'s actions, and reports what became of each. It finds the
-//! leaders itself.
+//! The driver submits requests, carries out [`Producer::poll`]'s actions, and reports the result of each. The driver
+//! also finds the partitions' leaders.
 //!
 //! There is no linger timer. Each client has at most one batch in flight to a partition, and its later records form the
 //! next one. A batch never mixes clients, because the leader checks its sender's ACLs and quotas.

@@ -22,17 +22,17 @@ fn size_of(record: &Record) -> usize {
     FRAMING_BYTES + len(&record.key) + len(&record.value) + headers
 }
 
-/// Records that become one batch, unless they are too many.
+/// The records of one future batch. The batch is split if the leader refuses it.
 #[derive(Clone, Debug, Default)]
 pub struct PendingBatch {
     pub records: Vec<Record>,
     pub refs: Vec<RecordRef>,
     /// The producer id, epoch and sequence that the client has chosen.
     pub producer: Option<records::Producer>,
-    /// No later record may join it.
+    /// Whether the batch is closed to later requests.
     pub is_closed: bool,
     pub bytes: usize,
-    /// How often the records of its one request have been halved.
+    /// The number of times that the records of the batch's single request have been halved.
     pub splits: u8,
 }
 
@@ -71,7 +71,7 @@ impl Queue {
         }
     }
 
-    /// Puts the two parts of a refused batch in front. It keeps each request whole as long as there are several.
+    /// Splits a refused batch in two, and queues both parts first. A batch of several requests splits between requests.
     pub fn split(&mut self, mut records: Vec<Record>, mut refs: Vec<RecordRef>, splits: u8) {
         let middle = refs.len() / 2;
         let boundaries = (1..refs.len()).filter(|at| refs[at - 1].ticket != refs[*at].ticket);
@@ -110,8 +110,8 @@ impl Queue {
 /// id in all partitions, so a partition sees few ids.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Slot {
-    /// The producer id, epoch and next sequence. Only an acknowledged batch leaves them here. Otherwise the next batch
-    /// takes a higher epoch, so the leader cannot mistake it for the one before.
+    /// The producer id, epoch and next sequence, kept only after an acknowledged batch. Otherwise the next batch takes
+    /// a higher epoch, so the leader cannot mistake it for a retry of the one before.
     pub producer: Option<records::Producer>,
     pub is_busy: bool,
 }
@@ -136,7 +136,7 @@ impl Partition {
         }
     }
 
-    /// The client's queue. A client without one begins to wait for a slot.
+    /// Returns the client's queue. A client that had none begins to wait for a slot.
     pub fn queue_of(&mut self, identity: Identity) -> &mut Queue {
         self.queues.entry(identity).or_insert_with_key(|identity| {
             self.ready.push_back(identity.clone());
@@ -144,7 +144,7 @@ impl Partition {
         })
     }
 
-    /// The client has no batch in flight now. It gets another turn if it has records.
+    /// Records that the client has no batch in flight. The client waits for a slot again if it has more records.
     pub fn release(&mut self, identity: &Identity) {
         match self.queues.get(identity) {
             Some(queue) if !queue.pending.is_empty() => self.ready.push_back(identity.clone()),

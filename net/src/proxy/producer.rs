@@ -15,11 +15,11 @@ use super::partition::{Partition, Slot};
 use super::requests::{Failure, Outcome, RecordRef, Requests, Ticket, Written};
 use crate::records::{self, Record};
 
-/// The time after which a request's remaining records fail, unless [`Producer::new`] gets another.
+/// The usual timeout for [`Producer::new`], after which a request's remaining records fail.
 pub const TIMEOUT_MS: u64 = 30_000;
 /// The most batches in flight to one partition.
 const SLOTS_MAX: usize = 64;
-/// A partition without records for this long is forgotten.
+/// The idle time after which a partition's state is dropped.
 const IDLE_MS: u64 = 300_000;
 /// The wait before a producer id is requested again.
 const ID_BACKOFF_MS: u64 = 100;
@@ -31,17 +31,17 @@ pub struct Submission {
     pub identity: Identity,
     /// The topic's name.
     pub topic: Arc<str>,
-    /// Each record with its partition. Those of one partition keep their order.
+    /// Each record with its partition index. The records of one partition keep their order.
     pub records: Vec<(i32, Record)>,
     /// The client's own producer id, epoch and first sequence. The records then become one batch.
     pub producer: Option<records::Producer>,
 }
 
-/// Names one batch.
+/// Identifies one batch across all its attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Attempt(u64);
 
-/// What the driver must do.
+/// An action that the driver must carry out.
 #[derive(Clone, Debug)]
 #[allow(
     clippy::large_enum_variant,
@@ -61,30 +61,30 @@ pub enum Action {
     },
     /// Send InitProducerId to any broker, and call [`Producer::add_producer_id`] exactly once.
     RequestProducerId,
-    /// Answer this request. It has an outcome for each record, in order.
+    /// Respond to this request. The list has an outcome for each record, in order.
     Finish(Ticket, Vec<Outcome>),
 }
 
 /// The producer ids of the slots.
 #[derive(Clone, Debug, Default)]
 struct Ids {
-    /// For each slot: its id, and the first epoch that no partition has seen.
+    /// For each slot, its producer id and the first epoch that no partition has seen.
     of_slots: BTreeMap<usize, (i64, i16)>,
     unused: Option<i64>,
-    /// When to request an id.
+    /// The time at which to request a producer id.
     due: Option<Instant>,
     is_requested: bool,
 }
 
 impl Ids {
-    /// A producer id and epoch that no batch has had.
+    /// Returns a producer id and epoch that no batch has used, or `None` if a new id must be requested first.
     fn take(&mut self, now: Instant, slot: usize) -> Option<records::Producer> {
         if self.of_slots.get(&slot).is_none_or(|it| it.1 == i16::MAX) {
             let Some(id) = self.unused.take() else {
                 self.due = self.due.or((!self.is_requested).then_some(now));
                 return None;
             };
-            // Clients with their own ids have epoch 0. One that names this id by mistake must not share a sequence.
+            // Skip epoch 0, which clients use with their own ids: a client that misuses this id shares no sequence.
             self.of_slots.insert(slot, (id, 1));
         }
         let (id, epoch) = self.of_slots.get_mut(&slot)?;
@@ -112,7 +112,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// A producer whose requests time out after `timeout_ms`.
+    /// Creates a producer whose requests time out after `timeout_ms`.
     pub fn new(timeout_ms: u64, knobs: Knobs) -> Producer {
         Producer {
             timeout_ms,
@@ -149,7 +149,7 @@ impl Producer {
                 queue.push(record, RecordRef { ticket, index }, request.producer);
             }
             partition.used_at = now;
-            // The partition may still lack a producer id, which nobody requests while no request waits.
+            // The partition may still lack a producer id: a failed id request is retried only while a request waits.
             self.changed.insert(target);
         }
         ticket
@@ -241,7 +241,7 @@ impl Producer {
         }
     }
 
-    /// Fails the remaining records of the requests whose time is up.
+    /// Fails the remaining records of the requests that have timed out, up to `last`.
     fn expire(&mut self, last: Ticket) {
         let unsent = Failure::new(ErrorCode::RequestTimedOut, false);
         let partitions = self.partitions.values_mut();
@@ -252,7 +252,7 @@ impl Producer {
         for batch in self.in_flight.values_mut() {
             let count = batch.refs.partition_point(|it| it.ticket <= last);
             let expired = Vec::from_iter(batch.refs.drain(..count));
-            // The batch goes on if it is on its way, or has records of a later request.
+            // The batch may still be written if an attempt is in flight, or if it has records of a later request.
             let goes_on = batch.due.is_none() || !batch.refs.is_empty();
             self.requests.resolve(&expired, |_, _| {
                 Err(Failure {
@@ -323,7 +323,7 @@ impl Producer {
         action
     }
 
-    /// Returns what is to be done now. Call it after any other method, and at [`Producer::next_deadline`].
+    /// Returns the actions that are due. Call it after any other method, and at [`Producer::next_deadline`].
     pub fn poll(&mut self, now: Instant) -> Vec<Action> {
         let mut actions = Vec::new();
         if let Some(last) = self.requests.last_expired(now) {
@@ -358,7 +358,7 @@ impl Producer {
         actions
     }
 
-    /// When [`Producer::poll`] has something to do without any other call.
+    /// Returns when [`Producer::poll`] next has work, if no other method is called before.
     pub fn next_deadline(&self) -> Option<Instant> {
         let resend = self.resends.first().map(|it| it.0);
         [self.requests.next_deadline(), resend, self.ids.due]
@@ -368,7 +368,7 @@ impl Producer {
     }
 }
 
-/// The result for the one partition of a Produce.
+/// Returns the result for the only partition of a Produce.
 fn only_partition(response: Result<Response, ErrorCode>) -> PartitionProduced {
     let found = response.and_then(|response| match response {
         Response::Produce(it) => {

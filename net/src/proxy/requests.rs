@@ -1,4 +1,4 @@
-//! The requests that wait for their records, and what each record's outcome is.
+//! The requests that wait for their records to be written, and the outcome of each record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::time::Instant;
 
-/// Names a request. Later requests have higher tickets.
+/// Identifies a request. Later requests have higher tickets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub(super) u64);
 
 /// A record is in the log, and all in-sync replicas have synced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Its timestamp, if the topic has LogAppendTime.
+    /// The record's timestamp in ms, if the topic uses LogAppendTime.
     pub append_time_ms: Option<i64>,
 }
 
@@ -24,9 +24,9 @@ pub struct Written {
 pub struct Failure {
     /// The last error.
     pub error: ErrorCode,
-    /// The leader's text for it.
+    /// The leader's error message.
     pub message: Option<Arc<str>>,
-    /// The record may be in the log, once, or may still get there. Otherwise it never will.
+    /// Whether the record may be in the log, at most once, or may still get there. If false, it never will.
     pub is_in_doubt: bool,
 }
 
@@ -57,10 +57,10 @@ impl Failure {
     }
 }
 
-/// What has become of one record.
+/// The outcome of one record.
 pub type Outcome = Result<Written, Failure>;
 
-/// A record's request, and its index in it.
+/// A record's request, and the record's index in that request.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordRef {
     pub ticket: Ticket,
@@ -74,7 +74,7 @@ struct Waiting {
     deadline: Instant,
 }
 
-/// All requests have the same timeout, so the lowest ticket expires first.
+/// The open requests. All have the same timeout, so the lowest ticket expires first.
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
     waiting: BTreeMap<Ticket, Waiting>,
@@ -123,7 +123,7 @@ impl Requests {
         self.waiting.values().next().map(|it| it.deadline)
     }
 
-    /// The newest request whose time is up.
+    /// Returns the newest request that has timed out.
     pub fn last_expired(&self, now: Instant) -> Option<Ticket> {
         let expired = self.waiting.iter().take_while(|it| it.1.deadline <= now);
         expired.last().map(|it| *it.0)

@@ -24,7 +24,7 @@ struct Bed {
     /// The offset of each batch, by its producer id, epoch and sequence.
     batches: BTreeMap<records::Producer, i64>,
     ids: i64,
-    /// Each request for a producer id succeeds at once.
+    /// Whether each request for a producer id succeeds at once.
     answers_ids: bool,
 }
 
@@ -97,7 +97,7 @@ impl Bed {
         self.submit_as("ann", values, None)
     }
 
-    /// The leader gets the oldest request, and refuses a batch with the value `bad`.
+    /// Delivers the oldest request to the leader, which refuses a batch that has the value `bad`.
     fn append(&mut self) -> (Attempt, Response) {
         let (attempt, identity, Request::Produce(request)) = self.sent.remove(0) else {
             panic!("another request");
@@ -146,7 +146,7 @@ impl Bed {
             .responded(self.now, attempt, Err(ErrorCode::RequestTimedOut));
     }
 
-    /// Each record's offset, or whether it is in doubt.
+    /// Returns each record's offset, or, if the record has failed, whether it is in doubt.
     fn told(&self, ticket: Ticket) -> Vec<Result<i64, bool>> {
         let short = |it: &Outcome| it.clone().map(|it| it.offset).map_err(|it| it.is_in_doubt);
         self.finished[&ticket].iter().map(short).collect()
