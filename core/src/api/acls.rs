@@ -19,20 +19,20 @@ macro_rules! codes {
         }
 
         impl $type {
-            /// Every value, by rising code.
+            /// All values, in ascending order of their codes.
             pub const VALUES: &'static [$type] = &[$($type::$name),*];
 
-            /// Kafka's code.
+            /// Returns Kafka's code.
             pub fn code(self) -> i8 {
                 self as i8
             }
 
-            /// The value that has this code.
+            /// Returns the value that has this code.
             pub fn from_code(code: i8) -> Option<$type> {
                 Self::VALUES.iter().copied().find(|it| it.code() == code)
             }
 
-            /// Kafka's name.
+            /// Returns Kafka's name.
             pub fn name(self) -> &'static str {
                 match self {
                     $($type::$name => $text,)*
@@ -43,7 +43,7 @@ macro_rules! codes {
 }
 
 codes! {
-    /// What an ACL is about. Seedlog stores ACLs on delegation tokens and users, but no request needs them.
+    /// The type of an ACL's resource. Seedlog stores ACLs on delegation tokens and users, but no request needs them.
     AclResourceType {
         Topic = 2, "TOPIC";
         Group = 3, "GROUP";
@@ -53,13 +53,13 @@ codes! {
         User = 7, "USER";
     }
 
-    /// How an ACL names its resources. The literal name `*` stands for all.
+    /// The way in which an ACL matches resource names. The literal name `*` matches all.
     AclPatternType {
         Literal = 3, "LITERAL";
         Prefixed = 4, "PREFIXED";
     }
 
-    /// What an ACL allows or denies.
+    /// The operation that an ACL allows or denies.
     AclOperation {
         All = 2, "ALL";
         Read = 3, "READ";
@@ -94,7 +94,7 @@ schema! {
         resource_name: String;
         /// The code of an [`AclPatternType`].
         pattern_type: i8, kafka("resource_pattern_type");
-        /// Such as `User:alice`, or `User:*` for everybody.
+        /// The principal, such as `User:alice`, or `User:*` for all users.
         principal: String;
         /// An IP address, a CIDR range, or `*`.
         host: String;
@@ -156,9 +156,9 @@ impl AclFilter {
 }
 
 schema! {
-    /// DescribeAcls.
+    /// The DescribeAcls request.
     pub struct DescribeAclsRequest {
-        /// The ACLs that are asked for.
+        /// The filter that selects the ACLs to describe.
         filter: AclFilter {
             resource_type: i8, kafka("resource_type_filter");
             resource_name: Option<String>, kafka("resource_name_filter");
@@ -173,9 +173,9 @@ schema! {
     /// The response to DescribeAcls.
     pub struct DescribeAclsResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
         /// The matching ACLs, by resource.
         resources: Vec<GuardedResource>;
@@ -207,7 +207,7 @@ schema! {
 }
 
 impl DescribeAclsResponse {
-    /// Its ACLs as one list.
+    /// Returns the response's ACLs as a flat list.
     pub fn bindings(&self) -> impl Iterator<Item = AclBinding> + '_ {
         self.resources.iter().flat_map(|resource| {
             resource.acls.iter().map(|acl| AclBinding {
@@ -224,9 +224,9 @@ impl DescribeAclsResponse {
 }
 
 schema! {
-    /// CreateAcls.
+    /// The CreateAcls request.
     pub struct CreateAclsRequest {
-        /// The ACLs. One that exists already is no error.
+        /// The ACLs to create. Creating an existing ACL is not an error.
         creations: Vec<AclBinding>;
     }
 
@@ -239,17 +239,17 @@ schema! {
 
     /// The outcome for one ACL.
     pub struct AclCreated {
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }
 
 schema! {
-    /// DeleteAcls.
+    /// The DeleteAcls request.
     pub struct DeleteAclsRequest {
-        /// Every ACL that one of them matches is deleted.
+        /// The filters. The broker deletes every ACL that matches any of them.
         filters: Vec<AclFilter>;
     }
 
@@ -262,19 +262,19 @@ schema! {
 
     /// The outcome for one filter.
     pub struct AclsDeleted {
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// The ACLs that it matched.
+        /// The ACLs that the filter matched.
         matching: Vec<AclDeleted>, kafka("matching_acls");
     }
 
     /// The outcome for one matching ACL.
     pub struct AclDeleted {
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
         /// The ACL.
         acl: AclBinding {

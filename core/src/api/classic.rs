@@ -7,169 +7,169 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// JoinGroup. It is answered when all members have joined.
+    /// The JoinGroup request. The coordinator responds when all members have joined.
     pub struct JoinGroupRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// The member is removed after so long without a heartbeat, ms.
+        /// The time without a heartbeat after which the coordinator removes the member, in ms.
         session_timeout_ms: i32;
-        /// How long others are to wait for it in a rebalance, ms; negative for its session timeout.
+        /// The time for which a rebalance waits for this member, in ms; negative to use the session timeout.
         rebalance_timeout_ms: i32 = -1, since(1);
-        /// Empty the first time.
+        /// The member id; empty on the first join.
         member_id: String;
-        /// What a static member calls itself (KIP-345).
+        /// The instance id of a static member (KIP-345).
         group_instance_id: Option<String>, since(5);
-        /// The same for all members, such as `consumer` or `connect`.
+        /// The protocol type, such as `consumer` or `connect`. All members must have the same.
         protocol_type: String;
-        /// What it can do, the preferred one first.
+        /// The protocols that the member supports, in order of preference.
         protocols: Vec<Protocol>;
         unused reason: Option<String>, since(8);
-        /// The client asks again when it is told MEMBER_ID_REQUIRED (KIP-394).
+        /// Whether the client joins again after MEMBER_ID_REQUIRED (KIP-394).
         takes_member_id: bool, implied_since(4);
-        /// The client can lead without assigning (KIP-814).
+        /// Whether the client can be the leader without computing an assignment (KIP-814).
         may_skip_assignment: bool, implied_since(9);
-        /// Who asks.
+        /// The client that sent the request.
         local client: Box<Client>;
     }
 
     /// A protocol that a member offers; for consumers, an assignor.
     pub struct Protocol {
-        /// Name.
+        /// The protocol name.
         name: String;
-        /// What the leader is to know of the member if this one is chosen.
+        /// The member's metadata, which the leader receives if this protocol is chosen.
         metadata: Bytes;
     }
 
-    /// Answer to JoinGroup.
+    /// The response to JoinGroup.
     pub struct JoinGroupResponse {
         unused throttle_time_ms: i32, since(2);
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
         /// The generation that has begun.
         generation_id: i32 = -1;
-        /// The group's.
+        /// The group's protocol type.
         protocol_type: Option<String>, since(7);
         /// The protocol that was chosen.
         protocol_name: Option<String>, nullable_since(7);
-        /// The member that assigns.
+        /// The member id of the leader, which computes the assignment.
         leader: String;
-        /// The leader is to send no assignment: the group has one.
+        /// Whether the leader must skip the assignment, because the group already has one.
         skip_assignment: bool, since(9);
-        /// This member.
+        /// The id of the member that receives this response.
         member_id: String;
-        /// All members, for the leader alone.
+        /// All members of the group. Only the leader receives them.
         members: Vec<JoinedMember>;
     }
 
-    /// A member as the leader is told of it.
+    /// A member, as the leader's JoinGroup response lists it.
     pub struct JoinedMember {
-        /// Id.
+        /// The member id.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         group_instance_id: Option<String>, since(5);
-        /// What it offered with the chosen protocol.
+        /// The member's metadata for the chosen protocol.
         metadata: Bytes;
     }
 }
 
 schema! {
-    /// SyncGroup. It is answered when the leader's assignment is durable.
+    /// The SyncGroup request. The coordinator responds when the leader's assignment is durable.
     pub struct SyncGroupRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// As JoinGroup told it.
+        /// The generation from the JoinGroup response.
         generation_id: i32;
-        /// As JoinGroup told it.
+        /// The member id from the JoinGroup response.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         group_instance_id: Option<String>, since(3);
-        /// As JoinGroup told it (KIP-559).
+        /// The protocol type from the JoinGroup response (KIP-559).
         protocol_type: Option<String>, since(5);
-        /// As JoinGroup told it.
+        /// The protocol name from the JoinGroup response.
         protocol_name: Option<String>, since(5);
-        /// From the leader alone.
+        /// The assignments of the members. Only the leader sends them.
         assignments: Vec<MemberAssignment>;
     }
 
-    /// What the leader gives to a member.
+    /// The leader's assignment for one member.
     pub struct MemberAssignment {
-        /// Whom.
+        /// The member id.
         member_id: String;
-        /// What.
+        /// The assignment, in the encoding of the group's protocol.
         assignment: Bytes;
     }
 
-    /// Answer to SyncGroup.
+    /// The response to SyncGroup.
     pub struct SyncGroupResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// The group's.
+        /// The group's protocol type.
         protocol_type: Option<String>, since(5);
-        /// The group's.
+        /// The group's chosen protocol.
         protocol_name: Option<String>, since(5);
-        /// What the leader gave to this member; empty if nothing.
+        /// The leader's assignment for this member; empty if there is none.
         assignment: Bytes;
     }
 }
 
 schema! {
-    /// Heartbeat: a member of a classic group is still there.
+    /// The Heartbeat request, which keeps the session of a classic group's member alive.
     pub struct HeartbeatRequest {
-        /// Its group.
+        /// The group id.
         group_id: String;
-        /// The generation that it takes part in.
+        /// The member's generation.
         generation_id: i32;
-        /// What the coordinator named it.
+        /// The member id that the coordinator assigned.
         member_id: String;
-        /// What a static member calls itself (KIP-345).
+        /// The instance id of a static member (KIP-345).
         group_instance_id: Option<String>, since(3);
     }
 
-    /// Answer to Heartbeat.
+    /// The response to Heartbeat.
     pub struct HeartbeatResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Outcome; REBALANCE_IN_PROGRESS has the member join again.
+        /// The error, or NONE. REBALANCE_IN_PROGRESS makes the member join again.
         error: ErrorCode, kafka("error_code");
     }
 }
 
 schema! {
-    /// LeaveGroup, by a member or by an administrator.
+    /// The LeaveGroup request, from a member or from an administrator.
     pub struct LeaveGroupRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// The one member of older versions. `net` moves it to `members`, and back.
+        /// The single member of older versions. `net` converts between this field and `members`.
         member_id: String, until(2);
-        /// Who leaves.
+        /// The members that leave.
         members: Vec<LeavingMember>, since(3);
     }
 
     /// A member that leaves.
     pub struct LeavingMember {
-        /// May be empty beside an instance id.
+        /// The member id. It may be empty if there is an instance id.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         group_instance_id: Option<String>;
         unused reason: Option<String>, since(5);
     }
 
-    /// Answer to LeaveGroup.
+    /// The response to LeaveGroup.
     pub struct LeaveGroupResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Outcome for the group; in older versions for the member too.
+        /// The error for the group, or NONE. In older versions it also carries the member's error.
         error: ErrorCode, kafka("error_code");
-        /// Per member.
+        /// One entry per member.
         members: Vec<MemberLeft>, since(3);
     }
 
-    /// Outcome for one member of LeaveGroup.
+    /// The outcome for one member of LeaveGroup.
     pub struct MemberLeft {
-        /// As it was asked.
+        /// The member id from the request.
         member_id: String;
-        /// As it was asked.
+        /// The instance id from the request.
         group_instance_id: Option<String>;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 }

@@ -7,119 +7,119 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 schema! {
-    /// DescribeCluster (KIP-700).
+    /// The DescribeCluster request (KIP-700).
     pub struct DescribeClusterRequest {
-        /// What the client may do with the cluster is asked.
+        /// Whether to return the client's authorized operations on the cluster.
         operations: bool, kafka("include_cluster_authorized_operations");
-        /// 1 for brokers, 2 for controllers (KIP-919).
+        /// The nodes to describe: 1 for brokers, 2 for controllers (KIP-919).
         endpoint_type: i8 = 1, since(1);
-        /// Fenced brokers are asked for too (KIP-1073).
+        /// Whether to list fenced brokers too (KIP-1073).
         include_fenced_brokers: bool, since(2);
     }
 
-    /// Answer to DescribeCluster.
+    /// The response to DescribeCluster.
     pub struct DescribeClusterResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// What `brokers` are.
+        /// The kind of node in `brokers`: 1 for brokers, 2 for controllers.
         endpoint_type: i8 = 1, since(1);
-        /// Cluster id, as Kafka prints it.
+        /// The cluster id, as Kafka prints it.
         cluster_id: String;
         /// The controller.
         controller: NodeId = NodeId(-1), kafka("controller_id");
-        /// Brokers.
+        /// The brokers and their addresses.
         brokers: Vec<DescribedBroker>;
         /// See [`super::MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, kafka("cluster_authorized_operations");
     }
 
-    /// Where a broker is reached.
+    /// A broker and its address.
     pub struct DescribedBroker {
         /// The broker.
         node: NodeId, kafka("broker_id");
-        /// As [`super::Endpoint::host`].
+        /// The host. See [`super::Endpoint::host`].
         host: Option<String>, nullable_since(NEVER);
-        /// Port.
+        /// The port.
         port: i32;
-        /// Its `broker.rack`.
+        /// The broker's `broker.rack`.
         rack: Option<String>;
-        /// The controller does not hear it.
+        /// Whether the controller has fenced the broker.
         is_fenced: bool, since(2);
     }
 }
 
 schema! {
-    /// DescribeTopicPartitions (KIP-966): Metadata in pages, by rising names.
+    /// The DescribeTopicPartitions request (KIP-966): topic metadata in pages, sorted by topic name.
     pub struct DescribeTopicPartitionsRequest {
-        /// Empty for all.
+        /// The topics to describe; empty for all.
         topics: Vec<Named>;
-        /// So many partitions at most.
+        /// The maximum number of partitions in the response.
         limit: i32 = 2_000, kafka("response_partition_limit");
-        /// Where the last page ended.
+        /// The `next_cursor` of the previous page; null for the first page.
         cursor: Option<Cursor>;
     }
 
-    /// A topic or a user.
+    /// The name of a topic or a user.
     pub struct Named {
-        /// Its name.
+        /// The name.
         name: String;
     }
 
     /// The first partition of a page.
     pub struct Cursor {
-        /// Topic.
+        /// The topic name.
         topic_name: String;
-        /// Index.
+        /// The partition index.
         partition_index: i32;
     }
 
-    /// Answer to DescribeTopicPartitions.
+    /// The response to DescribeTopicPartitions.
     pub struct DescribeTopicPartitionsResponse {
         unused throttle_time_ms: i32;
-        /// This page.
+        /// The topics on this page.
         topics: Vec<DescribedTopic>;
-        /// Null after the last page.
+        /// The start of the next page; null after the last page.
         next_cursor: Option<Cursor>;
     }
 
-    /// A topic with those of its partitions that are on this page.
+    /// A topic, with the partitions that are on this page.
     pub struct DescribedTopic {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Name.
+        /// The topic name.
         name: Option<String>;
-        /// Id.
+        /// The topic id.
         id: Uuid, kafka("topic_id");
-        /// As in Metadata.
+        /// Whether the topic is internal.
         is_internal: bool;
-        /// Partitions.
+        /// The partitions on this page.
         partitions: Vec<DescribedPartition>;
         /// See [`super::MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, kafka("topic_authorized_operations");
     }
 
-    /// Where a partition lives.
+    /// The leader and the replicas of a partition.
     pub struct DescribedPartition {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Leader, -1 for none.
+        /// The leader; -1 for none.
         leader: NodeId, kafka("leader_id");
-        /// Leader epoch.
+        /// The leader epoch.
         leader_epoch: i32 = -1;
-        /// Replicas.
+        /// The assigned replicas.
         replicas: Vec<NodeId>, kafka("replica_nodes");
-        /// In-sync replicas.
+        /// The in-sync replicas.
         isr: Vec<NodeId>, kafka("isr_nodes");
-        /// Others that hold all that is committed.
+        /// The eligible leader replicas: replicas outside the ISR that hold all committed records.
         elr: Option<Vec<NodeId>>, kafka("eligible_leader_replicas");
-        /// Those that did before they stopped uncleanly.
+        /// The replicas that were in the ELR until they shut down uncleanly.
         last_known_elr: Option<Vec<NodeId>>;
-        /// Replicas on brokers that are fenced.
+        /// The replicas on fenced brokers.
         offline_replicas: Vec<NodeId>;
     }
 }
@@ -128,12 +128,12 @@ schema! {
 const PAGE_MAX: usize = 2_000;
 
 impl DescribeTopicPartitionsRequest {
-    /// The most partitions in its response.
+    /// Returns the maximum number of partitions in the response.
     pub(crate) fn page_size(&self) -> usize {
         usize::try_from(self.limit).unwrap_or(0).clamp(1, PAGE_MAX)
     }
 
-    /// Whether the cursor, if there is one, is at a partition of a topic that is asked for.
+    /// Whether the cursor, if there is one, is at a partition of a requested topic.
     pub(crate) fn has_valid_cursor(&self) -> bool {
         self.cursor.as_ref().is_none_or(|cursor| {
             let is_named = |it: &Named| it.name == cursor.topic_name;

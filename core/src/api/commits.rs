@@ -6,73 +6,73 @@ use crate::ids::Uuid;
 use crate::schema;
 
 schema! {
-    /// OffsetCommit. It is answered when the offsets are durable.
+    /// The OffsetCommit request. The coordinator responds when the offsets are durable.
     pub struct OffsetCommitRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// Generation or member epoch; negative from a client that is no member.
+        /// The generation or the member epoch; negative if the client is not a member.
         epoch: i32 = -1, kafka("generation_id_or_member_epoch");
-        /// Empty from a client that is no member.
+        /// The member id; empty if the client is not a member.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         group_instance_id: Option<String>, since(7);
-        /// How long the offsets are kept, ms; -1 for the broker's rule.
+        /// The retention time of the offsets, in ms; -1 for the broker's default.
         retention_time_ms: i64 = -1, until(4);
-        /// The client knows the errors of KIP-848.
+        /// Whether the client understands the errors of KIP-848.
         knows_epochs: bool, implied_since(9);
-        /// Topics are named by their ids.
+        /// Whether the request identifies topics by id instead of by name.
         by_id: bool, implied_since(10);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicCommit>;
     }
 
-    /// Offsets in one topic.
+    /// The offsets to commit in one topic.
     pub struct TopicCommit {
         /// The topic.
         topic: TopicRef {
             name: String, until(9);
             id: Uuid, since(10), kafka("topic_id");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionCommit>;
     }
 
-    /// Where a group goes on in one partition.
+    /// The offset to commit in one partition.
     pub struct PartitionCommit {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Offset of the next record to be read.
+        /// The offset of the next record to read.
         offset: i64, kafka("committed_offset");
-        /// Leader epoch of the record before it; -1 if unknown (KIP-320).
+        /// The leader epoch of the record before that offset; -1 if unknown (KIP-320).
         leader_epoch: i32 = -1, since(6), kafka("committed_leader_epoch");
-        /// Whatever the client wants kept with it.
+        /// An arbitrary string that the client stores with the offset.
         metadata: Option<String>, kafka("committed_metadata");
     }
 
-    /// Answer to OffsetCommit.
+    /// The response to OffsetCommit.
     pub struct OffsetCommitResponse {
         unused throttle_time_ms: i32, since(3);
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicOutcomes>;
     }
 
-    /// Outcomes for the partitions of one topic.
+    /// The outcomes for the partitions of one topic.
     pub struct TopicOutcomes {
         /// The topic.
         topic: TopicRef {
             name: String, until(9);
             id: Uuid, since(10), kafka("topic_id");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionOutcome>;
     }
 
-    /// Outcome for one partition.
+    /// The outcome for one partition.
     #[derive(Copy)]
     pub struct PartitionOutcome {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 }
@@ -80,30 +80,30 @@ schema! {
 per_topic!(TopicOutcomes: PartitionOutcome);
 
 schema! {
-    /// OffsetFetch, of one group or many (KIP-709).
+    /// The OffsetFetch request, for one group or several (KIP-709).
     pub struct OffsetFetchRequest {
-        /// The one group of older versions. `net` moves it to `groups`, and back.
+        /// The single group of older versions. `net` converts between this field and `groups`.
         single: GroupOffsetQuery {
             group_id: String, until(7);
             topics: Option<Vec<TopicIndexes>>, until(7), nullable_since(2);
         }
-        /// Groups.
+        /// One entry per group.
         groups: Vec<GroupOffsetQuery>, since(8);
-        /// A partition whose offset an open transaction has written is answered UNSTABLE_OFFSET_COMMIT (KIP-447).
+        /// Whether a partition with an offset from an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
         require_stable: bool, since(7);
-        /// Topics are named by their ids.
+        /// Whether the request identifies topics by id instead of by name.
         by_id: bool, implied_since(10);
     }
 
-    /// The offsets that are asked for of one group.
+    /// One group in an OffsetFetch request.
     pub struct GroupOffsetQuery {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// A member of the consumer protocol names itself.
+        /// The member id, which a member of the consumer protocol sends.
         member_id: Option<String>, since(9);
-        /// Its epoch.
+        /// The member epoch.
         member_epoch: i32 = -1, since(9);
-        /// Null for all that have an offset.
+        /// The partitions; null for all that have a committed offset.
         topics: Option<Vec<TopicIndexes>> = Some(Vec::new());
     }
 
@@ -114,29 +114,29 @@ schema! {
             name: String, until(9);
             id: Uuid, since(10), kafka("topic_id");
         }
-        /// Their indexes.
+        /// The partition indexes.
         partitions: Vec<i32>, kafka("partition_indexes");
     }
 
-    /// Answer to OffsetFetch.
+    /// The response to OffsetFetch.
     pub struct OffsetFetchResponse {
         unused throttle_time_ms: i32, since(3);
-        /// The one group of older versions. `net` takes it from `groups`, and puts it back.
+        /// The single group of older versions. `net` converts between this field and `groups`.
         single: GroupOffsets {
             topics: Vec<TopicCommitted>, until(7);
             error: ErrorCode, since(2), until(7), kafka("error_code");
         }
-        /// Per group.
+        /// One entry per group.
         groups: Vec<GroupOffsets>, since(8);
     }
 
     /// The offsets of one group.
     pub struct GroupOffsets {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// Per topic. On error its partitions have that error too, for version 1, which has no other place for it.
+        /// One entry per topic. Every partition repeats the error, because version 1 has no other field for it.
         topics: Vec<TopicCommitted>;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 
@@ -147,61 +147,61 @@ schema! {
             name: String, until(9);
             id: Uuid, since(10), kafka("topic_id");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionCommitted>;
     }
 
     /// The offset of a group in one partition.
     pub struct PartitionCommitted {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// -1 if none is committed.
+        /// The committed offset; -1 if there is none.
         offset: i64 = -1, kafka("committed_offset");
-        /// As it was committed.
+        /// The leader epoch that was committed with the offset.
         leader_epoch: i32 = -1, since(5), kafka("committed_leader_epoch");
-        /// As it was committed; empty for null.
+        /// The metadata that was committed with the offset; empty if it was null.
         metadata: Option<String> = Some(String::new());
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 }
 
 schema! {
-    /// OffsetDelete (KIP-496).
+    /// The OffsetDelete request (KIP-496).
     pub struct OffsetDeleteRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicOffsetDelete>;
     }
 
-    /// Partitions of a topic whose offsets are to go.
+    /// The partitions of one topic whose committed offsets are deleted.
     pub struct TopicOffsetDelete {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Partitions.
+        /// The partitions.
         partitions: Vec<PartitionIndex>;
     }
 
     /// A partition.
     #[derive(Copy)]
     pub struct PartitionIndex {
-        /// Its index.
+        /// The partition index.
         index: i32, kafka("partition_index");
     }
 
-    /// Answer to OffsetDelete.
+    /// The response to OffsetDelete.
     pub struct OffsetDeleteResponse {
-        /// Outcome for the group.
+        /// The error for the group, or NONE.
         error: ErrorCode, kafka("error_code");
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicOutcomes>;
     }
 }
 
 impl TopicOutcomes {
-    /// The same outcome for each of these partitions.
+    /// Builds the outcomes with the same error code for each of these partitions.
     pub(crate) fn alike(
         topic: TopicRef,
         indexes: impl Iterator<Item = i32>,

@@ -7,118 +7,118 @@ use crate::codec::{Wire, Writer};
 use crate::error_code::ErrorCode;
 use crate::schema;
 
-/// A config's value was set on the topic (Kafka's `ConfigSource`).
+/// The source of a value that was set on the topic (Kafka's `ConfigSource`).
 pub const SOURCE_TOPIC: i8 = 1;
-/// It was set for this broker.
+/// The source of a value that was set dynamically for this broker.
 pub const SOURCE_BROKER: i8 = 2;
-/// It was set for all brokers, by a request.
+/// The source of a value that was set dynamically for all brokers.
 pub const SOURCE_CLUSTER: i8 = 3;
-/// The broker was started with it.
+/// The source of a value with which the broker was started.
 pub const SOURCE_STATIC: i8 = 4;
-/// A config has its default.
+/// The source of a default value.
 pub const SOURCE_DEFAULT: i8 = 5;
-/// It was set on the group.
+/// The source of a value that was set on the group.
 pub const SOURCE_GROUP: i8 = 8;
 
-/// A topic has these configs (Kafka's `ConfigResource.Type`).
+/// The resource type of a topic (Kafka's `ConfigResource.Type`).
 pub const RESOURCE_TOPIC: i8 = 2;
-/// A broker has them, or, under an empty name, all brokers.
+/// The resource type of a broker. An empty resource name means all brokers.
 pub const RESOURCE_BROKER: i8 = 4;
-/// The loggers of a Java broker.
+/// The resource type of a Java broker's loggers.
 pub const RESOURCE_LOGGER: i8 = 8;
-/// A subscription to clients' metrics (KIP-714).
+/// The resource type of a client metrics subscription (KIP-714).
 pub const RESOURCE_CLIENT_METRICS: i8 = 16;
-/// A group has them.
+/// The resource type of a group.
 pub const RESOURCE_GROUP: i8 = 32;
 
-/// A config gets a value (Kafka's `AlterConfigOp.OpType`).
+/// The operation that sets a config's value (Kafka's `AlterConfigOp.OpType`).
 pub const OPERATION_SET: i8 = 0;
-/// It gets its default back.
+/// The operation that resets a config to its default.
 pub const OPERATION_DELETE: i8 = 1;
-/// A list gets more items.
+/// The operation that adds items to a list config.
 pub const OPERATION_APPEND: i8 = 2;
-/// A list loses items.
+/// The operation that removes items from a list config.
 pub const OPERATION_SUBTRACT: i8 = 3;
 
 schema! {
-    /// DescribeConfigs.
+    /// The DescribeConfigs request.
     pub struct DescribeConfigsRequest {
-        /// Whose configs are asked for.
+        /// The resources whose configs to describe.
         resources: Vec<ConfigQuery>;
-        /// Tell also the values that each one overrides (KIP-226).
+        /// Whether to return the values that each config overrides too (KIP-226).
         include_synonyms: bool;
-        /// Tell also what each one means (KIP-569).
+        /// Whether to return each config's documentation (KIP-569).
         include_documentation: bool, since(3);
     }
 
-    /// Configs that are asked for of one topic or broker.
+    /// One resource in a DescribeConfigs request, such as a topic or a broker.
     pub struct ConfigQuery {
-        /// Such as [`RESOURCE_TOPIC`].
+        /// The resource type, such as [`RESOURCE_TOPIC`].
         resource_type: i8;
         /// A topic's name, or a broker's id as text.
         resource_name: String;
-        /// Names of configs; null for all.
+        /// The names of the configs to describe; null for all.
         keys: Option<Vec<String>>, kafka("configuration_keys");
     }
 
-    /// Answer to DescribeConfigs.
+    /// The response to DescribeConfigs.
     pub struct DescribeConfigsResponse {
         unused throttle_time_ms: i32;
-        /// Per resource.
+        /// One entry per resource.
         results: Vec<ResourceConfigs>;
     }
 
-    /// The configs of one topic or broker.
+    /// The configs of one resource.
     pub struct ResourceConfigs {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// As it was asked.
+        /// The resource type from the request.
         resource_type: i8;
-        /// As it was asked.
+        /// The resource name from the request.
         resource_name: String;
-        /// Empty on error.
+        /// The configs; empty on error.
         configs: Vec<DescribedConfig>;
-        /// In a broker's answer about thousands of topics: the defaults that count where `configs` has no entry of
-        /// that name. [`DescribeConfigsResponse::write_with_inherited`] sends both as one list.
+        /// The shared defaults in a response about thousands of topics. A default applies unless `configs` has an entry
+        /// of its name. [`DescribeConfigsResponse::write_with_inherited`] sends both as one list.
         local inherited: Option<Arc<Vec<DescribedConfig>>>;
     }
 
     /// One config in force.
     pub struct DescribedConfig {
-        /// Name.
+        /// The config name.
         name: String;
-        /// Value; null if it has none, or is a secret.
+        /// The value; null if the config has none, or is sensitive.
         value: Option<String>;
-        /// No request can change it.
+        /// Whether no request can change the config.
         read_only: bool;
-        /// Where the value comes from, such as [`SOURCE_TOPIC`].
+        /// The source of the value, such as [`SOURCE_TOPIC`].
         source: i8 = -1, kafka("config_source");
-        /// It is a secret.
+        /// Whether the value is a secret.
         is_sensitive: bool;
-        /// Every value that it has somewhere, the one in force first.
+        /// The config's value at each of its sources, with the effective one first.
         synonyms: Vec<ConfigSynonym>;
         /// Kafka's `ConfigType`; 0 if unknown.
         config_type: i8, since(3);
-        /// What it means.
+        /// The config's documentation.
         documentation: Option<String> = Some(String::new()), since(3);
     }
 
     /// A config's value at one of its sources.
     pub struct ConfigSynonym {
-        /// Its name there.
+        /// The config's name at this source.
         name: String;
-        /// Its value there.
+        /// The config's value at this source.
         value: Option<String>;
-        /// Which source.
+        /// The source, such as [`SOURCE_TOPIC`].
         source: i8;
     }
 }
 
 impl DescribeConfigsResponse {
-    /// Writes the answer with each resource's inherited configs among its own. Their bytes are shared and not copied:
-    /// the configs of 100,000 topics take over 100 MB on the wire.
+    /// Encodes the response, and merges each resource's inherited configs with its own. The inherited bytes are shared,
+    /// not copied, because the configs of 100,000 topics take over 100 MB on the wire.
     pub fn write_with_inherited(&self, writer: &mut Writer) {
         let Some(defaults) = self.results.iter().find_map(|it| it.inherited.as_ref()) else {
             return self.write(writer);
@@ -161,102 +161,102 @@ impl DescribeConfigsResponse {
 }
 
 schema! {
-    /// AlterConfigs: what it does not name gets its default back.
+    /// The AlterConfigs request. It resets a resource's configs that it omits to their defaults.
     pub struct AlterConfigsRequest {
-        /// Whose configs are replaced.
+        /// The resources whose configs are replaced.
         resources: Vec<ConfigReplacement>;
-        /// Check only.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool;
     }
 
-    /// All configs that one resource is to have set.
+    /// The complete new set of configs for one resource.
     pub struct ConfigReplacement {
-        /// Such as [`RESOURCE_TOPIC`].
+        /// The resource type, such as [`RESOURCE_TOPIC`].
         resource_type: i8;
-        /// Its name.
+        /// The resource name.
         resource_name: String;
         /// The configs.
         configs: Vec<NewConfig>;
     }
 
-    /// Answer to AlterConfigs.
+    /// The response to AlterConfigs.
     pub struct AlterConfigsResponse {
         unused throttle_time_ms: i32;
-        /// Per resource.
+        /// One entry per resource.
         results: Vec<ResourceAltered>, kafka("responses");
     }
 
-    /// Outcome for one resource: all of its changes took effect, or none.
+    /// The outcome for one resource. Either all of its changes took effect, or none.
     pub struct ResourceAltered {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// As it was asked.
+        /// The resource type from the request.
         resource_type: i8;
-        /// As it was asked.
+        /// The resource name from the request.
         resource_name: String;
     }
 
-    /// IncrementalAlterConfigs (KIP-339): what it does not name stays.
+    /// The IncrementalAlterConfigs request (KIP-339). The configs that it omits keep their values.
     pub struct IncrementalAlterConfigsRequest {
-        /// Whose configs change.
+        /// The resources whose configs change.
         resources: Vec<ConfigChanges>;
-        /// Check only.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool;
     }
 
-    /// Changes to the configs of one resource.
+    /// The changes to the configs of one resource.
     pub struct ConfigChanges {
-        /// Such as [`RESOURCE_TOPIC`].
+        /// The resource type, such as [`RESOURCE_TOPIC`].
         resource_type: i8;
-        /// Its name.
+        /// The resource name.
         resource_name: String;
-        /// The changes; one for a config at most.
+        /// The changes, at most one per config.
         configs: Vec<ConfigChange>;
     }
 
     /// A change of one config.
     pub struct ConfigChange {
-        /// Name.
+        /// The config name.
         name: String;
-        /// Such as [`OPERATION_SET`].
+        /// The operation, such as [`OPERATION_SET`].
         operation: i8, kafka("config_operation");
-        /// Null only where the config is deleted.
+        /// The value. It may be null only if the config is deleted.
         value: Option<String>;
     }
 
-    /// Answer to IncrementalAlterConfigs.
+    /// The response to IncrementalAlterConfigs.
     pub struct IncrementalAlterConfigsResponse {
         unused throttle_time_ms: i32;
-        /// Per resource.
+        /// One entry per resource.
         results: Vec<ResourceAltered>, kafka("responses");
     }
 }
 
 schema! {
-    /// ListConfigResources (KIP-1142).
+    /// The ListConfigResources request (KIP-1142).
     pub struct ListConfigResourcesRequest {
-        /// Version 0 asks for subscriptions to clients' metrics alone.
+        /// Whether the request may list any resource type. Version 0 lists only client metrics subscriptions.
         of_any_type: bool, implied_since(1);
-        /// Types of resources; empty for all.
+        /// The resource types to list; empty for all.
         resource_types: Vec<i8>, since(1);
     }
 
-    /// Answer to ListConfigResources.
+    /// The response to ListConfigResources.
     pub struct ListConfigResourcesResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What has configs.
+        /// The resources that have configs.
         resources: Vec<ConfigResource>, kafka("config_resources");
     }
 
-    /// Something that has configs.
+    /// A resource that has configs.
     pub struct ConfigResource {
-        /// Its name.
+        /// The resource name.
         resource_name: String;
-        /// Such as [`RESOURCE_TOPIC`].
+        /// The resource type, such as [`RESOURCE_TOPIC`].
         resource_type: i8 = RESOURCE_CLIENT_METRICS, since(1);
     }
 }

@@ -6,95 +6,95 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// ApiVersions.
+    /// The ApiVersions request.
     pub struct ApiVersionsRequest {
-        /// The client says what it is (KIP-511).
+        /// Whether the request has the client's software name and version (KIP-511).
         is_named: bool, implied_since(3);
-        /// Its library.
+        /// The name of the client library.
         client_software_name: String, since(3);
-        /// That library's version.
+        /// The version of the client library.
         client_software_version: String, since(3);
     }
 
-    /// Answer to ApiVersions.
+    /// The response to ApiVersions.
     pub struct ApiVersionsResponse {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What is served.
+        /// The APIs that the broker serves, with their versions.
         apis: Vec<ApiRange>, kafka("api_keys");
         unused throttle_time_ms: i32, since(1);
-        /// The levels of features that this build has (KIP-584).
+        /// The feature levels that this build supports (KIP-584).
         supported_features: Vec<SupportedFeature>, since(3), tag(0);
-        /// Rises whenever the next field changes; -1 if that is unknown.
+        /// An epoch that increases whenever `finalized_features` changes; -1 if unknown.
         finalized_features_epoch: i64 = -1, since(3), tag(1);
-        /// The levels in force.
+        /// The feature levels in force in the cluster.
         finalized_features: Vec<FinalizedFeature>, since(3), tag(2);
     }
 
     /// The levels of a feature that a broker can run at.
     pub struct SupportedFeature {
-        /// Such as `group.version`.
+        /// The feature name, such as `group.version`.
         name: String;
-        /// The lowest.
+        /// The lowest supported level.
         min_version: i16;
-        /// The highest.
+        /// The highest supported level.
         max_version: i16;
     }
 
     /// The level of a feature in a cluster. Both numbers are the same since KIP-778.
     pub struct FinalizedFeature {
-        /// Such as `group.version`.
+        /// The feature name, such as `group.version`.
         name: String;
-        /// The level.
+        /// The finalized level.
         max_version_level: i16;
-        /// The level.
+        /// The finalized level, equal to `max_version_level`.
         min_version_level: i16;
     }
 
     /// The versions at which an API is served.
     #[derive(Copy)]
     pub struct ApiRange {
-        /// The API.
+        /// The API key.
         key: i16, kafka("api_key");
-        /// The lowest.
+        /// The lowest advertised version.
         min: i16, kafka("min_version");
-        /// The highest.
+        /// The highest advertised version.
         max: i16, kafka("max_version");
     }
 }
 
 schema! {
-    /// SaslHandshake.
+    /// The SaslHandshake request.
     pub struct SaslHandshakeRequest {
-        /// How the client wants to prove who it is.
+        /// The SASL mechanism that the client wants to use.
         mechanism: String;
     }
 
-    /// Answer to SaslHandshake.
+    /// The response to SaslHandshake.
     pub struct SaslHandshakeResponse {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What this listener offers.
+        /// The SASL mechanisms that this listener offers.
         mechanisms: Vec<String>;
     }
 
-    /// SaslAuthenticate.
+    /// The SaslAuthenticate request.
     pub struct SaslAuthenticateRequest {
-        /// The client's next step of the mechanism.
+        /// The client's next message of the SASL exchange.
         auth_bytes: Bytes;
     }
 
-    /// Answer to SaslAuthenticate.
+    /// The response to SaslAuthenticate.
     pub struct SaslAuthenticateResponse {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// The broker's next step.
+        /// The broker's next message of the SASL exchange.
         auth_bytes: Bytes;
-        /// After so long the client must log in again (KIP-368); 0 if it never must.
+        /// The time after which the client must re-authenticate, in ms (KIP-368); 0 for never.
         session_lifetime_ms: i64, since(1);
-        /// The login has succeeded with this response.
+        /// Whether this response completes a successful login.
         local is_logged_in: bool;
     }
 }

@@ -8,39 +8,39 @@ use crate::ids::Uuid;
 use crate::principal::Identity;
 use crate::schema;
 
-/// The member epoch of one who leaves.
+/// The member epoch with which a member leaves its group.
 pub const LEAVES: i32 = -1;
-/// The member epoch of a static member that leaves and will be back.
+/// The member epoch with which a static member leaves temporarily.
 pub const LEAVES_FOR_NOW: i32 = -2;
 
 schema! {
-    /// ConsumerGroupHeartbeat. What is null is as the last one said.
+    /// The ConsumerGroupHeartbeat request. A null field is unchanged since the member's previous heartbeat.
     pub struct ConsumerGroupHeartbeatRequest {
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// Made by the member (KIP-1082), or at version 0 by the coordinator.
+        /// The member id. The client generates it (KIP-1082); in version 0 the coordinator may.
         member_id: String;
-        /// 0 to join, [`LEAVES`], [`LEAVES_FOR_NOW`], or the last that it was told.
+        /// The last epoch that the member received, or 0 to join, or [`LEAVES`] or [`LEAVES_FOR_NOW`].
         member_epoch: i32;
-        /// What a static member calls itself.
+        /// The instance id of a static member.
         instance_id: Option<String>;
-        /// Where it runs.
+        /// The member's rack.
         rack_id: Option<String>;
-        /// How long it may take to give partitions up, ms; -1 as before.
+        /// The time that the member may take to revoke partitions, in ms; -1 if unchanged.
         rebalance_timeout_ms: i32 = -1;
-        /// The topics that it reads.
+        /// The topics that the member subscribes to by name.
         topic_names: Option<Vec<String>>, kafka("subscribed_topic_names");
-        /// It reads also those whose whole name matches this; empty for none.
+        /// A regular expression that subscribes to every topic whose whole name matches; empty for none.
         topic_regex: Option<String>, since(1), kafka("subscribed_topic_regex");
-        /// The assignor that it prefers: `uniform` or `range`.
+        /// The member's preferred assignor: `uniform` or `range`.
         server_assignor: Option<String>;
-        /// The partitions that it has.
+        /// The partitions that the member owns.
         owned: Option<Vec<PartitionsById>>, kafka("topic_partitions");
-        /// The member id is never empty.
+        /// Whether the client must generate its member id, which then may not be empty.
         names_itself: bool, implied_since(1);
-        /// Who asks.
+        /// The client that sent the request.
         local client: Box<Client>;
-        /// Whose rights decide which topics a regular expression matches. The gateway sets it.
+        /// The identity whose ACLs limit the topics that the regular expression matches. The gateway sets it.
         local identity: Identity;
     }
 
@@ -48,115 +48,115 @@ schema! {
     pub struct PartitionsById {
         /// The topic.
         topic_id: Uuid;
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
-    /// Answer to ConsumerGroupHeartbeat.
+    /// The response to ConsumerGroupHeartbeat.
     pub struct ConsumerGroupHeartbeatResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// The member.
+        /// The member id.
         member_id: Option<String>;
-        /// Its epoch.
+        /// The member epoch.
         member_epoch: i32;
-        /// When the next heartbeat is due, ms.
+        /// The time until the next heartbeat is due, in ms.
         heartbeat_interval_ms: i32;
-        /// The partitions that it may have; null if they are as before.
+        /// The partitions that the member may own; null if unchanged.
         assignment: Option<Assigned>;
     }
 
-    /// The partitions of a member.
+    /// The partitions assigned to a member.
     pub struct Assigned {
-        /// By topic.
+        /// The partitions, by topic.
         topics: Vec<PartitionsById>, kafka("topic_partitions");
     }
 }
 
 schema! {
-    /// ConsumerGroupDescribe.
+    /// The ConsumerGroupDescribe request.
     pub struct ConsumerGroupDescribeRequest {
-        /// Groups.
+        /// The ids of the groups to describe.
         groups: Vec<String>, kafka("group_ids");
-        /// What the client may do with each is asked.
+        /// Whether to return the client's authorized operations on each group.
         operations: bool, kafka("include_authorized_operations");
-        /// Seedlog's own: tell what the group waits for.
+        /// Whether to explain what the group is waiting for. This is a Seedlog extension.
         why: bool, tag(OWN_TAG);
     }
 
-    /// Answer to ConsumerGroupDescribe.
+    /// The response to ConsumerGroupDescribe.
     pub struct ConsumerGroupDescribeResponse {
         unused throttle_time_ms: i32;
-        /// Each group once.
+        /// One entry per distinct group.
         groups: Vec<DescribedConsumerGroup>;
     }
 
     /// A group of the consumer protocol.
     pub struct DescribedConsumerGroup {
-        /// Outcome; GROUP_ID_NOT_FOUND for a classic group too.
+        /// The error, or NONE. A classic group gets GROUP_ID_NOT_FOUND, like a missing one.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// Id.
+        /// The group id.
         group_id: String;
-        /// Empty, Assigning, Reconciling or Stable.
+        /// The group state: Empty, Assigning, Reconciling or Stable.
         state: String, kafka("group_state");
-        /// Rises when members, their subscriptions or their topics change.
+        /// The group epoch, which increases when members, their subscriptions or their topics change.
         group_epoch: i32;
-        /// The group epoch for which the target assignment was made.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32;
-        /// Who makes it.
+        /// The assignor that computes the target assignment.
         assignor_name: String;
-        /// Members.
+        /// The members.
         members: Vec<DescribedConsumer>;
         /// See [`super::MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, kafka("authorized_operations");
     }
 
-    /// A member of such a group.
+    /// A member of a consumer-protocol group.
     pub struct DescribedConsumer {
-        /// Id.
+        /// The member id.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         instance_id: Option<String>;
-        /// Where it runs.
+        /// The member's rack.
         rack_id: Option<String>;
-        /// Its epoch.
+        /// The member epoch.
         member_epoch: i32;
         /// See [`Client`].
         client_id: String;
         /// See [`Client`].
         client_host: String;
-        /// The topics that it names.
+        /// The topics that the member subscribes to by name.
         topic_names: Vec<String>, kafka("subscribed_topic_names");
-        /// Its regular expression.
+        /// The regular expression that the member subscribes with.
         topic_regex: Option<String>, kafka("subscribed_topic_regex");
-        /// What it may have now.
+        /// The partitions that the member may own now.
         assignment: DescribedAssignment;
-        /// What it is to have.
+        /// The partitions that the member will own after reconciliation.
         target_assignment: DescribedAssignment;
-        /// 0 if it speaks the classic protocol, else 1 (KIP-1099).
+        /// The member's protocol: 0 for classic, 1 for consumer (KIP-1099).
         member_type: i8 = -1, since(1);
-        /// Seedlog's own: what it keeps the group waiting for, for people.
+        /// A readable reason why the group is waiting for this member. This is a Seedlog extension.
         why: String, tag(OWN_TAG);
     }
 
-    /// Partitions, for people.
+    /// An assignment that includes topic names, for display.
     pub struct DescribedAssignment {
-        /// By topic.
+        /// The partitions, by topic.
         topics: Vec<DescribedPartitions>, kafka("topic_partitions");
     }
 
     /// Some partitions of a topic, with its name.
     pub struct DescribedPartitions {
-        /// Id.
+        /// The topic id.
         topic_id: Uuid;
-        /// Name.
+        /// The topic name.
         topic_name: String;
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 }

@@ -5,30 +5,30 @@ use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::schema;
 
-/// Who asks. `net` takes it from the request's header and from the connection.
+/// The client that sent a request. `net` fills it in from the request header and the connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Client {
-    /// What it calls itself.
+    /// The client id from the request header.
     pub id: String,
-    /// Its address, as Kafka prints it: `/127.0.0.1`.
+    /// The client's address, as Kafka prints it: `/127.0.0.1`.
     pub host: String,
 }
 
 schema! {
-    /// FindCoordinator: one or many keys (KIP-699).
+    /// The FindCoordinator request, for one key or several (KIP-699).
     pub struct FindCoordinatorRequest {
-        /// The one key of older versions. `net` moves it to `keys`, and back.
+        /// The single key of older versions. `net` converts between this field and `keys`.
         key: String, until(3);
-        /// 0 group, 1 transaction. Others, also share groups (2), are answered INVALID_REQUEST.
+        /// The key type: 0 for a group, 1 for a transaction. Any other, even 2 (share group), gets INVALID_REQUEST.
         key_type: i8, since(1);
-        /// Keys asked for.
+        /// The group ids or transactional ids to look up.
         keys: Vec<String>, since(4), kafka("coordinator_keys");
     }
 
-    /// Answer to FindCoordinator.
+    /// The response to FindCoordinator.
     pub struct FindCoordinatorResponse {
         unused throttle_time_ms: i32, since(1);
-        /// The one outcome of older versions. `net` takes it from `coordinators`, and puts it back.
+        /// The single result of older versions. `net` converts between this field and `coordinators`.
         single: Coordinator {
             error: ErrorCode, until(3), kafka("error_code");
             error_message: Option<String>, since(1), until(3);
@@ -36,23 +36,23 @@ schema! {
             host: Option<String>, until(3), nullable_since(NEVER);
             port: i32, until(3);
         }
-        /// Per key.
+        /// One entry per key.
         coordinators: Vec<Coordinator>, since(4);
     }
 
-    /// Outcome for one key of FindCoordinator.
+    /// The outcome for one key of FindCoordinator.
     pub struct Coordinator {
-        /// The key.
+        /// The group id or transactional id.
         key: String;
-        /// The broker; -1 on error.
+        /// The coordinator's node id; -1 on error.
         node: NodeId, kafka("node_id");
-        /// As [`super::Endpoint::host`].
+        /// The coordinator's host. See [`super::Endpoint::host`].
         host: Option<String> = Some(String::new()), nullable_since(NEVER);
-        /// Port; -1 on error.
+        /// The coordinator's port; -1 on error.
         port: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }

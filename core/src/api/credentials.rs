@@ -7,43 +7,43 @@ use crate::codec::OWN_TAG;
 use crate::error_code::ErrorCode;
 use crate::schema;
 
-/// Unless the cluster has an authorizer mode or a superuser: makes the request's users superusers, and enforces ACLs.
-/// Otherwise the request changes nothing, and its response has no results.
+/// The bootstrap that makes the request's users superusers, and enforces ACLs. If the cluster already has an authorizer
+/// mode or a superuser, the request changes nothing, and its response has no results.
 pub const BOOTSTRAP_ONCE: i8 = 1;
-/// The same, but a cluster that has either keeps its mode, and gets the credentials and the superusers.
+/// Like [`BOOTSTRAP_ONCE`], but an already bootstrapped cluster keeps its mode and gets the credentials and superusers.
 pub const BOOTSTRAP_RESET: i8 = 2;
 
 schema! {
-    /// DescribeUserScramCredentials.
+    /// The DescribeUserScramCredentials request.
     pub struct DescribeUserScramCredentialsRequest {
-        /// Null or empty for all.
+        /// The users to describe; null or empty for all.
         users: Option<Vec<Named>>;
     }
 
     /// The response to DescribeUserScramCredentials.
     pub struct DescribeUserScramCredentialsResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// Each user once.
+        /// One entry per distinct user.
         users: Vec<DescribedUser>, kafka("results");
     }
 
     /// The outcome for one user.
     pub struct DescribedUser {
-        /// The name.
+        /// The user name.
         user: String;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// One for each mechanism that the user has.
+        /// One entry per SCRAM mechanism for which the user has a credential.
         credentials: Vec<Credential>, kafka("credential_infos");
     }
 
-    /// How a password is kept.
+    /// The public parameters of a SCRAM credential.
     pub struct Credential {
         /// See [`crate::sasl::ScramHash::code`].
         mechanism: i8;
@@ -53,13 +53,13 @@ schema! {
 }
 
 schema! {
-    /// AlterUserScramCredentials. The changes of one user take effect together.
+    /// The AlterUserScramCredentials request. The changes of one user take effect together.
     pub struct AlterUserScramCredentialsRequest {
         /// The credentials to delete.
         deletions: Vec<CredentialDeletion>;
         /// The credentials to create or replace.
         upsertions: Vec<CredentialUpsertion>;
-        /// [`BOOTSTRAP_ONCE`], [`BOOTSTRAP_RESET`] or 0. Only the broker itself may set it.
+        /// [`BOOTSTRAP_ONCE`], [`BOOTSTRAP_RESET`] or 0. This is a Seedlog extension that only the broker may set.
         bootstrap: i8, tag(OWN_TAG);
     }
 
@@ -79,7 +79,7 @@ schema! {
         mechanism: i8;
         /// The iterations of PBKDF2.
         iterations: i32;
-        /// Random bytes.
+        /// The random salt.
         salt: Bytes;
         /// See [`crate::sasl::ScramHash::salted_password`]. It is as good as the password for a SCRAM login.
         salted_password: Bytes;
@@ -88,23 +88,23 @@ schema! {
     /// The response to AlterUserScramCredentials.
     pub struct AlterUserScramCredentialsResponse {
         unused throttle_time_ms: i32;
-        /// Each user once.
+        /// One entry per distinct user.
         results: Vec<UserAltered>;
     }
 
     /// The outcome for one user.
     pub struct UserAltered {
-        /// The name.
+        /// The user name.
         user: String;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }
 
 impl AlterUserScramCredentialsRequest {
-    /// The users that it names, each once.
+    /// Returns the distinct users that the request names.
     pub fn users(&self) -> std::collections::BTreeSet<&str> {
         let deleted = self.deletions.iter().map(|it| &it.name[..]);
         let upserted = self.upsertions.iter().map(|it| &it.name[..]);

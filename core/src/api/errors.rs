@@ -4,7 +4,7 @@ use super::Response;
 use crate::error_code::ErrorCode;
 
 impl Response {
-    /// Calls `found` for each error of the response as a whole, of a topic, of a partition or of a group.
+    /// Calls `found` for each error in the response: at the top level, or of a topic, a partition or a group.
     pub fn for_each_error(&self, mut found: impl FnMut(ErrorCode)) {
         visit_errors(self, &mut found);
     }

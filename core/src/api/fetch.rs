@@ -9,29 +9,29 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 schema! {
-    /// Fetch.
+    /// The Fetch request.
     pub struct FetchRequest {
         /// See [`FetchRequest::is_from_replica`].
         replica_id: i32 = -1, until(14);
-        /// How long to wait for `min_bytes`, in milliseconds.
+        /// The longest time to wait for `min_bytes`, in ms.
         max_wait_ms: i32;
-        /// Answer once this many bytes are there.
+        /// The number of available bytes at which the broker stops waiting and responds.
         min_bytes: i32;
-        /// At most this many bytes, first batch excepted (KIP-74).
+        /// The limit for the records of the whole response, in bytes. The first batch may exceed it (KIP-74).
         max_bytes: i32;
-        /// 0 read uncommitted, 1 read committed, which reads only below the last stable offset. For any other all
-        /// partitions, and from v7 on the whole, are answered INVALID_REQUEST. Kafka 4.3 answers
-        /// UNKNOWN_SERVER_ERROR there, which a client takes for a broken broker.
+        /// The isolation level: 0 for read_uncommitted, or 1 for read_committed, which reads only below the last stable
+        /// offset. Any other value gets INVALID_REQUEST for every partition and, from v7 on, at the top level. Kafka
+        /// 4.3 returns UNKNOWN_SERVER_ERROR there, which a client treats as a broken broker.
         isolation: i8, kafka("isolation_level");
-        /// Fetch session (KIP-227); 0 for none.
+        /// The fetch session id (KIP-227); 0 for none.
         session_id: i32, since(7);
-        /// Session epoch: 0 for a new session, -1 for none. Any other goes on with a session.
+        /// The session epoch: 0 for a new session, -1 for none. Any other value continues a session.
         session_epoch: i32 = -1, since(7);
-        /// True if a topic id, not a name, is how the client addresses topics.
+        /// Whether the request identifies topics by id instead of by name.
         by_id: bool, implied_since(13);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicFetch>;
-        /// Partitions that leave the session.
+        /// The partitions to remove from the session.
         forgotten: Vec<ForgottenTopic>, since(7), kafka("forgotten_topics_data");
         /// The consumer's `client.rack` (KIP-392).
         rack_id: String, since(11);
@@ -42,48 +42,48 @@ schema! {
     /// The broker that fetches as a follower (KIP-903).
     #[derive(Copy)]
     pub struct ReplicaState {
-        /// Its id; negative for a consumer.
+        /// The follower's broker id; negative for a consumer.
         replica_id: i32 = -1;
         unused replica_epoch: i64 = -1;
     }
 
-    /// What to fetch of one topic.
+    /// The partitions to fetch from one topic.
     pub struct TopicFetch {
         /// The topic.
         topic: TopicRef {
             name: String, until(12), kafka("topic");
             id: Uuid, since(13), kafka("topic_id");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionFetch>;
     }
 
-    /// What to fetch of one partition.
+    /// The position and the size limit for one partition of a Fetch.
     #[derive(Copy)]
     pub struct PartitionFetch {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition");
         /// The client's view of the leader epoch; negative if unknown.
         current_leader_epoch: i32 = -1, since(9);
-        /// First offset wanted.
+        /// The first offset to fetch.
         fetch_offset: i64;
-        /// Epoch of the last record the client has (KIP-595); negative if unknown.
+        /// The leader epoch of the last record that the client has (KIP-595); negative if unknown.
         last_fetched_epoch: i32 = -1, since(12);
         unused log_start_offset: i64 = -1, since(5);
-        /// At most this many bytes of this partition.
+        /// The limit for this partition's records, in bytes.
         max_bytes: i32, kafka("partition_max_bytes");
-        /// The follower in the consumer's rack that is to serve it, as the gateway has found. Not sent.
+        /// The follower that the gateway has chosen to serve this partition, if any. It is not on the wire.
         local follower: Option<NodeId>;
     }
 
-    /// Partitions that leave a fetch session (KIP-227).
+    /// The partitions of one topic to remove from a fetch session (KIP-227).
     pub struct ForgottenTopic {
         /// The topic.
         topic: TopicRef {
             name: String, until(12), kafka("topic");
             id: Uuid, since(13), kafka("topic_id");
         }
-        /// Their indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 }
@@ -93,85 +93,85 @@ impl FetchRequest {
     /// into every consumer's request from version 11 on.
     pub const ANY_REPLICA: i32 = -2;
 
-    /// The client calls itself a broker that follows partitions. It is answered NOT_LEADER_OR_FOLLOWER, because
-    /// replicas here have a protocol of their own.
+    /// Whether the sender claims to be a follower broker. Such a request gets NOT_LEADER_OR_FOLLOWER, because Seedlog's
+    /// replicas use their own protocol.
     pub fn is_from_replica(&self) -> bool {
         self.replica_id >= 0 || self.replica_state.replica_id >= 0
     }
 }
 
 schema! {
-    /// Answer to Fetch.
+    /// The response to Fetch.
     pub struct FetchResponse {
-        /// For how long the broker reads nothing more from this connection, because of a quota (KIP-219).
+        /// The time for which the broker stops reading from this connection because of a quota, in ms (KIP-219).
         throttle_time_ms: i32;
-        /// Whole-request error.
+        /// The top-level error, or NONE.
         error: ErrorCode, since(7), kafka("error_code");
-        /// Session granted; 0 for none.
+        /// The fetch session id; 0 if the broker keeps no session.
         session_id: i32, since(7);
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicFetched>, kafka("responses");
-        /// Where the leaders are reached that partitions name.
+        /// The addresses of the brokers that the partitions' `leader` fields name.
         endpoints: Vec<Endpoint>, since(16), tag(0), kafka("node_endpoints");
     }
 
-    /// Outcomes for one topic of a Fetch.
+    /// The outcomes for one topic of a Fetch.
     pub struct TopicFetched {
         /// The topic.
         topic: TopicRef {
             name: String, until(12), kafka("topic");
             id: Uuid, since(13), kafka("topic_id");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionFetched>;
     }
 
-    /// Outcome for one partition of a Fetch.
+    /// The outcome for one partition of a Fetch.
     pub struct PartitionFetched {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// High watermark; -1 on error.
+        /// The high watermark; -1 on error.
         high_watermark: i64;
-        /// Last stable offset; -1 on error.
+        /// The last stable offset; -1 on error.
         last_stable_offset: i64;
-        /// First offset of the log; -1 on error.
+        /// The log start offset; -1 on error.
         log_start_offset: i64 = -1, since(5);
-        /// Under read_committed: the aborted transactions that have a batch in `records`, by first offset.
+        /// Under read_committed, the aborted transactions that have a batch in `records`, sorted by first offset.
         aborted: Option<Vec<AbortedTransaction>>, kafka("aborted_transactions");
-        /// The follower that the consumer is to ask instead (KIP-392); -1 for none.
+        /// The follower from which the consumer should fetch instead (KIP-392); -1 for none.
         preferred_read_replica: NodeId = NodeId::NONE, since(11);
-        /// Whole record batches, in pieces to be sent one after the other.
+        /// Whole record batches, as a list of buffers that are sent in order.
         records: Vec<Bytes>;
-        /// Where the log goes another way than the client's last epoch, if it does (KIP-595).
+        /// The point at which the log diverges from the client's last fetched epoch, if it does (KIP-595).
         diverging: Option<Box<DivergingEpoch>>, since(12), tag(0), kafka("diverging_epoch");
-        /// Who leads, where the client asked another broker or of an older epoch (KIP-951). Kafka's schema has
-        /// it from version 12 on, but its brokers send it from 16 (`KafkaApis.handleFetchRequest`).
+        /// The current leader, if the client used another broker or an older epoch (KIP-951). Kafka's schema has this
+        /// field from version 12 on, but its brokers send it from 16 (`KafkaApis.handleFetchRequest`).
         leader: Option<Box<CurrentLeader>>, since(16), tag(1), kafka("current_leader");
-        /// Records that can be read follow: in another segment, which this read did not reach, or beyond what
-        /// the whole answer may hold. Not sent.
+        /// Whether more readable records follow, either in a segment that this read did not reach or beyond the size
+        /// limit of the whole response. It is not on the wire.
         local ends_early: bool;
-        /// Bytes of the partition's own limit that the next batch, which can be read, is too large for. They
-        /// count towards what is waited for, as if some of it had been read (`DelayedFetch.scala`). Not sent.
+        /// The bytes of the partition's limit that stay unused because the next readable batch does not fit. They count
+        /// towards `min_bytes`, as if a part of that batch had been read (`DelayedFetch.scala`). Not on the wire.
         local unread: u32;
     }
 
-    /// A transaction whose records a reader of what is committed leaves out (KIP-98).
+    /// A transaction whose records a read_committed consumer skips (KIP-98).
     #[derive(Copy)]
     pub struct AbortedTransaction {
-        /// Its producer.
+        /// The producer id.
         producer_id: i64;
-        /// Offset of its first record.
+        /// The offset of the transaction's first record.
         first_offset: i64;
     }
 
-    /// The largest epoch of a log that is not above the client's last one.
+    /// The largest epoch of a log that is not above the client's last fetched epoch.
     #[derive(Copy)]
     pub struct DivergingEpoch {
         /// The epoch.
         epoch: i32 = -1;
-        /// Offset after its last record.
+        /// The offset after the epoch's last record.
         end_offset: i64 = -1;
     }
 
@@ -180,7 +180,7 @@ schema! {
     pub struct CurrentLeader {
         /// The broker.
         node: NodeId = NodeId(-1), kafka("leader_id");
-        /// Its leader epoch.
+        /// The leader epoch.
         epoch: i32 = -1, kafka("leader_epoch");
     }
 }
@@ -188,7 +188,7 @@ schema! {
 per_topic!(TopicFetch: PartitionFetch, TopicFetched: PartitionFetched);
 
 impl PartitionFetched {
-    /// An answer without data.
+    /// Returns a result that has this error and no records.
     pub fn failed(index: i32, error: ErrorCode) -> PartitionFetched {
         PartitionFetched {
             index,
@@ -199,12 +199,12 @@ impl PartitionFetched {
         }
     }
 
-    /// The client is to go on at another offset, or with another broker.
+    /// Whether the client must continue at another offset, or with another broker.
     pub fn redirects(&self) -> bool {
         self.diverging.is_some() || self.preferred_read_replica != NodeId::NONE
     }
 
-    /// Bytes of its records.
+    /// Returns the size of the records, in bytes.
     pub fn bytes(&self) -> usize {
         self.records.iter().map(Bytes::len).sum()
     }

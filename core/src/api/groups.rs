@@ -8,114 +8,114 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// DescribeGroups, of the classic protocol.
+    /// The DescribeGroups request, for groups of the classic protocol.
     pub struct DescribeGroupsRequest {
-        /// Groups.
+        /// The ids of the groups to describe.
         groups: Vec<String>;
-        /// What the client may do with each is asked.
+        /// Whether to return the client's authorized operations on each group.
         operations: bool, since(3), kafka("include_authorized_operations");
-        /// One that is not there is GROUP_ID_NOT_FOUND, and not only Dead (KIP-1043).
+        /// Whether a missing group gets GROUP_ID_NOT_FOUND, and not only the state Dead (KIP-1043).
         tells_not_found: bool, implied_since(6);
-        /// Seedlog's own: tell what the group waits for.
+        /// Whether to explain what the group is waiting for. This is a Seedlog extension.
         why: bool, since(5), tag(OWN_TAG);
     }
 
-    /// Answer to DescribeGroups.
+    /// The response to DescribeGroups.
     pub struct DescribeGroupsResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Each group once.
+        /// One entry per distinct group.
         groups: Vec<DescribedGroup>;
     }
 
     /// A group of the classic protocol.
     pub struct DescribedGroup {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>, since(6);
-        /// Id.
+        /// The group id.
         group_id: String;
-        /// Empty, PreparingRebalance, CompletingRebalance, Stable or Dead.
+        /// The group state: Empty, PreparingRebalance, CompletingRebalance, Stable or Dead.
         state: String, kafka("group_state");
-        /// Empty for one that has only committed offsets.
+        /// The protocol type; empty for a group that has only committed offsets.
         protocol_type: String;
-        /// The chosen protocol, while it is stable.
+        /// The chosen protocol, while the group is stable.
         protocol: String, kafka("protocol_data");
-        /// Members.
+        /// The members.
         members: Vec<DescribedMember>;
         /// See [`super::MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, since(3), kafka("authorized_operations");
     }
 
-    /// A member of such a group.
+    /// A member of a classic group.
     pub struct DescribedMember {
-        /// Id.
+        /// The member id.
         member_id: String;
-        /// Instance id of a static member.
+        /// The instance id of a static member.
         group_instance_id: Option<String>, since(4);
         /// See [`super::Client`].
         client_id: String;
         /// See [`super::Client`].
         client_host: String;
-        /// What it offered with the chosen protocol, while the group is stable.
+        /// The member's metadata for the chosen protocol, while the group is stable.
         metadata: Bytes, kafka("member_metadata");
-        /// What it was given, while the group is stable.
+        /// The member's assignment, while the group is stable.
         assignment: Bytes, kafka("member_assignment");
-        /// Seedlog's own: what it keeps the group waiting for, for people.
+        /// A readable reason why the group is waiting for this member. This is a Seedlog extension.
         why: String, since(5), tag(OWN_TAG);
     }
 }
 
 schema! {
-    /// ListGroups: those that this broker coordinates.
+    /// The ListGroups request. A broker lists the groups that it coordinates.
     pub struct ListGroupsRequest {
-        /// Only those in one of these states, in any case of letters; empty for all (KIP-518).
+        /// The states to list, ignoring case; empty for all (KIP-518).
         states: Vec<String>, since(4), kafka("states_filter");
-        /// The same for `classic` and `consumer`.
+        /// The group types to list, `classic` or `consumer`, ignoring case; empty for all.
         types: Vec<String>, since(5), kafka("types_filter");
     }
 
-    /// Answer to ListGroups.
+    /// The response to ListGroups.
     pub struct ListGroupsResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Empty on error: a part of the list would be taken for all of it.
+        /// The groups; empty on error, because a client would mistake a partial list for the whole.
         groups: Vec<ListedGroup>;
     }
 
-    /// A group in a list.
+    /// One group in a ListGroups response.
     pub struct ListedGroup {
-        /// Id.
+        /// The group id.
         group_id: String;
-        /// Such as `consumer` or `connect`.
+        /// The protocol type, such as `consumer` or `connect`.
         protocol_type: String;
-        /// Its state.
+        /// The group state.
         state: String, since(4), kafka("group_state");
-        /// `classic` or `consumer`.
+        /// The group type: `classic` or `consumer`.
         group_type: String, since(5);
     }
 }
 
 schema! {
-    /// DeleteGroups: empty ones, with their offsets.
+    /// The DeleteGroups request, which deletes empty groups and their offsets.
     pub struct DeleteGroupsRequest {
-        /// Groups.
+        /// The ids of the groups to delete.
         groups: Vec<String>, kafka("groups_names");
     }
 
-    /// Answer to DeleteGroups.
+    /// The response to DeleteGroups.
     pub struct DeleteGroupsResponse {
         unused throttle_time_ms: i32;
-        /// Each group once.
+        /// One entry per distinct group.
         groups: Vec<GroupDeleted>, kafka("results");
     }
 
-    /// Outcome for one group of DeleteGroups.
+    /// The outcome for one group of DeleteGroups.
     pub struct GroupDeleted {
-        /// Id.
+        /// The group id.
         group_id: String;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 }

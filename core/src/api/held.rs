@@ -6,14 +6,13 @@ use super::table::Response;
 use super::topic_ref::PerTopic;
 use super::topics::TopicCreated;
 
-/// Memory that an element of an answer takes beside its texts and records, in bytes: about its size on
-/// the wire and in memory.
+/// The bytes charged for one element of a response, besides its strings and records. This approximates its size on the
+/// wire and in memory.
 pub(crate) const ELEMENT_BYTES: u64 = 64;
-/// The size of an aborted transaction on the wire and in memory, together.
+/// The size of an aborted transaction on the wire plus its size in memory, in bytes.
 const ABORTED_BYTES: usize = 33;
 
-/// Bytes of topics with something about each of some partitions: their names, and [`ELEMENT_BYTES`] for
-/// every element.
+/// Returns the bytes charged for a list of topics: their names, and [`ELEMENT_BYTES`] per topic and per partition.
 pub(crate) fn elements(topics: &[impl PerTopic]) -> u64 {
     let each = topics
         .iter()
@@ -23,7 +22,7 @@ pub(crate) fn elements(topics: &[impl PerTopic]) -> u64 {
 }
 
 impl Response {
-    /// Bytes that the answer holds until its socket has taken them, near enough: its records and texts
+    /// Estimates the bytes that the response holds until it is written to its socket. Counts records and strings
     /// exactly, and [`ELEMENT_BYTES`] for every element.
     pub fn held_bytes(&self) -> u64 {
         let text = |text: &Option<String>| text.as_ref().map_or(0, |text| text.len() as u64);

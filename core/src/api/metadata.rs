@@ -7,34 +7,33 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 schema! {
-    /// Metadata.
+    /// The Metadata request.
     pub struct MetadataRequest {
-        /// Topics asked for; `None` means all. (v0's empty list means all: `net` maps it.) Where one of them
-        /// has an id, those without are neither told of nor created: see [`MetadataRequest::is_by_id`].
+        /// The topics to describe; `None` for all. `net` maps the empty list of v0 to `None`. If any topic has an id,
+        /// the topics without one are neither described nor created: see [`MetadataRequest::is_by_id`].
         topics: Option<Vec<WantedTopic>>, nullable_since(1);
-        /// Create topics that do not exist.
+        /// Whether the broker may create requested topics that do not exist.
         allow_auto_topic_creation: bool = true, since(4);
-        /// What the client may do with the cluster is asked (KIP-430).
+        /// Whether to return the client's authorized operations on the cluster (KIP-430).
         cluster_operations: bool, since(8), until(10), kafka("include_cluster_authorized_operations");
-        /// What it may do with each topic is asked.
+        /// Whether to return the client's authorized operations on each topic.
         topic_operations: bool, since(8), kafka("include_topic_authorized_operations");
-        /// A topic has an id, or null for a name, in v10 or v11, which have the fields but give them no
-        /// meaning: all topics are answered INVALID_REQUEST, and none is created
-        /// (`KafkaApis.handleTopicMetadataRequest`).
+        /// Whether a topic has an id or a null name in v10 or v11, which define these fields but do not support them.
+        /// Every topic then gets INVALID_REQUEST, and none is created (`KafkaApis.handleTopicMetadataRequest`).
         local badly_named: bool;
     }
 
-    /// A topic that Metadata is asked about.
+    /// A topic in a Metadata request.
     pub struct WantedTopic {
-        /// Id, or zero.
+        /// The topic id, or zero.
         id: Uuid, since(10), kafka("topic_id");
-        /// Name; it does not count beside an id.
+        /// The topic name. The broker ignores it if there is an id.
         name: Option<String>, nullable_since(10);
     }
 }
 
 impl MetadataRequest {
-    /// An id is given: only ids count then (`KafkaApis.handleTopicMetadataRequest`, `useTopicId`).
+    /// Whether any topic has an id. Only the ids count then (`KafkaApis.handleTopicMetadataRequest`, `useTopicId`).
     pub fn is_by_id(&self) -> bool {
         let topics = self.topics.as_deref().unwrap_or_default();
         !self.badly_named && topics.iter().any(|topic| !topic.id.is_zero())
@@ -42,7 +41,7 @@ impl MetadataRequest {
 }
 
 impl WantedTopic {
-    /// Its name; empty for null.
+    /// Returns the topic name, or an empty string for null.
     pub fn name(&self) -> &str {
         self.name.as_deref().unwrap_or_default()
     }
@@ -55,75 +54,75 @@ impl From<TopicRef> for WantedTopic {
     }
 }
 
-/// In place of what a client may do, where it did not ask.
+/// The value of an authorized-operations field if the client did not request it.
 pub const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 schema! {
-    /// Answer to Metadata.
+    /// The response to Metadata.
     pub struct MetadataResponse {
         unused throttle_time_ms: i32, since(3);
-        /// Brokers.
+        /// The brokers and their addresses.
         brokers: Vec<Endpoint>;
-        /// Cluster id, as Kafka prints it.
+        /// The cluster id, as Kafka prints it.
         cluster_id: Option<String>, since(2);
         /// The controller.
         controller: NodeId = NodeId(-1), since(1), kafka("controller_id");
-        /// Topics.
+        /// One entry per topic.
         topics: Vec<TopicMetadata>;
-        /// What the client may do with the cluster, one bit for each of Kafka's `AclOperation`s.
+        /// The client's authorized operations on the cluster, with one bit for each of Kafka's `AclOperation`s.
         operations: i32 = OPERATIONS_OMITTED, since(8), until(10), kafka("cluster_authorized_operations");
         unused error_code: ErrorCode, since(13);
     }
 
-    /// Where a broker is reached.
+    /// The address of a broker.
     pub struct Endpoint {
         /// The broker.
         node: NodeId, kafka("node_id");
-        /// `None`: where the client's connection reached it; `net` puts in that host and port.
+        /// The host. For `None`, `net` fills in the host and port at which the client's connection reached the broker.
         host: Option<String>, nullable_since(NEVER);
-        /// Port.
+        /// The port.
         port: i32;
-        /// Its `broker.rack`.
+        /// The broker's `broker.rack`.
         rack: Option<String>, since(1);
     }
 
-    /// One topic of a Metadata answer.
+    /// One topic of a Metadata response.
     pub struct TopicMetadata {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Name; null where the topic was asked for by an id that nobody has.
+        /// The topic name; null if the request had an unknown topic id.
         name: Option<String>, nullable_since(12);
-        /// Id; zero for a name that nobody has.
+        /// The topic id; zero if the request had an unknown name.
         id: Uuid, since(10), kafka("topic_id");
-        /// Internal topics are hidden from plain listings by clients.
+        /// Whether the topic is internal. Clients hide internal topics from default listings.
         is_internal: bool, since(1);
-        /// Partitions by index.
+        /// The partitions, in index order.
         partitions: Vec<PartitionMetadata>;
-        /// What the client may do with the topic: see [`MetadataResponse::operations`].
+        /// The client's authorized operations on the topic. See [`MetadataResponse::operations`].
         operations: i32 = OPERATIONS_OMITTED, since(8), kafka("topic_authorized_operations");
     }
 
-    /// One partition of a Metadata answer.
+    /// One partition of a Metadata response.
     pub struct PartitionMetadata {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Leader, -1 for none.
+        /// The leader; -1 for none.
         leader: NodeId, kafka("leader_id");
-        /// Leader epoch.
+        /// The leader epoch.
         leader_epoch: i32 = -1, since(7);
-        /// Replicas.
+        /// The assigned replicas.
         replicas: Vec<NodeId>, kafka("replica_nodes");
-        /// In-sync replicas.
+        /// The in-sync replicas.
         isr: Vec<NodeId>, kafka("isr_nodes");
-        /// Replicas on brokers that are fenced.
+        /// The replicas on fenced brokers.
         offline_replicas: Vec<NodeId>, since(5);
     }
 }
 
 impl TopicMetadata {
-    /// Its name; empty for null.
+    /// Returns the topic name, or an empty string for null.
     pub fn name(&self) -> &str {
         self.name.as_deref().unwrap_or_default()
     }

@@ -2,17 +2,17 @@
 //!
 //! The core never sees a version. A field that a version lacks has its default, and behaviour that a version implies is
 //! a named `bool`. `net/src/compat.rs` translates the few older shapes. Fields, versions and tags follow Kafka 4.3's
-//! protocol guide.
+//! protocol guide. Where a field has another name in Kafka, `kafka("...")` gives that name.
 //!
 //! # Adding an API
 //!
-//! 1. Define its request and response in a file here, and add a row to [`table`]. It is then decoded, encoded,
+//! 1. Define its request and response in a file here, and add an entry to [`table`]. It is then decoded, encoded,
 //!    advertised, fuzzed and compared with another codec (`net/tests/oracle`).
-//! 2. List the row under `core`. The compiler then asks for its rule in `access/`, and names the matches that must
+//! 2. List the entry under `core`. The compiler then requires its rule in `access/`, and reports the matches that must
 //!    route it and size its response.
 //! 3. Add it by hand to `net/tests/memory/shapes.rs`, `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the
 //!    simulator (`sim/src/cluster/clients`, and its errors in `errors.rs` there).
-//! 4. If the metadata image can answer it, write a method of `Cluster` in `gateway/handlers/`, and test it in
+//! 4. If it needs only the metadata image, write a method of `Cluster` in `gateway/handlers/`, and test it in
 //!    `net/tests/field`. A response that names a broker also needs an arm in `gateway/handlers/listeners.rs` and in
 //!    `net/src/compat.rs`, which fill in its address.
 

@@ -5,65 +5,65 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// ListOffsets.
+    /// The ListOffsets request.
     pub struct ListOffsetsRequest {
         unused replica_id: i32 = -1;
-        /// As [`super::FetchRequest::isolation`], each partition for itself.
+        /// The isolation level, as in [`super::FetchRequest::isolation`]. An invalid one fails each partition.
         isolation: i8, since(2), kafka("isolation_level");
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicOffsetQuery>;
-        /// How long the client waits, in milliseconds (KIP-1075); -1 in versions that do not say. A partition
-        /// that is not found by then is answered REQUEST_TIMED_OUT.
+        /// The request's timeout, in ms (KIP-1075); -1 in versions without one. A partition whose lookup has not
+        /// finished by then gets REQUEST_TIMED_OUT.
         timeout_ms: i32 = -1, since(10);
     }
 
-    /// The questions of ListOffsets for one topic.
+    /// The lookups for one topic of a ListOffsets request.
     pub struct TopicOffsetQuery {
         /// The topic.
         topic: TopicRef { name: String; }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionOffsetQuery>;
     }
 
-    /// One question of ListOffsets.
+    /// The lookup for one partition of a ListOffsets request.
     #[derive(Copy)]
     pub struct PartitionOffsetQuery {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
         /// The client's view of the leader epoch; -1 if unknown.
         current_leader_epoch: i32 = -1, since(4);
-        /// A time in ms, or -1 latest, -2 earliest, -3 max timestamp, -4 earliest local, -5 latest tiered, -6
-        /// earliest pending upload. Anything else is answered UNSUPPORTED_VERSION.
+        /// A timestamp in ms, or -1 latest, -2 earliest, -3 max timestamp, -4 earliest local, -5 latest tiered, -6
+        /// earliest pending upload. Any other value gets UNSUPPORTED_VERSION.
         timestamp: i64;
     }
 
-    /// Answer to ListOffsets.
+    /// The response to ListOffsets.
     pub struct ListOffsetsResponse {
         unused throttle_time_ms: i32, since(2);
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicOffsets>;
     }
 
-    /// The answers of ListOffsets for one topic.
+    /// The results for one topic of ListOffsets.
     pub struct TopicOffsets {
         /// The topic.
         topic: TopicRef { name: String; }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionOffset>;
     }
 
-    /// One answer of ListOffsets. `offset` -1 with no error: no record is that young.
+    /// The result for one partition of ListOffsets. Offset -1 without an error: no record is at or after the timestamp.
     #[derive(Copy)]
     pub struct PartitionOffset {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Timestamp of the record found; -1 for earliest and latest.
+        /// The timestamp of the record that was found, in ms; -1 for earliest and latest.
         timestamp: i64;
-        /// Offset found; -1 if none.
+        /// The offset that was found; -1 if none.
         offset: i64;
-        /// Leader epoch of the record; -1 if unknown.
+        /// The leader epoch of the record; -1 if unknown.
         leader_epoch: i32 = -1, since(4);
     }
 }
@@ -71,12 +71,13 @@ schema! {
 per_topic!(TopicOffsetQuery: PartitionOffsetQuery, TopicOffsets: PartitionOffset);
 
 impl PartitionOffsetQuery {
-    /// In `timestamp`: a special time that the request's version does not know yet.
+    /// The `timestamp` that replaces a special value which the request's version does not support yet.
     pub const UNSUPPORTED: i64 = i64::MIN;
-    /// A `current_leader_epoch` below this marks a question for any replica. The client's epoch counts up from `i32::MIN`.
+    /// A `current_leader_epoch` below this lets any replica respond. It holds the client's epoch as an offset from
+    /// `i32::MIN`.
     const ANY_REPLICA_BELOW: i32 = i32::MIN / 2;
 
-    /// Records the replica id of the request, for which the structs have no field. With -2, a follower answers too.
+    /// Encodes the request's replica id, which has no field, in `current_leader_epoch`. With -2, a follower responds.
     #[doc(hidden)]
     pub fn set_replica_id(&mut self, replica_id: i32) {
         let epoch = self.current_leader_epoch;
@@ -86,7 +87,7 @@ impl PartitionOffsetQuery {
         };
     }
 
-    /// The client's leader epoch, if any replica may answer.
+    /// Returns the client's leader epoch, if any replica may respond.
     #[doc(hidden)]
     pub fn epoch_for_any_replica(&self) -> Option<i32> {
         let marked = self.current_leader_epoch;
@@ -95,7 +96,7 @@ impl PartitionOffsetQuery {
 }
 
 impl PartitionOffset {
-    /// No offset, and why; without an error, no record is that young.
+    /// Returns a result without an offset. If `error` is NONE, it means that no record is at or after the timestamp.
     pub fn none(index: i32, error: ErrorCode) -> PartitionOffset {
         PartitionOffset {
             index,
@@ -108,57 +109,57 @@ impl PartitionOffset {
 }
 
 schema! {
-    /// OffsetForLeaderEpoch.
+    /// The OffsetForLeaderEpoch request.
     pub struct OffsetForLeaderEpochRequest {
         unused replica_id: i32 = -1, since(3);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicEpochQuery>;
     }
 
-    /// The questions of OffsetForLeaderEpoch for one topic.
+    /// The lookups for one topic of an OffsetForLeaderEpoch request.
     pub struct TopicEpochQuery {
         /// The topic.
         topic: TopicRef { name: String, kafka("topic"); }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<EpochQuery>;
     }
 
-    /// Where does this epoch end?
+    /// A lookup of the end offset of one leader epoch.
     #[derive(Copy)]
     pub struct EpochQuery {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition");
         /// The client's view of the leader epoch; -1 if unknown.
         current_leader_epoch: i32 = -1;
-        /// The epoch asked about.
+        /// The epoch to look up.
         leader_epoch: i32;
     }
 
-    /// Answer to OffsetForLeaderEpoch.
+    /// The response to OffsetForLeaderEpoch.
     pub struct OffsetForLeaderEpochResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicEpochEnds>;
     }
 
-    /// The answers of OffsetForLeaderEpoch for one topic.
+    /// The results for one topic of OffsetForLeaderEpoch.
     pub struct TopicEpochEnds {
         /// The topic.
         topic: TopicRef { name: String, kafka("topic"); }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<EpochEnd>;
     }
 
-    /// The largest epoch not above the one asked, and where it ends (KIP-279).
+    /// The largest epoch that is not above the requested one, and its end offset (KIP-279).
     #[derive(Copy)]
     pub struct EpochEnd {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition");
-        /// Epoch found; -1 if none.
+        /// The epoch that was found; -1 if none.
         leader_epoch: i32;
-        /// Its end offset; -1 if none.
+        /// The end offset of that epoch; -1 if none.
         end_offset: i64;
     }
 }
@@ -166,55 +167,55 @@ schema! {
 per_topic!(TopicEpochQuery: EpochQuery, TopicEpochEnds: EpochEnd);
 
 schema! {
-    /// DeleteRecords.
+    /// The DeleteRecords request.
     pub struct DeleteRecordsRequest {
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicLogStarts>;
-        /// How long the client waits, in milliseconds. A partition whose new start is not durable by then is
-        /// answered REQUEST_TIMED_OUT with low watermark -1 (`DelayedDeleteRecords`), and may still be cut.
+        /// The request's timeout, in ms. A partition whose new log start is not durable by then gets REQUEST_TIMED_OUT
+        /// with low watermark -1 (`DelayedDeleteRecords`). Its records may still be deleted.
         timeout_ms: i32;
     }
 
-    /// Where partitions of one topic are to start.
+    /// The new log start offsets for partitions of one topic.
     pub struct TopicLogStarts {
         /// The topic.
         topic: TopicRef { name: String; }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<NewLogStart>;
     }
 
-    /// Where one partition is to start.
+    /// The new log start offset of one partition.
     #[derive(Copy)]
     pub struct NewLogStart {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// First offset to keep; -1 for the high watermark.
+        /// The first offset to keep; -1 for the high watermark.
         offset: i64;
     }
 
-    /// Answer to DeleteRecords.
+    /// The response to DeleteRecords.
     pub struct DeleteRecordsResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicRecordsDeleted>;
     }
 
-    /// Outcomes for one topic of DeleteRecords.
+    /// The outcomes for one topic of DeleteRecords.
     pub struct TopicRecordsDeleted {
         /// The topic.
         topic: TopicRef { name: String; }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<RecordsDeleted>;
     }
 
-    /// Outcome for one partition of DeleteRecords.
+    /// The outcome for one partition of DeleteRecords.
     #[derive(Copy)]
     pub struct RecordsDeleted {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// First offset of the log now; -1 on error.
+        /// The log start offset after the deletion; -1 on error.
         low_watermark: i64;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 }

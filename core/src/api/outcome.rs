@@ -6,7 +6,7 @@ use super::table::{Request, Response};
 use crate::error_code::ErrorCode;
 
 impl Request {
-    /// How long the client waits for the controller; 0 where the request does not say.
+    /// Returns how long the client waits for the controller, in ms; 0 if the request has no timeout.
     pub(crate) fn admin_timeout_ms(&self) -> i32 {
         match self {
             Request::CreateTopics(it) => it.timeout_ms,
@@ -21,8 +21,8 @@ impl Request {
         }
     }
 
-    /// The answer that says no more than this error, or success, and why. [`Response::Nothing`] unless the request is
-    /// about the quorum, brokers, features, reassignments or elections.
+    /// Builds a response that has only this error code and, unless it is NONE, the message `why`. Returns
+    /// [`Response::Nothing`] unless the request is about the quorum, brokers, features, reassignments or elections.
     pub fn outcome(&self, error: ErrorCode, why: &str) -> Response {
         let error_message = (error != ErrorCode::None).then(|| why.to_string());
         match self {
@@ -86,7 +86,7 @@ impl Request {
 }
 
 impl AlterPartitionReassignmentsRequest {
-    /// Its answer, with what `outcome` says of each partition of each topic.
+    /// Builds the response. `outcome` gives the error code and message for each partition of each topic.
     pub fn answer(
         &self,
         mut outcome: impl FnMut(&str, &PartitionTarget) -> (ErrorCode, Option<String>),
@@ -114,7 +114,7 @@ impl AlterPartitionReassignmentsRequest {
 }
 
 impl TopicElections {
-    /// Its part of the answer, with what `outcome` says of each partition.
+    /// Builds this topic's part of the response. `outcome` gives the error code and message for each partition.
     pub fn answer(
         &self,
         mut outcome: impl FnMut(i32) -> (ErrorCode, Option<String>),

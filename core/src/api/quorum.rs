@@ -6,41 +6,41 @@ use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
-/// Kafka's name of the metadata log: not a topic that a client may have.
+/// Kafka's topic name for the metadata log. No client may have a topic of this name.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 schema! {
-    /// DescribeQuorum (KIP-595).
+    /// The DescribeQuorum request (KIP-595).
     pub struct DescribeQuorumRequest {
-        /// Partition 0 of [`CLUSTER_METADATA`]; or, unlike in Kafka, partitions of topics (`requests/query/replica_status.rs`).
+        /// Partition 0 of [`CLUSTER_METADATA`] or, unlike in Kafka, any partition (`requests/query/replica_status.rs`).
         topics: Vec<QuorumTopic>;
     }
 
-    /// A topic whose quorums are asked for.
+    /// A topic in a DescribeQuorum request.
     pub struct QuorumTopic {
         /// The topic.
         topic: TopicRef {
             name: String, kafka("topic_name");
         }
-        /// Its partitions.
+        /// The partitions to describe.
         partitions: Vec<QuorumPartition>;
     }
 
-    /// A partition whose quorum is asked for.
+    /// A partition in a DescribeQuorum request.
     pub struct QuorumPartition {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
     }
 
-    /// Answer to DescribeQuorum.
+    /// The response to DescribeQuorum.
     pub struct DescribeQuorumResponse {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String> = Some(String::new()), since(2);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicQuorums>;
-        /// Where the voters are reached by their peers.
+        /// The peer addresses of the voters.
         nodes: Vec<QuorumNode>, since(2);
     }
 
@@ -50,41 +50,41 @@ schema! {
         topic: TopicRef {
             name: String, kafka("topic_name");
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<DescribedQuorum>;
     }
 
-    /// A quorum as its leader sees it.
+    /// The state of the metadata quorum as its leader sees it, or of a topic's partition as one replica sees it.
     pub struct DescribedQuorum {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String> = Some(String::new()), since(2);
-        /// The controller.
+        /// The leader. For the metadata log, this is the controller.
         leader: NodeId, kafka("leader_id");
-        /// Its epoch.
+        /// The leader epoch.
         leader_epoch: i32;
-        /// All below is committed.
+        /// The high watermark. All offsets below it are committed.
         high_watermark: i64;
-        /// Those with a vote.
+        /// The voters.
         voters: Vec<QuorumReplica>, kafka("current_voters");
-        /// Those without.
+        /// The observers, which have no vote.
         observers: Vec<QuorumReplica>;
     }
 
-    /// A copy of the metadata log.
+    /// A replica of the described log.
     pub struct QuorumReplica {
-        /// Whose.
+        /// The replica's node id.
         node: NodeId, kafka("replica_id");
-        /// In which data folder.
+        /// The id of the replica's data directory.
         directory: Uuid, since(2), kafka("replica_directory_id");
-        /// Its end; -1 if that is not known.
+        /// The replica's log end offset; -1 if unknown.
         log_end_offset: i64;
-        /// When the leader last heard of it, ms since 1970.
+        /// The time at which the leader last heard from the replica, in ms since 1970.
         last_fetch_timestamp: i64 = -1, since(1);
-        /// When it last had all that the leader had.
+        /// The same time as `last_fetch_timestamp` if the replica has all committed records; otherwise -1.
         last_caught_up_timestamp: i64 = -1, since(1);
     }
 
@@ -92,26 +92,27 @@ schema! {
     pub struct QuorumNode {
         /// The voter.
         node: NodeId, kafka("node_id");
-        /// Where its peers reach it.
+        /// The addresses at which the voter's peers reach it.
         listeners: Vec<Listener>;
     }
 
-    /// An address with a name.
+    /// A named address.
     pub struct Listener {
-        /// Name.
+        /// The listener name.
         name: String;
-        /// Host.
+        /// The host.
         host: String;
-        /// Port.
+        /// The port.
         port: u16;
     }
 }
 
-/// Asked about a topic's partition, a replica whose disk is full or damaged begins its message with this, and a line of why.
+/// The start of the error message in which a replica of a topic's partition reports that its disk is full or damaged.
+/// The reason follows on the same line.
 pub const UNHEALTHY_PREFIX: &str = "unfit: ";
 
 impl DescribeQuorumRequest {
-    /// The one that the controller answers.
+    /// Returns the request for the metadata quorum, which the controller handles.
     pub fn of_metadata() -> DescribeQuorumRequest {
         let (name, partitions) = (CLUSTER_METADATA.into(), vec![QuorumPartition { index: 0 }]);
         DescribeQuorumRequest {
@@ -125,7 +126,7 @@ impl DescribeQuorumRequest {
         }
     }
 
-    /// The answer to that, where the quorum is so.
+    /// Builds the response to a request for the metadata quorum.
     pub fn answer(
         &self,
         quorum: DescribedQuorum,
@@ -146,111 +147,111 @@ impl DescribeQuorumRequest {
 per_topic!(QuorumTopic: QuorumPartition, TopicQuorums: DescribedQuorum);
 
 schema! {
-    /// AddRaftVoter (KIP-853).
+    /// The AddRaftVoter request (KIP-853).
     pub struct AddRaftVoterRequest {
-        /// The cluster that is meant, if the client says so.
+        /// The id of the cluster that the client expects, if it sends one.
         cluster_id: Option<String>;
-        /// How long the client waits, in milliseconds.
+        /// The request's timeout, in ms.
         timeout_ms: i32;
-        /// Who is to vote.
+        /// The node that becomes a voter.
         node: NodeId, kafka("voter_id");
-        /// Its data folder.
+        /// The id of the node's data directory.
         directory: Uuid, kafka("voter_directory_id");
-        /// Where its peers reach it.
+        /// The addresses at which the node's peers reach it.
         listeners: Vec<Listener>;
     }
 
-    /// Answer to AddRaftVoter.
+    /// The response to AddRaftVoter.
     pub struct AddRaftVoterResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 
-    /// RemoveRaftVoter (KIP-853).
+    /// The RemoveRaftVoter request (KIP-853).
     pub struct RemoveRaftVoterRequest {
-        /// The cluster that is meant, if the client says so.
+        /// The id of the cluster that the client expects, if it sends one.
         cluster_id: Option<String>;
-        /// Who is to vote no more.
+        /// The voter to remove.
         node: NodeId, kafka("voter_id");
-        /// Its data folder.
+        /// The id of the voter's data directory.
         directory: Uuid, kafka("voter_directory_id");
     }
 
-    /// Answer to RemoveRaftVoter.
+    /// The response to RemoveRaftVoter.
     pub struct RemoveRaftVoterResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 
-    /// UnregisterBroker.
+    /// The UnregisterBroker request.
     pub struct UnregisterBrokerRequest {
-        /// Who has left for good.
+        /// The broker that has left the cluster permanently.
         node: NodeId, kafka("broker_id");
     }
 
-    /// Answer to UnregisterBroker.
+    /// The response to UnregisterBroker.
     pub struct UnregisterBrokerResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }
 
 schema! {
-    /// UpdateFeatures (KIP-584).
+    /// The UpdateFeatures request (KIP-584).
     pub struct UpdateFeaturesRequest {
-        /// How long the client waits, in milliseconds.
+        /// The request's timeout, in ms.
         timeout_ms: i32;
-        /// They take effect all or none.
+        /// The updates. Either all of them take effect, or none.
         updates: Vec<FeatureUpdate>, kafka("feature_updates");
-        /// Check only.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool, since(1);
     }
 
-    /// Another level for a feature.
+    /// A change of one feature's level.
     pub struct FeatureUpdate {
-        /// Name.
+        /// The feature name.
         feature: String;
-        /// The level.
+        /// The new level.
         level: i16, kafka("max_version_level");
         /// See [`FeatureUpdate::may_lower`].
         allow_downgrade: bool, until(0);
-        /// 1: an upgrade; 2: a downgrade that loses nothing; 3: any downgrade.
+        /// The kind of change: 1 for an upgrade, 2 for a lossless downgrade, 3 for any downgrade.
         upgrade_type: i8 = 1, since(1);
     }
 
-    /// Answer to UpdateFeatures.
+    /// The response to UpdateFeatures.
     pub struct UpdateFeaturesResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// The same for each feature.
+        /// One entry per feature, each with the top-level error code.
         results: Vec<FeatureUpdated>, until(1);
     }
 
-    /// Outcome for one feature.
+    /// The outcome for one feature.
     pub struct FeatureUpdated {
-        /// Name.
+        /// The feature name.
         feature: String;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }
 
 impl FeatureUpdate {
-    /// The client means a downgrade.
+    /// Whether the client requests a downgrade.
     pub fn may_lower(&self) -> bool {
         self.allow_downgrade || matches!(self.upgrade_type, 2 | 3)
     }

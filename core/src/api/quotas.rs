@@ -10,19 +10,19 @@ pub const ENTITY_CLIENT_ID: &str = "client-id";
 /// The entity type of an IP address.
 pub const ENTITY_IP: &str = "ip";
 
-/// A [`QuotaFilter`] matches the entity of its name.
+/// The match type with which a [`QuotaFilter`] selects the entity of its name.
 pub const MATCH_EXACT: i8 = 0;
-/// It matches the default entity of its type.
+/// The match type that selects the default entity of the filter's entity type.
 pub const MATCH_DEFAULT: i8 = 1;
-/// It matches every entity of its type.
+/// The match type that selects every entity of the filter's entity type.
 pub const MATCH_ANY: i8 = 2;
 
 schema! {
-    /// DescribeClientQuotas.
+    /// The DescribeClientQuotas request.
     pub struct DescribeClientQuotasRequest {
-        /// An entry must match all of them.
+        /// The filters. An entry must match all of them.
         components: Vec<QuotaFilter>;
-        /// An entry must have no entity type besides theirs.
+        /// Whether to exclude entries that have an entity type which no filter names.
         strict: bool;
     }
 
@@ -39,9 +39,9 @@ schema! {
     /// The response to DescribeClientQuotas.
     pub struct DescribeClientQuotasResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
         /// The matching quotas. Kafka sends null with an error.
         entries: Option<Vec<QuotaEntry>> = Some(Vec::new());
@@ -49,7 +49,7 @@ schema! {
 
     /// The quotas of a user, a client id, both, or an address.
     pub struct QuotaEntry {
-        /// Whose they are.
+        /// The entity to which the quotas apply.
         entity: Vec<QuotaEntity>;
         /// The quotas.
         values: Vec<Quota>;
@@ -60,13 +60,13 @@ schema! {
     pub struct QuotaEntity {
         /// [`ENTITY_USER`], [`ENTITY_CLIENT_ID`] or [`ENTITY_IP`].
         entity_type: String;
-        /// Null for the default of that type.
+        /// The name; null for the default entity of that type.
         entity_name: Option<String>;
     }
 
     /// One quota.
     pub struct Quota {
-        /// Such as `producer_byte_rate`.
+        /// The quota's name, such as `producer_byte_rate`.
         key: String;
         /// The bits of a double. See [`quota_rate`].
         value: u64;
@@ -74,17 +74,17 @@ schema! {
 }
 
 schema! {
-    /// AlterClientQuotas.
+    /// The AlterClientQuotas request.
     pub struct AlterClientQuotasRequest {
-        /// The changes. Those of one entry take effect together.
+        /// The changes, by entity. The changes of one entry take effect together.
         entries: Vec<QuotaChanges>;
-        /// Only check them.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool;
     }
 
     /// The changes for one entity.
     pub struct QuotaChanges {
-        /// Whose quotas change.
+        /// The entity whose quotas change.
         entity: Vec<QuotaEntity>;
         /// The changes.
         ops: Vec<QuotaChange>;
@@ -92,11 +92,11 @@ schema! {
 
     /// Sets or removes one quota.
     pub struct QuotaChange {
-        /// Such as `producer_byte_rate`.
+        /// The quota's name, such as `producer_byte_rate`.
         key: String;
         /// The bits of a double. See [`quota_rate`].
         value: u64;
-        /// Remove the quota, and ignore `value`.
+        /// Whether to remove the quota. `value` is then ignored.
         remove: bool;
     }
 
@@ -109,9 +109,9 @@ schema! {
 
     /// The outcome for one entity.
     pub struct QuotaAltered {
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
         /// The entity, as the request named it.
         entity: Vec<QuotaEntity>;
@@ -122,8 +122,8 @@ const FRACTION_BITS: u32 = 52;
 const EXPONENT_BIAS: u64 = 1_023;
 const LEADING_ONE: u64 = 1 << FRACTION_BITS;
 
-/// The whole number from 1 to 2^63 that the bits of a double stand for, if they stand for one. The core has no
-/// floating-point arithmetic.
+/// Converts the bits of a double to an integer. Returns `None` unless the double is a whole number from 1 to 2^63. The
+/// core uses no floating-point arithmetic.
 pub fn quota_rate(bits: u64) -> Option<u64> {
     // The sign bit makes the exponent of a negative number too large.
     let exponent = (bits >> FRACTION_BITS).checked_sub(EXPONENT_BIAS)?;

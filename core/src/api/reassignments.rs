@@ -6,161 +6,161 @@ use crate::ids::NodeId;
 use crate::schema;
 
 schema! {
-    /// AlterPartitionReassignments (KIP-455).
+    /// The AlterPartitionReassignments request (KIP-455).
     pub struct AlterPartitionReassignmentsRequest {
-        /// How long the client waits for them to begin, in milliseconds.
+        /// The time for which the client waits for the reassignments to begin, in ms.
         timeout_ms: i32;
-        /// A partition may get more replicas or fewer (KIP-860).
+        /// Whether a reassignment may change a partition's number of replicas (KIP-860).
         allow_replication_factor_change: bool = true, since(1);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicTargets>;
     }
 
-    /// Where partitions of a topic are to live.
+    /// The target replicas for partitions of one topic.
     pub struct TopicTargets {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionTarget>;
     }
 
-    /// Where a partition is to live.
+    /// The target replicas of one partition.
     pub struct PartitionTarget {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// The preferred leader first. None cancels the reassignment that is under way.
+        /// The target replicas, with the preferred leader first. `None` cancels the reassignment in progress.
         replicas: Option<Vec<NodeId>>;
     }
 
-    /// Answer to AlterPartitionReassignments.
+    /// The response to AlterPartitionReassignments.
     pub struct AlterPartitionReassignmentsResponse {
         unused throttle_time_ms: i32;
-        /// As it was asked.
+        /// The value from the request.
         allow_replication_factor_change: bool = true, since(1);
-        /// Outcome for all.
+        /// The top-level error, or NONE.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicReassigned>, kafka("responses");
     }
 
-    /// Outcomes for a topic of AlterPartitionReassignments.
+    /// The outcomes for a topic of AlterPartitionReassignments.
     pub struct TopicReassigned {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionReassigned>;
     }
 
-    /// Outcome for a partition of AlterPartitionReassignments.
+    /// The outcome for a partition of AlterPartitionReassignments.
     pub struct PartitionReassigned {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }
 
 schema! {
-    /// ListPartitionReassignments.
+    /// The ListPartitionReassignments request.
     pub struct ListPartitionReassignmentsRequest {
-        /// How long the client waits, in milliseconds.
+        /// The request's timeout, in ms.
         timeout_ms: i32;
-        /// None asks for all.
+        /// The partitions to list; `None` for all.
         topics: Option<Vec<ListedPartitions>>;
     }
 
-    /// Partitions of a topic whose reassignments are asked for.
+    /// The partitions of one topic in a ListPartitionReassignments request.
     pub struct ListedPartitions {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>, kafka("partition_indexes");
     }
 
-    /// Answer to ListPartitionReassignments.
+    /// The response to ListPartitionReassignments.
     pub struct ListPartitionReassignmentsResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// Those that have any under way.
+        /// The topics that have a reassignment in progress.
         topics: Vec<TopicReassignments>;
     }
 
-    /// The reassignments of a topic that are under way.
+    /// The reassignments in progress of one topic.
     pub struct TopicReassignments {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<Reassignment>;
     }
 
-    /// A reassignment that is under way.
+    /// A reassignment in progress.
     pub struct Reassignment {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// All that hold the partition meanwhile.
+        /// All replicas during the reassignment, including the added and the removed ones.
         replicas: Vec<NodeId>;
-        /// Those that did not before.
+        /// The replicas that the reassignment adds.
         adding: Vec<NodeId>, kafka("adding_replicas");
-        /// Those that will not afterwards.
+        /// The replicas that the reassignment removes.
         removing: Vec<NodeId>, kafka("removing_replicas");
     }
 }
 
-/// The first replica is to lead, if it is in sync.
+/// The election type that makes the first replica the leader, if it is in sync.
 pub const ELECTION_PREFERRED: i8 = 0;
-/// A partition without a leader is to get one, though committed records may be lost.
+/// The election type that gives a leaderless partition a leader, even if committed records may be lost.
 pub const ELECTION_UNCLEAN: i8 = 1;
 
 schema! {
-    /// ElectLeaders (KIP-460).
+    /// The ElectLeaders request (KIP-460).
     pub struct ElectLeadersRequest {
         /// [`ELECTION_PREFERRED`] or [`ELECTION_UNCLEAN`].
         election_type: i8, since(1);
-        /// None means all that need it.
+        /// The partitions; `None` for all that need an election.
         topics: Option<Vec<TopicElections>>, kafka("topic_partitions");
-        /// How long the client waits, in milliseconds.
+        /// The request's timeout, in ms.
         timeout_ms: i32;
     }
 
-    /// Partitions of a topic that are to get a leader.
+    /// The partitions of one topic in an ElectLeaders request.
     pub struct TopicElections {
-        /// Name.
+        /// The topic name.
         name: String, kafka("topic");
-        /// Indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
-    /// Answer to ElectLeaders.
+    /// The response to ElectLeaders.
     pub struct ElectLeadersResponse {
         unused throttle_time_ms: i32;
-        /// Outcome for all.
+        /// The top-level error, or NONE.
         error: ErrorCode, since(1), kafka("error_code");
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicElected>, kafka("replica_election_results");
     }
 
-    /// Outcomes for a topic of ElectLeaders.
+    /// The outcomes for a topic of ElectLeaders.
     pub struct TopicElected {
-        /// Name.
+        /// The topic name.
         name: String, kafka("topic");
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionElected>, kafka("partition_result");
     }
 
-    /// Outcome for a partition of ElectLeaders.
+    /// The outcome for a partition of ElectLeaders.
     pub struct PartitionElected {
-        /// Index.
+        /// The partition index.
         index: i32, kafka("partition_id");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }

@@ -1,4 +1,4 @@
-//! Builds the response to an admin or transaction request that fails as a whole, for a timeout or a missing right.
+//! Builds the response to an admin or transaction request that fails as a whole: it timed out or is not authorized.
 
 use super::acls::*;
 use super::commits::PartitionOutcome;
@@ -13,8 +13,8 @@ use super::transactions::*;
 use crate::error_code::ErrorCode;
 
 impl Request {
-    /// The response in which every item has this error. [`Response::Nothing`] for a request about partitions' records,
-    /// groups or the connection.
+    /// Builds the response in which every item has this error. Returns [`Response::Nothing`] for a request about
+    /// partitions' records, groups or the connection.
     pub(crate) fn refusal(&self, error: ErrorCode, why: &str) -> Response {
         let text = || Some(why.to_string());
         let altered = |resource_type, name: &String| ResourceAltered {
@@ -69,7 +69,7 @@ impl Request {
         }
     }
 
-    /// [`Request::refusal`] for the APIs of ACLs, users and quotas.
+    /// Continues [`Request::refusal`] for the APIs of ACLs, users and quotas.
     fn security_refusal(&self, error: ErrorCode, why: &str) -> Response {
         let text = || Some(why.to_string());
         match self {
@@ -136,7 +136,7 @@ impl Request {
         }
     }
 
-    /// [`Request::refusal`] for the APIs of transactions.
+    /// Continues [`Request::refusal`] for the APIs of transactions.
     fn transaction_refusal(&self, error: ErrorCode, why: &str) -> Response {
         match self {
             Request::AddPartitionsToTxn(request) => {

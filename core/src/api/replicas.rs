@@ -6,62 +6,62 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// DescribeLogDirs (KIP-113).
+    /// The DescribeLogDirs request (KIP-113).
     pub struct DescribeLogDirsRequest {
-        /// Null for all.
+        /// The partitions to describe; null for all.
         topics: Option<Vec<SizeQuery>>;
     }
 
-    /// Partitions of a topic whose sizes are asked for.
+    /// The partitions of one topic in a DescribeLogDirs request.
     pub struct SizeQuery {
         /// The topic.
         topic: TopicRef {
             name: String, kafka("topic");
         }
-        /// Their indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
-    /// Answer to DescribeLogDirs.
+    /// The response to DescribeLogDirs.
     pub struct DescribeLogDirsResponse {
         unused throttle_time_ms: i32;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, since(3), kafka("error_code");
-        /// A broker has one.
+        /// The log directories. A Seedlog broker has exactly one.
         dirs: Vec<LogDir>, kafka("results");
     }
 
-    /// A data folder.
+    /// A log directory, which is the broker's data directory.
     pub struct LogDir {
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// Its path.
+        /// The directory's path.
         log_dir: String;
-        /// What was asked for and is there.
+        /// The requested partitions that have a replica in this directory.
         topics: Vec<TopicSizes>;
-        /// Size of its file system (KIP-827); -1 from the core, which knows of none: the node fills it in.
+        /// The file system's size in bytes (KIP-827). The core knows no file system and sets -1; the node fills it in.
         total_bytes: i64 = -1, since(4);
-        /// What is free of that, in the same way.
+        /// The file system's free space in bytes, filled in like `total_bytes`.
         usable_bytes: i64 = -1, since(4);
         unused is_cordoned: bool, since(5);
     }
 
-    /// Sizes in one topic.
+    /// The replica sizes of one topic.
     pub struct TopicSizes {
         /// The topic.
         topic: TopicRef {
             name: String;
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionSize>;
     }
 
     /// The size of a replica.
     #[derive(Copy)]
     pub struct PartitionSize {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Bytes of its batches, in segments or in the journal.
+        /// The size of the replica's batches in bytes, whether in segments or in the journal.
         size: i64, kafka("partition_size");
         unused offset_lag: i64;
         unused is_future_key: bool;
@@ -69,55 +69,55 @@ schema! {
 }
 
 schema! {
-    /// AlterReplicaLogDirs (KIP-113).
+    /// The AlterReplicaLogDirs request (KIP-113).
     pub struct AlterReplicaLogDirsRequest {
-        /// Per data folder.
+        /// One entry per target directory.
         dirs: Vec<LogDirTarget>;
     }
 
-    /// The replicas that are to be in one data folder.
+    /// The replicas to place in one log directory.
     pub struct LogDirTarget {
-        /// The folder's absolute path.
+        /// The directory's absolute path.
         path: String;
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicLogDirTarget>;
     }
 
-    /// The replicas of one topic that are to be in a data folder.
+    /// The replicas of one topic to place in a log directory.
     pub struct TopicLogDirTarget {
         /// The topic.
         name: String;
-        /// Their indexes.
+        /// The partition indexes.
         partitions: Vec<i32>;
     }
 
-    /// Answer to AlterReplicaLogDirs.
+    /// The response to AlterReplicaLogDirs.
     pub struct AlterReplicaLogDirsResponse {
         unused throttle_time_ms: i32;
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicLogDirOutcomes>, kafka("results");
     }
 
-    /// Outcomes for the replicas of one topic.
+    /// The outcomes for the replicas of one topic.
     pub struct TopicLogDirOutcomes {
         /// The topic.
         name: String, kafka("topic_name");
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionOutcome>;
     }
 }
 
 schema! {
-    /// DescribeProducers (KIP-664).
+    /// The DescribeProducers request (KIP-664).
     pub struct DescribeProducersRequest {
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicIndexes>;
     }
 
-    /// Answer to DescribeProducers.
+    /// The response to DescribeProducers.
     pub struct DescribeProducersResponse {
         unused throttle_time_ms: i32;
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicProducers>;
     }
 
@@ -127,36 +127,36 @@ schema! {
         topic: TopicRef {
             name: String;
         }
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<PartitionProducers>;
     }
 
-    /// The idempotent producers that a partition remembers.
+    /// The idempotent producers for which a partition keeps state.
     pub struct PartitionProducers {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// By rising ids.
+        /// The producers, in ascending order of their ids.
         producers: Vec<ActiveProducer>, kafka("active_producers");
     }
 
-    /// One of them.
+    /// The state of one producer in a partition.
     #[derive(Copy)]
     pub struct ActiveProducer {
-        /// Id.
+        /// The producer id.
         producer_id: i64;
-        /// Epoch.
+        /// The producer epoch.
         producer_epoch: i32;
-        /// Sequence of its last record.
+        /// The sequence number of the producer's last record.
         last_sequence: i32 = -1;
-        /// When that was appended, ms since 1970. Kafka tells the record's own timestamp.
+        /// The time of the producer's last append, in ms since 1970. Kafka returns the record's own timestamp.
         last_timestamp: i64 = -1;
-        /// That of its last marker, or -1.
+        /// The coordinator epoch of the producer's last marker, or -1.
         coordinator_epoch: i32 = -1;
-        /// The first offset of its open transaction, or -1.
+        /// The first offset of the producer's open transaction, or -1.
         current_txn_start_offset: i64 = -1;
     }
 }

@@ -2,15 +2,15 @@
 
 use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer, NEVER};
 
-/// Hands the table to the macro `$then`. A row is an API's name, its request and response, and its options: the
-/// methods of [`Api`](crate::api::table::Api) that return one.
+/// Passes the table to the macro `$then`. An entry has an API's name and key, its request and response, and its
+/// options. The options are the builder methods of [`Api`](crate::api::table::Api).
 #[macro_export]
 macro_rules! with_apis {
     ($then:ident) => {
         $then! {
-            // Answered by a shard.
+            // A shard handles these APIs.
             core {
-                // Released librdkafka versions read message format features from version 0 (KAFKA-18659).
+                // Released librdkafka versions detect message formats by Produce v0, so v0 is advertised (KAFKA-18659).
                 Produce = 0, ProduceRequest -> ProduceResponse, versions(3, 13), flexible_since(9), advertised_since(0);
                 Fetch = 1, FetchRequest -> FetchResponse, versions(4, 18), flexible_since(12);
                 ListOffsets = 2, ListOffsetsRequest -> ListOffsetsResponse, versions(1, 11), flexible_since(6);
@@ -104,7 +104,7 @@ macro_rules! with_apis {
                 RemoveRaftVoter = 81, RemoveRaftVoterRequest -> RemoveRaftVoterResponse,
                     versions(0, 0), flexible_since(0);
             }
-            // Answered by the connection.
+            // The connection handles these APIs itself.
             net {
                 ApiVersions = 18, ApiVersionsRequest -> ApiVersionsResponse,
                     versions(0, 4), flexible_since(3), classic_response_header();
@@ -113,26 +113,26 @@ macro_rules! with_apis {
     };
 }
 
-/// One API.
+/// The description of one API: its key, its versions and its message types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Api {
-    /// Kafka's key.
+    /// Kafka's API key.
     pub key: i16,
-    /// Kafka's name.
+    /// Kafka's name of the API.
     pub name: &'static str,
-    /// Lowest version served.
+    /// The lowest version that is served.
     pub min: i16,
-    /// Highest version served.
+    /// The highest version that is served.
     pub max: i16,
-    /// First version with compact lengths and tagged fields.
+    /// The first version with compact lengths and tagged fields.
     pub flexible: i16,
-    /// Lowest version advertised; those below `min` are refused.
+    /// The lowest version that is advertised. Versions below `min` are still rejected.
     pub advertised_min: i16,
-    /// In flexible versions the header of a response ends in tagged fields.
+    /// Whether the response header ends in tagged fields in flexible versions.
     pub tagged_response_header: bool,
-    /// Its request.
+    /// The wire type of the request.
     pub request: Type,
-    /// Its response.
+    /// The wire type of the response.
     pub response: Type,
 }
 
@@ -166,13 +166,13 @@ impl Api {
         self
     }
 
-    /// A client must read this header before it knows which versions the broker has (KIP-511).
+    /// Omits the response header's tagged fields: a client reads it before it knows the broker's versions (KIP-511).
     const fn classic_response_header(mut self) -> Api {
         self.tagged_response_header = false;
         self
     }
 
-    /// The form of its messages at this version.
+    /// Returns the encoding of the API's messages at this version.
     pub fn form(&self, version: i16) -> Form {
         match version >= self.flexible {
             true => Form::Flexible,
@@ -181,11 +181,11 @@ impl Api {
     }
 }
 
-/// The request of an API of the table.
+/// The request type of an API in the table.
 pub trait ApiRequest: Wire {
-    /// Its row.
+    /// The API's entry in the table.
     const API: Api;
-    /// What answers it.
+    /// The response type.
     type Response: Wire;
 }
 
@@ -220,11 +220,11 @@ macro_rules! dispatch {
         core { $($name:ident $key:literal $request:ident $response:ident)* }
         net { $($_name:ident $net_key:literal $net_request:ident $_response:ident)* }
     ) => {
-        /// Every API that is served and advertised, by key.
+        /// Every API that is served and advertised, sorted by key.
         pub static APIS: [Api; [$($key,)* $($net_key,)*].len()] =
             by_key([$(super::$request::API,)* $(super::$net_request::API,)*]);
 
-        /// Those that have a [`Request`], by key.
+        /// The APIs that have a [`Request`] variant, sorted by key.
         pub static CORE_APIS: [Api; [$($key),*].len()] = by_key([$(super::$request::API),*]);
 
         /// A request that reaches the core.
@@ -233,7 +233,7 @@ macro_rules! dispatch {
             $(#[doc = concat!("API ", $key, ".")] $name(super::$request),)*
         }
 
-        /// Leaves out the body of a request that carries a password or a token.
+        /// Omits the body of a request that carries a password or a token.
         impl std::fmt::Debug for Request {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 let mut tuple = f.debug_tuple(self.api().name);
@@ -246,16 +246,16 @@ macro_rules! dispatch {
             }
         }
 
-        /// The answer to a [`Request`]; the variant is always the request's.
+        /// The response to a [`Request`]. It has the same variant as the request, or is `Nothing`.
         #[derive(Clone, Debug, PartialEq, Hash)]
         pub enum Response {
-            /// Produce with acks=0: nothing is sent.
+            /// No response is sent, as for Produce with acks=0.
             Nothing,
             $(#[doc = concat!("API ", $key, ".")] $name(super::$response),)*
         }
 
         impl Request {
-            /// The request of this API that has all defaults.
+            /// Returns this API's request with default values in all fields.
             pub fn empty(key: i16) -> Option<Request> {
                 match key {
                     $($key => Some(Request::$name(Default::default())),)*
@@ -263,10 +263,10 @@ macro_rules! dispatch {
                 }
             }
 
-            /// Read the body of a request of this API.
+            /// Decodes the body of a request of this API.
             ///
             /// # Errors
-            /// If it is none, or no shard answers that API.
+            /// If the body is malformed, or no shard handles this API.
             pub fn read(key: i16, reader: &mut Reader) -> Result<Request, Malformed> {
                 match key {
                     $($key => Wire::read(reader).map(Request::$name),)*
@@ -274,7 +274,7 @@ macro_rules! dispatch {
                 }
             }
 
-            /// Write its body.
+            /// Encodes the request's body.
             pub fn write(&self, writer: &mut Writer) {
                 match self {
                     $(Request::$name(message) => message.write(writer),)*
@@ -288,7 +288,7 @@ macro_rules! dispatch {
                 }
             }
 
-            /// Its API.
+            /// Returns the request's API.
             pub fn api(&self) -> &'static Api {
                 match self {
                     $(Request::$name(_) => &super::$request::API,)*
@@ -297,7 +297,7 @@ macro_rules! dispatch {
         }
 
         impl Response {
-            /// The response of this API that has all defaults.
+            /// Returns this API's response with default values in all fields.
             pub fn empty(key: i16) -> Option<Response> {
                 match key {
                     $($key => Some(Response::$name(Default::default())),)*
@@ -305,10 +305,10 @@ macro_rules! dispatch {
                 }
             }
 
-            /// Read the body of a response of this API.
+            /// Decodes the body of a response of this API.
             ///
             /// # Errors
-            /// If it is none, or no shard answers that API.
+            /// If the body is malformed, or no shard handles this API.
             pub fn read(key: i16, reader: &mut Reader) -> Result<Response, Malformed> {
                 match key {
                     $($key => Wire::read(reader).map(Response::$name),)*
@@ -324,7 +324,7 @@ macro_rules! dispatch {
                 }
             }
 
-            /// Write its body.
+            /// Encodes the response's body.
             pub fn write(&self, writer: &mut Writer) {
                 match self {
                     Response::Nothing => {}
@@ -337,14 +337,14 @@ macro_rules! dispatch {
 
 with_apis!(rows);
 
-/// Produce's key.
+/// The API key of Produce.
 pub const PRODUCE: i16 = super::ProduceRequest::API.key;
-/// Fetch's key.
+/// The API key of Fetch.
 pub const FETCH: i16 = super::FetchRequest::API.key;
-/// ApiVersions' key.
+/// The API key of ApiVersions.
 pub const API_VERSIONS: i16 = super::ApiVersionsRequest::API.key;
 
-/// The API with this key, if it is served.
+/// Returns the API with this key, if it is served.
 pub fn find(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key == key)
 }

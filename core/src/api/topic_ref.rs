@@ -5,34 +5,34 @@ use crate::ids::Uuid;
 /// A topic as a client named it: by name, or by id in newer versions (then `name` is empty).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicRef {
-    /// Name; empty when the client sent an id.
+    /// The topic name; empty if the client sent an id.
     pub name: String,
-    /// Id; zero when the client sent a name.
+    /// The topic id; zero if the client sent a name.
     pub id: Uuid,
 }
 
 impl TopicRef {
-    /// For messages that have both, and null for the name of a topic that is known by its id alone.
+    /// Returns the name and the id, for messages that have both. The name is `None` if only the id is known.
     pub fn name_and_id(self) -> (Option<String>, Uuid) {
         let has_name = self.id.is_zero() || !self.name.is_empty();
         (has_name.then_some(self.name), self.id)
     }
 }
 
-/// A topic with something about each of some partitions: what requests over partitions and their answers are
-/// lists of. Each API has its own struct, because each names topics in its own way.
+/// A topic with one entry for each of some partitions. Requests about partitions, and their responses, are lists of
+/// these. Each API has its own struct, because the APIs encode topics differently.
 pub trait PerTopic {
-    /// What it has for a partition.
+    /// The entry for one partition.
     type Partition;
-    /// Put together.
+    /// Builds the value from a topic and its partition entries.
     fn new(topic: TopicRef, partitions: Vec<Self::Partition>) -> Self;
-    /// Both halves.
+    /// Borrows the topic and its partition entries.
     fn parts(&self) -> (&TopicRef, &[Self::Partition]);
-    /// Taken apart.
+    /// Splits the value into the topic and its partition entries.
     fn into_parts(self) -> (TopicRef, Vec<Self::Partition>);
 }
 
-/// [`PerTopic`] for structs of a `topic` and its `partitions`.
+/// Implements [`PerTopic`] for structs with the fields `topic` and `partitions`.
 macro_rules! per_topic {
     ($($topic:ty: $partition:ty),*) => {$(
         impl $crate::api::PerTopic for $topic {

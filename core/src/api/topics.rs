@@ -6,80 +6,80 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 schema! {
-    /// CreateTopics.
+    /// The CreateTopics request.
     pub struct CreateTopicsRequest {
-        /// Topics to create.
+        /// The topics to create.
         topics: Vec<NewTopic>;
-        /// How long the client waits, in milliseconds. What is not decided and durable by then is answered
-        /// REQUEST_TIMED_OUT, topic by topic, and may still take effect: Kafka's controller does not take back
-        /// what it has appended (`ControllerRequestContext.deadlineNs`).
+        /// The request's timeout, in ms. Each topic that is not decided and durable by then gets REQUEST_TIMED_OUT, but
+        /// may still be created. Kafka's controller does not undo an append either
+        /// (`ControllerRequestContext.deadlineNs`).
         timeout_ms: i32;
-        /// Check only.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool;
     }
 
     /// A topic to create.
     pub struct NewTopic {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Partitions; -1 for the broker's default.
+        /// The number of partitions; -1 for the broker's default.
         partitions: i32, kafka("num_partitions");
-        /// Replication factor; -1 for the default.
+        /// The replication factor; -1 for the broker's default.
         replication_factor: i16;
-        /// Manual assignment; empty for none.
+        /// A manual replica assignment; empty for none.
         assignments: Vec<Assignment>;
-        /// Configs to set.
+        /// The topic configs to set.
         configs: Vec<NewConfig>;
     }
 
-    /// Where a partition of a new topic is to live.
+    /// The replica assignment of one partition of a new topic.
     pub struct Assignment {
-        /// Partition index.
+        /// The partition index.
         index: i32, kafka("partition_index");
-        /// Its replicas, the preferred leader first.
+        /// The replicas, with the preferred leader first.
         brokers: Vec<NodeId>, kafka("broker_ids");
     }
 
     /// A config of a new topic.
     pub struct NewConfig {
-        /// Name.
+        /// The config name.
         name: String;
-        /// Value; null is refused.
+        /// The value. The broker rejects null.
         value: Option<String>;
     }
 
-    /// Answer to CreateTopics.
+    /// The response to CreateTopics.
     pub struct CreateTopicsResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicCreated>;
     }
 
-    /// Outcome for one topic of CreateTopics.
+    /// The outcome for one topic of CreateTopics.
     pub struct TopicCreated {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Id; zero on error.
+        /// The topic id; zero on error.
         id: Uuid, since(7), kafka("topic_id");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
-        /// Partitions created; -1 on error.
+        /// The number of partitions created; -1 on error.
         partitions: i32 = -1, since(5), kafka("num_partitions");
-        /// Replication factor; -1 on error.
+        /// The replication factor; -1 on error.
         replication_factor: i16 = -1, since(5);
-        /// Effective configs (KIP-525); this broker never sends null.
+        /// The topic's effective configs (KIP-525). Seedlog never sends null.
         configs: Option<Vec<EffectiveConfig>> = Some(Vec::new()), since(5);
-        /// Why the counts and the configs are left out, although the topic was created.
+        /// The reason why the counts and the configs are omitted, although the topic was created.
         config_error: ErrorCode, since(5), tag(0), kafka("topic_config_error_code");
     }
 
     /// A config of a topic that was created.
     pub struct EffectiveConfig {
-        /// Name.
+        /// The config name.
         name: String;
-        /// Value.
+        /// The effective value.
         value: Option<String>;
         unused read_only: bool;
         /// [`super::SOURCE_TOPIC`] or [`super::SOURCE_DEFAULT`].
@@ -89,47 +89,47 @@ schema! {
 }
 
 schema! {
-    /// DeleteTopics.
+    /// The DeleteTopics request.
     pub struct DeleteTopicsRequest {
-        /// Topics by name or id.
+        /// The topics to delete, by name or by id.
         topics: Vec<TopicToDelete>, since(6);
-        /// What older versions have instead. `net` moves it to `topics`, and back.
+        /// The topic names of older versions. `net` converts between this field and `topics`.
         topic_names: Vec<String>, until(5);
-        /// How long the client waits, in milliseconds; see [`CreateTopicsRequest::timeout_ms`].
+        /// The request's timeout, in ms. See [`CreateTopicsRequest::timeout_ms`].
         timeout_ms: i32;
     }
 
-    /// A topic by its name or its id. Both, or neither, are answered INVALID_REQUEST.
+    /// A topic, by its name or its id. An entry with both, or with neither, gets INVALID_REQUEST.
     #[derive(PartialOrd, Ord)]
     pub struct TopicToDelete {
-        /// Name; an empty one is a name that no topic has.
+        /// The topic name. An empty name is not null: it is the name of an unknown topic.
         name: Option<String>;
-        /// Id, or zero.
+        /// The topic id, or zero.
         id: Uuid, kafka("topic_id");
     }
 
-    /// Answer to DeleteTopics.
+    /// The response to DeleteTopics.
     pub struct DeleteTopicsResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicDeleted>, kafka("responses");
     }
 
-    /// Outcome for one topic of DeleteTopics.
+    /// The outcome for one topic of DeleteTopics.
     pub struct TopicDeleted {
-        /// Name; null if none was given and none is known.
+        /// The topic name; null if the request had none and the id is unknown.
         name: Option<String>, nullable_since(6);
-        /// Id, or zero.
+        /// The topic id, or zero.
         id: Uuid, since(6), kafka("topic_id");
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>, since(5);
     }
 }
 
 impl NewConfig {
-    /// This config with this value.
+    /// Creates a config with this name and value.
     pub fn new(name: &str, value: &str) -> NewConfig {
         NewConfig {
             name: name.to_string(),
@@ -160,9 +160,9 @@ impl TopicGrowth {
 }
 
 impl TopicToDelete {
-    /// The answer that it was not deleted.
+    /// Builds the result for a topic that was not deleted.
     pub(crate) fn refused(&self, error: ErrorCode, why: &str) -> TopicDeleted {
-        // An empty name is told back only where it was looked up.
+        // The response repeats an empty name only if the broker looked that name up.
         let looked_up = error == ErrorCode::UnknownTopicOrPartition;
         TopicDeleted {
             name: self
@@ -184,46 +184,46 @@ impl From<TopicRef> for TopicToDelete {
 }
 
 schema! {
-    /// CreatePartitions.
+    /// The CreatePartitions request.
     pub struct CreatePartitionsRequest {
-        /// Topics that get more partitions.
+        /// The topics that get more partitions.
         topics: Vec<TopicGrowth>;
-        /// How long the client waits, in milliseconds; see [`CreateTopicsRequest::timeout_ms`].
+        /// The request's timeout, in ms. See [`CreateTopicsRequest::timeout_ms`].
         timeout_ms: i32;
-        /// Check only.
+        /// Whether the broker only validates the request, and changes nothing.
         validate_only: bool;
     }
 
-    /// More partitions for a topic.
+    /// One topic in a CreatePartitions request.
     pub struct TopicGrowth {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Partitions that it has afterwards.
+        /// The total number of partitions after the change.
         total: i32, kafka("count");
-        /// Manual assignment of the added ones.
+        /// A manual replica assignment for the added partitions.
         assignments: Option<Vec<AddedPartition>>;
     }
 
-    /// Where an added partition is to live.
+    /// The replica assignment of one added partition.
     pub struct AddedPartition {
-        /// Its replicas, the preferred leader first.
+        /// The replicas, with the preferred leader first.
         brokers: Vec<NodeId>, kafka("broker_ids");
     }
 
-    /// Answer to CreatePartitions.
+    /// The response to CreatePartitions.
     pub struct CreatePartitionsResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicGrown>, kafka("results");
     }
 
-    /// Outcome for one topic of CreatePartitions.
+    /// The outcome for one topic of CreatePartitions.
     pub struct TopicGrown {
-        /// Name.
+        /// The topic name.
         name: String;
-        /// Outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// What went wrong, for people.
+        /// A readable explanation of the error.
         error_message: Option<String>;
     }
 }

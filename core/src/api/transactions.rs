@@ -6,15 +6,15 @@ use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// AddPartitionsToTxn, in the versions that clients send.
+    /// The AddPartitionsToTxn request, in the versions that clients send.
     pub struct AddPartitionsToTxnRequest {
         /// The transactional id.
         transactional_id: String, kafka("v3_and_below_transactional_id");
-        /// Its producer id.
+        /// The producer id.
         producer_id: i64, kafka("v3_and_below_producer_id");
         /// The producer's epoch.
         producer_epoch: i16, kafka("v3_and_below_producer_epoch");
-        /// The client knows PRODUCER_FENCED.
+        /// Whether the client understands PRODUCER_FENCED.
         knows_fenced: bool, implied_since(2);
         /// The partitions to add.
         topics: Vec<TxnTopic>, kafka("v3_and_below_topics");
@@ -31,7 +31,7 @@ schema! {
     /// The response to AddPartitionsToTxn.
     pub struct AddPartitionsToTxnResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TxnTopicAdded>, kafka("results_by_topic_v3_and_below");
     }
 
@@ -39,7 +39,7 @@ schema! {
     pub struct TxnTopicAdded {
         /// The topic.
         name: String;
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<TxnPartitionAdded>, kafka("results_by_partition");
     }
 
@@ -48,21 +48,21 @@ schema! {
     pub struct TxnPartitionAdded {
         /// The partition index.
         index: i32, kafka("partition_index");
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("partition_error_code");
     }
 
-    /// AddOffsetsToTxn: adds the group's partition of `__consumer_offsets` to the transaction.
+    /// The AddOffsetsToTxn request, which adds the group's partition of `__consumer_offsets` to the transaction.
     pub struct AddOffsetsToTxnRequest {
         /// The transactional id.
         transactional_id: String;
-        /// Its producer id.
+        /// The producer id.
         producer_id: i64;
         /// The producer's epoch.
         producer_epoch: i16;
-        /// The group.
+        /// The group id.
         group_id: String;
-        /// The client knows PRODUCER_FENCED.
+        /// Whether the client understands PRODUCER_FENCED.
         knows_fenced: bool, implied_since(2);
     }
 
@@ -70,23 +70,23 @@ schema! {
     #[derive(Copy)]
     pub struct AddOffsetsToTxnResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
     }
 
-    /// EndTxn. It is answered when the outcome is committed, before the markers are written.
+    /// The EndTxn request. The coordinator responds when the outcome is committed, before the markers are written.
     pub struct EndTxnRequest {
         /// The transactional id.
         transactional_id: String;
-        /// Its producer id.
+        /// The producer id.
         producer_id: i64;
         /// The producer's epoch.
         producer_epoch: i16;
-        /// True commits, false aborts.
+        /// Whether to commit the transaction. Otherwise it is aborted.
         committed: bool;
-        /// The client knows PRODUCER_FENCED.
+        /// Whether the client understands PRODUCER_FENCED.
         knows_fenced: bool, implied_since(2);
-        /// The end raises the producer's epoch (KIP-890).
+        /// Whether ending the transaction raises the producer's epoch (KIP-890).
         raises_epoch: bool, implied_since(5);
     }
 
@@ -94,7 +94,7 @@ schema! {
     #[derive(Copy)]
     pub struct EndTxnResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
         /// The producer id for the next transaction; -1 on error.
         producer_id: i64 = -1, since(5);
@@ -104,11 +104,11 @@ schema! {
 }
 
 schema! {
-    /// TxnOffsetCommit. The offsets take effect when the transaction commits.
+    /// The TxnOffsetCommit request. The offsets take effect when the transaction commits.
     pub struct TxnOffsetCommitRequest {
         /// The transactional id.
         transactional_id: String;
-        /// The group.
+        /// The group id.
         group_id: String;
         /// The producer id.
         producer_id: i64;
@@ -116,15 +116,15 @@ schema! {
         producer_epoch: i16;
         /// The consumer's generation or member epoch; -1 if the request names no member (KIP-447).
         epoch: i32 = -1, since(3), kafka("generation_id");
-        /// Empty if the request names no member.
+        /// The consumer's member id; empty if the request names no member.
         member_id: String, since(3);
         /// The instance id of a static member.
         group_instance_id: Option<String>, since(3);
-        /// The client knows TRANSACTION_ABORTABLE.
+        /// Whether the client understands TRANSACTION_ABORTABLE.
         knows_abortable: bool, implied_since(4);
-        /// The request itself adds the group to the transaction (KIP-890).
+        /// Whether this request itself adds the group's offsets partition to the transaction (KIP-890).
         adds_partition: bool, implied_since(5);
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TxnTopicCommit>;
     }
 
@@ -132,7 +132,7 @@ schema! {
     pub struct TxnTopicCommit {
         /// The topic.
         name: String;
-        /// Per partition.
+        /// One entry per partition.
         partitions: Vec<TxnPartitionCommit>;
     }
 
@@ -144,14 +144,14 @@ schema! {
         offset: i64, kafka("committed_offset");
         /// The leader epoch of the record before it; -1 if unknown.
         leader_epoch: i32 = -1, since(2), kafka("committed_leader_epoch");
-        /// Text that the client keeps with the offset.
+        /// An arbitrary string that the client stores with the offset.
         metadata: Option<String>, kafka("committed_metadata");
     }
 
     /// The response to TxnOffsetCommit.
     pub struct TxnOffsetCommitResponse {
         unused throttle_time_ms: i32;
-        /// Per topic, in request order.
+        /// One entry per topic, in request order.
         topics: Vec<TopicOutcomes>;
     }
 }
@@ -168,7 +168,7 @@ impl From<&TxnPartitionCommit> for PartitionCommit {
 }
 
 schema! {
-    /// WriteTxnMarkers. An operator aborts a hanging transaction with it (KIP-664). Brokers do not use it.
+    /// The WriteTxnMarkers request. Operators abort hanging transactions with it (KIP-664). Brokers do not use it.
     pub struct WriteTxnMarkersRequest {
         /// The markers.
         markers: Vec<WritableTxnMarker>;
@@ -178,9 +178,9 @@ schema! {
     pub struct WritableTxnMarker {
         /// The producer id.
         producer_id: i64;
-        /// The epoch of its open transaction.
+        /// The producer epoch of the open transaction.
         producer_epoch: i16;
-        /// True asks for a commit, which is answered INVALID_REQUEST.
+        /// Whether the marker commits. The broker rejects a commit with INVALID_REQUEST.
         committed: bool, kafka("transaction_result");
         /// The partitions.
         topics: Vec<WritableTxnTopic>;
@@ -199,7 +199,7 @@ schema! {
 
     /// The response to WriteTxnMarkers.
     pub struct WriteTxnMarkersResponse {
-        /// Per marker, in request order.
+        /// One entry per marker, in request order.
         markers: Vec<TxnMarkerWritten>;
     }
 
@@ -207,34 +207,34 @@ schema! {
     pub struct TxnMarkerWritten {
         /// The producer id.
         producer_id: i64;
-        /// Per topic.
+        /// One entry per topic.
         topics: Vec<TopicOutcomes>;
     }
 
-    /// DescribeTransactions.
+    /// The DescribeTransactions request.
     pub struct DescribeTransactionsRequest {
-        /// The ids to describe.
+        /// The transactional ids to describe.
         transactional_ids: Vec<String>;
     }
 
     /// The response to DescribeTransactions.
     pub struct DescribeTransactionsResponse {
         unused throttle_time_ms: i32;
-        /// Per id.
+        /// One entry per transactional id.
         transactions: Vec<DescribedTransaction>, kafka("transaction_states");
     }
 
     /// The state of one transactional id.
     pub struct DescribedTransaction {
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// The id.
+        /// The transactional id.
         transactional_id: String;
         /// Kafka's name of the state, such as `Ongoing`.
         state: String, kafka("transaction_state");
         /// The producer's `transaction.timeout.ms`.
         timeout_ms: i32, kafka("transaction_timeout_ms");
-        /// When the last transaction began, in ms since 1970; -1 if none has.
+        /// The start time of the last transaction, in ms since 1970; -1 if there has been none.
         start_time_ms: i64, kafka("transaction_start_time_ms");
         /// The producer id.
         producer_id: i64;
@@ -252,13 +252,13 @@ schema! {
         partitions: Vec<i32>;
     }
 
-    /// ListTransactions. A broker lists the ids that it coordinates and that pass all filters.
+    /// The ListTransactions request. A broker lists the ids that it coordinates and that pass all filters.
     pub struct ListTransactionsRequest {
-        /// Kafka's names of states; empty for all.
+        /// The states to list, by Kafka's names; empty for all.
         states: Vec<String>, kafka("state_filters");
-        /// Producer ids; empty for all.
+        /// The producer ids to list; empty for all.
         producer_ids: Vec<i64>, kafka("producer_id_filters");
-        /// The least time since the transaction began, in ms; negative for all (KIP-994).
+        /// The minimum time since the transaction began, in ms; negative for all (KIP-994).
         duration_ms: i64 = -1, since(1), kafka("duration_filter");
         /// A regular expression that the whole id must match; null or empty for all (KIP-1152).
         pattern: Option<String>, since(2), kafka("transactional_id_pattern");
@@ -267,19 +267,19 @@ schema! {
     /// The response to ListTransactions.
     pub struct ListTransactionsResponse {
         unused throttle_time_ms: i32;
-        /// The outcome.
+        /// The error, or NONE on success.
         error: ErrorCode, kafka("error_code");
-        /// The names in `states` that are no state.
+        /// The names in the request's `states` that are not valid states.
         unknown_states: Vec<String>, kafka("unknown_state_filters");
-        /// The ids.
+        /// The matching transactional ids.
         transactions: Vec<ListedTransaction>, kafka("transaction_states");
     }
 
-    /// One id of ListTransactions.
+    /// One transactional id in a ListTransactions response.
     pub struct ListedTransaction {
-        /// The id.
+        /// The transactional id.
         transactional_id: String;
-        /// Its producer id.
+        /// The producer id.
         producer_id: i64;
         /// Kafka's name of the state.
         state: String, kafka("transaction_state");
@@ -295,7 +295,7 @@ fn alike(name: &str, indexes: impl Iterator<Item = i32>, error: ErrorCode) -> To
 }
 
 impl TxnTopic {
-    /// Its part of the response, in which each partition has this outcome.
+    /// Builds this topic's part of the response, with this error code for each partition.
     pub(crate) fn outcome(&self, error: ErrorCode) -> TxnTopicAdded {
         let indexes = self.partitions.iter();
         let partitions = indexes.map(|&index| TxnPartitionAdded { index, error });
@@ -307,14 +307,14 @@ impl TxnTopic {
 }
 
 impl TxnTopicCommit {
-    /// Its part of the response, in which each partition has this outcome.
+    /// Builds this topic's part of the response, with this error code for each partition.
     pub(crate) fn outcome(&self, error: ErrorCode) -> TopicOutcomes {
         alike(&self.name, self.partitions.iter().map(|it| it.index), error)
     }
 }
 
 impl WritableTxnMarker {
-    /// Its part of the response, in which each partition has this outcome.
+    /// Builds this marker's part of the response, with this error code for each partition.
     pub(crate) fn outcome(&self, error: ErrorCode) -> TxnMarkerWritten {
         let topics = self.topics.iter();
         let topics = topics.map(|it| alike(&it.name, it.partitions.iter().copied(), error));
@@ -326,7 +326,7 @@ impl WritableTxnMarker {
 }
 
 impl DescribedTransaction {
-    /// The description of an id that has only this error.
+    /// Returns a description that has only the transactional id and this error.
     pub(crate) fn failed(transactional_id: &str, error: ErrorCode) -> DescribedTransaction {
         DescribedTransaction {
             error,
