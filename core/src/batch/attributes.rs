@@ -20,7 +20,7 @@ pub fn is_transactional(records: &[u8]) -> bool {
     attributes_of(records) & ATTRIBUTE_TRANSACTIONAL != 0
 }
 
-/// The attributes of a batch of magic 2. Returns 0 for older formats, which have other fields there.
+/// Returns the attributes of a batch of magic 2, or 0 for older formats, which have other fields there.
 pub(crate) fn attributes_of(records: &[u8]) -> i16 {
     match (records.get(16), records.get(21..23)) {
         (Some(2), Some(&[high, low])) => i16::from_be_bytes([high, low]),

@@ -4,21 +4,21 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{complete, put_varint, HEADER_LEN};
 
-/// What the head of a new batch says. Offsets are patched when it is placed.
+/// The header fields of a new batch. [`place`](super::place) assigns its offset later.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchSpec {
-    /// Timestamp of every record, ms.
+    /// The timestamp of every record, in ms.
     pub timestamp: i64,
-    /// Producer id; -1 for none.
+    /// The producer id; -1 for none.
     pub producer_id: i64,
-    /// Producer epoch; -1 for none.
+    /// The producer epoch; -1 for none.
     pub producer_epoch: i16,
-    /// First sequence; -1 for none.
+    /// The sequence number of the first record; -1 for none.
     pub base_sequence: i32,
 }
 
 impl BatchSpec {
-    /// A batch without a producer.
+    /// Returns the header fields of a batch without a producer id.
     pub fn plain(timestamp: i64) -> BatchSpec {
         BatchSpec {
             timestamp,
@@ -29,13 +29,13 @@ impl BatchSpec {
     }
 }
 
-/// An uncompressed batch of (key, value) records at offset 0.
+/// Builds an uncompressed batch of (key, value) records at offset 0.
 pub fn build_batch(spec: BatchSpec, records: &[(Option<&[u8]>, &[u8])]) -> Bytes {
     let records = records.iter().map(|(key, value)| (*key, Some(*value)));
     build_nullable(spec, &Vec::from_iter(records))
 }
 
-/// The same with tombstones: records that have no value.
+/// Builds a batch like [`build_batch`], but allows tombstones: records with a null value.
 pub fn build_nullable(spec: BatchSpec, records: &[(Option<&[u8]>, Option<&[u8]>)]) -> Bytes {
     let mut body = BytesMut::new();
     for (index, (key, value)) in records.iter().enumerate() {

@@ -3,10 +3,10 @@
 //! A CRC is linear, so the change can be carried over the remaining bytes by arithmetic alone (RFC 3720, B.4). zlib's
 //! `crc32_combine` does the same with matrices.
 
-/// The polynomial, lowest power in the highest bit, as the checksums themselves are.
+/// The CRC-32C polynomial, bit-reversed like the checksums: the highest bit is the lowest power.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The product of two remainders.
+/// Multiplies two polynomials modulo [`POLYNOMIAL`].
 const fn times(a: u32, mut b: u32) -> u32 {
     let mut product = 0;
     let mut power = 0;
@@ -19,7 +19,7 @@ const fn times(a: u32, mut b: u32) -> u32 {
     product
 }
 
-/// What a checksum is multiplied by when 1, 2, 4 ... bytes follow.
+/// The factors that advance a checksum over 1, 2, 4 ... following bytes.
 const OVER: [u32; 32] = {
     let mut over = [1 << (31 - 8); 32];
     let mut at = 1;
@@ -30,8 +30,8 @@ const OVER: [u32; 32] = {
     over
 };
 
-/// What a change of a checksum becomes when `len` bytes follow, less than 4 GiB: its exclusive or with the
-/// checksum of the whole is the checksum with the change.
+/// Advances `change`, the XOR of the old and the new checksum of a prefix, over `len` following bytes (under 4 GiB).
+/// The XOR of the result and the old checksum of all bytes is their new checksum.
 pub fn moved_over(change: u32, len: usize) -> u32 {
     let set = |bit: &usize| len >> bit & 1 == 1;
     (0..32)

@@ -12,9 +12,9 @@ use super::{
 
 /// The key of the record header that holds an aborted transaction's first offset.
 const FIRST_OFFSET: &[u8] = b"firstOffset";
-/// The size of a marker without that header, which is Kafka's.
+/// The size in bytes of a marker without that record header, as Kafka writes it.
 const MARKER_LEN: usize = HEADER_LEN + 17;
-/// The size of a marker with that header.
+/// The size in bytes of a marker with that record header.
 pub(crate) const ABORTING_MARKER_LEN: usize = MARKER_LEN + 2 + FIRST_OFFSET.len() + 8;
 /// The batch index stores the distance from a transaction's first offset to its marker in 48 bits.
 pub(crate) const ABORTED_OFFSETS_MAX: i64 = (1 << 48) - 1;
@@ -26,7 +26,7 @@ pub struct Marker {
     pub producer_id: i64,
     /// The producer epoch. It may be higher than that of the transaction's batches.
     pub producer_epoch: i16,
-    /// The transaction is committed. Otherwise it is aborted.
+    /// Whether the transaction is committed. Otherwise it is aborted.
     pub is_commit: bool,
     /// The leader epoch of the coordinator that sent the marker.
     pub coordinator_epoch: i32,
@@ -44,12 +44,12 @@ pub struct AbortedRange {
 }
 
 impl Marker {
-    /// The marker in a whole batch, or `None` for any other batch. This does not check the CRC.
+    /// Returns the marker in a whole batch, or `None` for any other batch. Does not check the CRC.
     pub fn parse(batch: &[u8]) -> Option<Marker> {
         Marker::of(&parse_bare_header(batch).ok()?, &batch[HEADER_LEN..])
     }
 
-    /// [`Marker::parse`] for a batch whose header is apart from its records.
+    /// Parses like [`Marker::parse`], from a parsed header and the batch's records.
     pub(crate) fn of(header: &BatchHeader, mut records: &[u8]) -> Option<Marker> {
         if !header.is_control() || !header.is_transactional() || !header.has_producer() {
             return None;
@@ -69,7 +69,7 @@ impl Marker {
         })
     }
 
-    /// Builds the control batch, at offset 0. `first_offset` is that of the transaction that it ends, if one is open.
+    /// Builds the control batch, at offset 0. `first_offset` is the start of the producer's open transaction, if any.
     pub fn to_batch(self, timestamp: i64, first_offset: Option<i64>) -> Bytes {
         let spec = BatchSpec {
             timestamp,
@@ -81,7 +81,7 @@ impl Marker {
         let value = [&[0, 0][..], &self.coordinator_epoch.to_be_bytes()].concat();
         let mut batch = BytesMut::from(&build_batch(spec, &[(Some(&key), &value)])[..]);
         if let Some(first_offset) = first_offset.filter(|_| !self.is_commit) {
-            // The record's length is its first byte, and the number of its headers is its last.
+            // The record's first byte is its length, and its last byte is its header count.
             let record = batch.split_off(HEADER_LEN);
             put_varint(&mut batch, (ABORTING_MARKER_LEN - HEADER_LEN - 1) as i64);
             batch.put_slice(&record[1..record.len() - 1]);
@@ -98,8 +98,7 @@ impl Marker {
 }
 
 impl AbortedRange {
-    /// What the batch with this header and these records aborts. `None` unless it is an abort marker that ended a
-    /// transaction.
+    /// Returns the range that this batch aborts, or `None` unless it is an abort marker that ended a transaction.
     pub fn of(header: &BatchHeader, mut records: &[u8]) -> Option<AbortedRange> {
         if !header.aborts_transaction() || Marker::of(header, records)?.is_commit {
             return None;
@@ -126,23 +125,23 @@ impl AbortedRange {
 }
 
 impl BatchHeader {
-    /// Whether it belongs to a transaction. A marker does too.
+    /// Whether the batch belongs to a transaction. A marker does too.
     pub fn is_transactional(&self) -> bool {
         self.attributes & ATTRIBUTE_TRANSACTIONAL != 0
     }
 
-    /// Whether it is a control batch, such as a [`Marker`].
+    /// Whether the batch is a control batch, such as a [`Marker`].
     pub fn is_control(&self) -> bool {
         self.attributes & ATTRIBUTE_CONTROL != 0
     }
 
-    /// Whether it is an abort marker that ended a transaction. Only such a marker has this size.
+    /// Whether the batch is an abort marker that ended a transaction. No other control batch has this size.
     pub(crate) fn aborts_transaction(&self) -> bool {
         self.is_control() && self.size == ABORTING_MARKER_LEN
     }
 }
 
-/// Makes a built batch part of this producer's transaction. Its base sequence stays.
+/// Makes a built batch part of this producer's transaction. Keeps its base sequence.
 pub fn into_transactional(batch: &Bytes, producer_id: i64, producer_epoch: i16) -> Bytes {
     let mut batch = batch.to_vec();
     batch[22] |= ATTRIBUTE_TRANSACTIONAL as u8;
@@ -164,7 +163,7 @@ mod tests {
         coordinator_epoch: 0x0102_0304,
     };
 
-    /// A round trip does not see what changes in both directions at once.
+    /// Compares with fixed bytes, because a round trip misses a change to both the encoder and the decoder.
     #[test]
     fn a_marker_has_kafkas_key_and_value() {
         let record = |kind| [32, 0, 0, 0, 8, 0, 0, 0, kind, 12, 0, 0, 1, 2, 3, 4, 0];

@@ -25,73 +25,73 @@ pub use records::{
 use bytes::{Bytes, BytesMut};
 use crc::moved_over;
 
-/// Bytes of a batch before its records.
+/// The size of a batch header, in bytes.
 pub const HEADER_LEN: usize = 61;
-/// Where the bytes covered by the batch's CRC begin.
+/// The position of the first byte that the batch's CRC covers.
 pub const CRC_START: usize = 21;
-/// Attribute bits: which compression, 0 for none.
+/// The attribute bits of the compression codec; 0 for none.
 pub const ATTRIBUTE_COMPRESSION: i16 = 0x07;
-/// Attribute bit: timestamps were set by the broker.
+/// The attribute bit for LogAppendTime: the broker has set the timestamps.
 pub const ATTRIBUTE_LOG_APPEND_TIME: i16 = 0x08;
-/// Attribute bit: part of a transaction.
+/// The attribute bit of a batch that belongs to a transaction.
 pub const ATTRIBUTE_TRANSACTIONAL: i16 = 0x10;
-/// Attribute bit: a control batch.
+/// The attribute bit of a control batch.
 pub const ATTRIBUTE_CONTROL: i16 = 0x20;
-/// Attribute bit: the base timestamp says from when on compaction may take its tombstones (KIP-534).
+/// The attribute bit that makes the base timestamp the time from which compaction may remove tombstones (KIP-534).
 pub const ATTRIBUTE_DELETE_HORIZON: i16 = 0x40;
 
-/// The fields of a batch head (`DefaultRecordBatch.java`).
+/// The fields of a batch header (`DefaultRecordBatch.java`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BatchHeader {
-    /// Offset of the first record.
+    /// The offset of the first record.
     pub base_offset: i64,
-    /// Bytes of the whole batch, head included.
+    /// The size of the whole batch in bytes, with its header. This is Kafka's `batchLength` plus 12.
     pub size: usize,
-    /// Leader epoch under which it was appended.
+    /// The leader epoch in which the batch was appended (Kafka's `partitionLeaderEpoch`).
     pub leader_epoch: i32,
-    /// CRC-32C of everything from the attributes on.
+    /// The CRC-32C of all bytes from the attributes on.
     pub crc: u32,
-    /// Compression (low 3 bits) and flags.
+    /// The compression codec (the low 3 bits) and the flags.
     pub attributes: i16,
-    /// Offset of the last record less the base offset.
+    /// The offset of the last record minus the base offset.
     pub last_offset_delta: i32,
-    /// Timestamp of the first record, ms.
+    /// The timestamp of the first record, in ms, unless [`ATTRIBUTE_DELETE_HORIZON`] is set.
     pub base_timestamp: i64,
-    /// Largest timestamp, ms.
+    /// The largest timestamp, in ms.
     pub max_timestamp: i64,
-    /// Producer id; -1 for none.
+    /// The producer id; -1 for none.
     pub producer_id: i64,
-    /// Producer epoch; -1 for none.
+    /// The producer epoch; -1 for none.
     pub producer_epoch: i16,
-    /// Sequence of the first record; -1 for none.
+    /// The sequence number of the first record; -1 for none.
     pub base_sequence: i32,
-    /// Records in the batch.
+    /// The number of records (Kafka's `recordsCount`).
     pub record_count: i32,
 }
 
 impl BatchHeader {
-    /// Offset of the last record.
+    /// Returns the offset of the last record.
     pub fn last_offset(&self) -> i64 {
         self.base_offset + i64::from(self.last_offset_delta)
     }
 
-    /// Offset after the last record.
+    /// Returns the offset after the last record.
     pub fn next_offset(&self) -> i64 {
         self.last_offset() + 1
     }
 
-    /// Sequence of the last record; wraps at 2^31 as Kafka's does (KAFKA-7692).
+    /// Returns the sequence number of the last record. It wraps at 2^31, as in Kafka (KAFKA-7692).
     pub fn last_sequence(&self) -> i32 {
         sequence_after(self.base_sequence, self.last_offset_delta)
     }
 
-    /// True for an idempotent producer's batch.
+    /// Whether the batch has a producer id, as those of idempotent producers do.
     pub fn has_producer(&self) -> bool {
         self.producer_id >= 0
     }
 
-    /// The largest timestamp of the records that a consumer gets from it, or -1 if there are none. A marker, and a
-    /// batch that compaction has emptied, have a `max_timestamp` that no lookup may aim at.
+    /// Returns the largest timestamp of the records that a consumer receives, or -1 if there are none. A lookup by
+    /// timestamp must not match the `max_timestamp` of a marker, or of a batch that compaction has emptied.
     pub(crate) fn max_record_timestamp(&self) -> i64 {
         match self.record_count == 0 || self.is_control() {
             true => -1,
@@ -100,23 +100,23 @@ impl BatchHeader {
     }
 }
 
-/// `sequence` moved on by `delta`, wrapping from 2^31 - 1 to 0.
+/// Returns `sequence + delta`, wrapping from 2^31 - 1 to 0.
 pub fn sequence_after(sequence: i32, delta: i32) -> i32 {
     ((i64::from(sequence) + i64::from(delta)) % (i64::from(i32::MAX) + 1)) as i32
 }
 
-/// Why bytes are not a batch that can be appended or served.
+/// The reason why bytes are not a batch that can be appended or served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchError {
-    /// Fewer bytes than the head or the length field say.
+    /// There are fewer bytes than a header has, or than the length field states.
     Truncated,
-    /// Magic 0 or 1: a format that Kafka 4 no longer takes (KIP-724).
+    /// The magic is 0 or 1, a format that Kafka 4 no longer accepts (KIP-724).
     OldMagic,
-    /// A magic that no Kafka has.
+    /// No Kafka version defines the magic.
     UnknownMagic,
-    /// A length that cannot be.
+    /// The length field is too small for a header.
     Malformed,
-    /// Counts or offsets that cannot be; the CRC is not looked at.
+    /// The record count or an offset is negative, or the offsets overflow. The CRC has not been checked.
     BadCounts,
     /// The CRC does not match.
     BadCrc,
@@ -128,8 +128,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     out
 }
 
-/// Read the head at the start of `bytes`, which may hold more after the batch. Checks lengths, not
-/// the CRC.
+/// Parses the header of the first batch in `bytes`. Checks that the whole batch is present, but not its CRC.
 pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let head = parse_bare_header(bytes)?;
     match head.size > bytes.len() {
@@ -138,13 +137,13 @@ pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     }
 }
 
-/// The id of the idempotent producer that sent this batch, if its header is readable and names one.
+/// Returns the id of the idempotent producer that sent this batch, if its header is readable and has one.
 pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
     let head = parse_header(batch).ok()?;
     head.has_producer().then_some(head.producer_id)
 }
 
-/// The headers of consecutive whole batches, each of which begins a piece.
+/// Returns the headers of consecutive whole batches. Each batch must begin at the start of a piece.
 pub(crate) fn headers_in(pieces: &[Bytes]) -> impl Iterator<Item = BatchHeader> + '_ {
     let mut left = 0;
     pieces.iter().filter_map(move |piece| {
@@ -156,7 +155,7 @@ pub(crate) fn headers_in(pieces: &[Bytes]) -> impl Iterator<Item = BatchHeader> 
     })
 }
 
-/// Read a head whose records are kept elsewhere.
+/// Parses a header without requiring its records to follow.
 pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     if bytes.len() < HEADER_LEN {
         return Err(BatchError::Truncated);
@@ -192,15 +191,14 @@ pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     }
 }
 
-/// True if the CRC of the batch of `size` bytes that `bytes` start with holds, whatever else is in
-/// its head.
+/// Whether the CRC matches for the batch of `size` bytes at the start of `bytes`. Checks no other header field.
 pub fn crc_holds(bytes: &[u8], size: usize) -> bool {
     size >= HEADER_LEN
         && bytes.len() >= size
         && crc32c::crc32c(&bytes[CRC_START..size]) == u32::from_be_bytes(array(bytes, 17))
 }
 
-/// Read and verify the one batch that `bytes` start with: lengths and CRC.
+/// Parses the header of the first batch in `bytes`, and verifies the batch's length and CRC.
 pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let head = parse_header(bytes)?;
     if crc32c::crc32c(&bytes[CRC_START..head.size]) != head.crc {
@@ -209,13 +207,14 @@ pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(head)
 }
 
-/// The checksum `crc` continued over the `len` bytes of records behind this head of a verified batch, which are not read again.
+/// Continues the checksum `crc` over the `len` bytes of records that follow this header of a verified batch. Derives
+/// the result from the header's CRC, without reading the records.
 pub fn crc_over_records(crc: u32, head: &[u8; HEADER_LEN], len: usize) -> u32 {
     let change = crc ^ crc32c::crc32c(&head[CRC_START..]);
     u32::from_be_bytes(array(head, 17)) ^ moved_over(change, len)
 }
 
-/// Give a batch whose other bytes all stand its length and its CRC.
+/// Writes the length and the CRC of an otherwise complete batch.
 pub fn complete(batch: &mut [u8]) {
     let length = (batch.len() - 12) as i32;
     batch[8..12].copy_from_slice(&length.to_be_bytes());
@@ -223,7 +222,8 @@ pub fn complete(batch: &mut [u8]) {
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A batch of these records behind this head, which takes its attributes, times and count from `head`.
+/// Builds a batch from the header bytes in `front` and these records. Takes the attributes, the timestamps and the
+/// record count from `head`.
 pub fn with_records(front: &[u8], head: &BatchHeader, records: &[u8]) -> Bytes {
     let mut batch = [&front[..HEADER_LEN], records].concat();
     batch[21..23].copy_from_slice(&head.attributes.to_be_bytes());
@@ -234,18 +234,18 @@ pub fn with_records(front: &[u8], head: &BatchHeader, records: &[u8]) -> Bytes {
     batch.into()
 }
 
-/// What a batch in the log says of its time, where that is not what its producer said.
+/// The timestamp fields that the broker writes into a batch header in place of the producer's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// All its records are of `max_timestamp` (`message.timestamp.type=LogAppendTime`). Else they
-    /// have their own, whatever the producer's attributes said.
+    /// Whether all records have `max_timestamp` (`message.timestamp.type=LogAppendTime`). Otherwise they keep their own
+    /// timestamps, whatever the producer's attributes said.
     pub log_append_time: bool,
-    /// The youngest record is of this time, ms.
+    /// The largest timestamp of the records, in ms.
     pub max_timestamp: i64,
 }
 
-/// The verified batch placed at `base_offset` under `leader_epoch`: a patched head and the untouched
-/// rest. A stamp is inside the CRC, so that is made anew.
+/// Assigns `base_offset` and `leader_epoch` to a verified batch. Returns the parsed header, the patched header bytes
+/// and the unchanged records. The CRC covers the fields of a stamp, so a stamp also updates the CRC.
 pub fn place(
     batch: &Bytes,
     base_offset: i64,

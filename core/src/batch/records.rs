@@ -8,7 +8,7 @@ use bytes::{BufMut, BytesMut};
 use super::BatchHeader;
 use crate::codec::Malformed;
 
-/// Write a zigzag varint, as records have them.
+/// Writes a zigzag varint, the integer encoding of records.
 pub fn put_varint(out: &mut BytesMut, value: i64) {
     let mut zigzag = ((value << 1) ^ (value >> 63)) as u64;
     while zigzag >= 0x80 {
@@ -18,7 +18,7 @@ pub fn put_varint(out: &mut BytesMut, value: i64) {
     out.put_u8(zigzag as u8);
 }
 
-/// Read a zigzag varint from what is read through.
+/// Reads a zigzag varint from a stream.
 pub fn get_varint(bytes: &mut impl Read) -> io::Result<i64> {
     let mut value: u64 = 0;
     for shift in (0..64).step_by(7) {
@@ -32,22 +32,22 @@ pub fn get_varint(bytes: &mut impl Read) -> io::Result<i64> {
     Err(io::ErrorKind::InvalidData.into())
 }
 
-/// A record where it stands; its headers are not looked at yet.
+/// A record that borrows from its batch. Its headers are not parsed yet.
 #[derive(Clone, Debug)]
 pub struct RawRecord<'a> {
-    /// Its timestamp less the batch's base timestamp, ms.
+    /// The timestamp minus the batch's base timestamp, in ms (Kafka's `timestampDelta`).
     pub time_delta: i64,
-    /// Its offset less the batch's base offset.
+    /// The offset minus the batch's base offset.
     pub offset_delta: i64,
-    /// Key.
+    /// The key; `None` for null.
     pub key: Option<&'a [u8]>,
-    /// Value.
+    /// The value; `None` for null.
     pub value: Option<&'a [u8]>,
-    /// Headers.
+    /// The record headers.
     pub headers: Headers<'a>,
 }
 
-/// The headers of a record, to be gone through: name and value.
+/// An iterator over the headers of a record, which yields each key and value.
 #[derive(Clone, Debug)]
 pub struct Headers<'a> {
     left: i64,
@@ -73,7 +73,7 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-/// Take the first record off `plain`, the uncompressed records of a batch.
+/// Parses the first record of `plain`, the uncompressed records of a batch, and advances `plain` past it.
 pub fn take_record<'a>(plain: &mut &'a [u8]) -> Result<RawRecord<'a>, Malformed> {
     let length = usize::try_from(narrow_varint(plain)?);
     let length = length.map_err(|_| Malformed("a record's length is negative"))?;
@@ -91,7 +91,7 @@ pub fn take_record<'a>(plain: &mut &'a [u8]) -> Result<RawRecord<'a>, Malformed>
     })
 }
 
-/// [`get_varint`] from a slice; most numbers in a record are of one byte.
+/// Reads like [`get_varint`], but from a slice. Most varints in a record have one byte.
 fn varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     let mut value: u64 = 0;
     for (index, shift) in (0..64).step_by(7).enumerate() {
@@ -105,9 +105,9 @@ fn varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     Err(Malformed("a varint is too long"))
 }
 
-/// The value of a number that a record has with 32 bits (lengths, the number of headers, the offset
-/// delta; `DefaultRecord.java`), written in so many bytes: at most five, and not beyond 32 bits. Kafka
-/// and every client refuse more bytes, whatever they say.
+/// Checks that a varint of `bytes` bytes is valid for a 32-bit field: at most five bytes, and a value that fits. Such
+/// fields are the lengths, the header count and the offset delta (`DefaultRecord.java`). Kafka and every client reject
+/// a longer varint, whatever its value.
 pub fn narrow(value: i64, bytes: usize) -> Result<i64, Malformed> {
     match bytes <= 5 && i32::try_from(value).is_ok() {
         true => Ok(value),
@@ -115,8 +115,8 @@ pub fn narrow(value: i64, bytes: usize) -> Result<i64, Malformed> {
     }
 }
 
-/// A number of 32 bits. A record has five, nearly all of one or two bytes: with small records a call and a loop for
-/// each were a third of the broker's time outside the kernel.
+/// Reads a 32-bit varint, with a fast path for one or two bytes. A record has five such varints, nearly all that short.
+/// With small records, a function call and a loop for each would take a third of the broker's user-space time.
 #[inline(always)]
 fn narrow_varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     let (value, rest) = match *bytes {
@@ -141,7 +141,7 @@ fn split<'a>(bytes: &mut &'a [u8], size: usize) -> Result<&'a [u8], Malformed> {
     Ok(taken)
 }
 
-/// A nullable field.
+/// Reads a length-prefixed field, or `None` for null.
 fn field<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
     match narrow_varint(bytes)? {
         -1 => Ok(None),
@@ -153,18 +153,18 @@ fn field<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
     }
 }
 
-/// Records of one batch that are named as being outside of its topic's time bounds; those after them
-/// are refused without a name, so that an answer stays small beside its request.
+/// The most invalid records of one batch that a response lists (KIP-467). Further ones are rejected without being
+/// listed, so that the response stays small compared to its request.
 pub const NAMED_MAX: usize = 1_000;
 
-/// How the broker compresses what it writes anew.
+/// The compression settings for batches that the broker rewrites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Compression {
-    /// `compression.type`, as a batch's attributes name it; `None` for whatever the producer has chosen.
+    /// The codec of `compression.type`, as attribute bits; `None` keeps the producer's codec.
     pub codec: Option<i16>,
-    /// `compression.gzip.level`; -1 for the codec's default.
+    /// The value of `compression.gzip.level`; -1 for the codec's default.
     pub gzip_level: i8,
-    /// `compression.zstd.level`.
+    /// The value of `compression.zstd.level`.
     pub zstd_level: i32,
 }
 
@@ -177,51 +177,51 @@ impl Compression {
     };
 }
 
-/// What a topic asks of the records of a batch.
+/// A topic's requirements for the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RecordRules {
-    /// The oldest timestamp, ms (`message.timestamp.before.max.ms` before the broker's time).
+    /// The smallest allowed timestamp, in ms: the broker's time minus `message.timestamp.before.max.ms`.
     pub oldest: i64,
-    /// The youngest.
+    /// The largest allowed timestamp, in ms.
     pub youngest: i64,
-    /// Each has a key: the topic is compacted.
+    /// Whether every record needs a key, because the topic is compacted.
     pub keyed: bool,
 }
 
 impl RecordRules {
-    /// Every record will do.
+    /// The rules that accept every record.
     pub const NONE: RecordRules = RecordRules {
         oldest: i64::MIN,
         youngest: i64::MAX,
         keyed: false,
     };
 
-    /// No record of the batch will do, whatever its timestamp.
+    /// The rules that reject every record, whatever its timestamp.
     pub const NEVER: RecordRules = RecordRules {
         oldest: i64::MAX,
         youngest: i64::MIN,
         keyed: false,
     };
 
-    /// May a record have this timestamp? -1 says that it has none (`LogValidator.java`).
+    /// Whether a record may have this timestamp. -1 means that it has none (`LogValidator.java`).
     fn admit(&self, time: i64) -> bool {
         let untimed = time == -1 && *self != RecordRules::NEVER;
         untimed || (self.oldest..=self.youngest).contains(&time)
     }
 }
 
-/// What the records of a batch say, all of them being well formed.
+/// The result of validating a batch whose records are all well formed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Checked {
-    /// Timestamp of the youngest, ms; -1 if all are older than that.
+    /// The largest timestamp, in ms, but at least -1.
     pub youngest: i64,
-    /// Index and timestamp of those outside the bounds, in order, at most [`NAMED_MAX`].
+    /// The index and timestamp of each record whose timestamp is out of bounds, in order; at most [`NAMED_MAX`].
     pub outside: Vec<(i32, i64)>,
-    /// Index of those that need a key and have none, in the same way.
+    /// The index of each record that lacks a required key, in order; at most [`NAMED_MAX`].
     pub keyless: Vec<i32>,
 }
 
-/// A walk through the records of a batch, one after the other.
+/// Validates the records of a batch one at a time, and accumulates a [`Checked`].
 #[derive(Clone, Debug)]
 pub struct Tally {
     base_timestamp: i64,
@@ -232,7 +232,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Before the first record of the batch with this head.
+    /// Starts before the first record of the batch with this header.
     pub fn new(head: &BatchHeader, bounds: RecordRules) -> Tally {
         Tally {
             base_timestamp: head.base_timestamp,
@@ -247,19 +247,18 @@ impl Tally {
         }
     }
 
-    /// The batch has more records than were told.
+    /// Whether the header counts more records than have been validated so far.
     pub fn wants_more(&self) -> bool {
         self.next < self.count
     }
 
-    /// The next record has these deltas. Its offset must be one above the last, and its timestamp one
-    /// that can be told.
+    /// Validates the next record by its deltas. Its offset delta must equal its index, and its timestamp must not
+    /// overflow.
     ///
-    /// Kafka goes on with other offsets: a compressed batch it writes anew with those that count up
-    /// (`LogValidator.validateMessagesAndAssignOffsetsCompressed`), for the sake of clients of an older
-    /// format, and an uncompressed one it keeps as it is, so that readers see offsets of other batches.
-    /// Here both are refused on purpose: what is kept is what was sent, to the byte but for its head,
-    /// and no producer of this format is known to send such a batch.
+    /// Kafka accepts other offset deltas. It rewrites a compressed batch with consecutive offsets, for clients of an
+    /// older format (`LogValidator.validateMessagesAndAssignOffsetsCompressed`). It stores an uncompressed batch
+    /// unchanged, so that consumers see offsets of other batches. Seedlog rejects both on purpose: it stores the bytes
+    /// that were sent, apart from the header, and no producer of this format is known to send such a batch.
     pub fn note(
         &mut self,
         time_delta: i64,
@@ -283,7 +282,7 @@ impl Tally {
         Ok(())
     }
 
-    /// Note one whole record: what follows its length. A header's name is any bytes, but not null.
+    /// Validates one whole record, given the bytes after its length. A header key may be any bytes, but not null.
     pub fn take(&mut self, mut body: &[u8]) -> Result<(), Malformed> {
         split(&mut body, 1)?;
         let (time_delta, offset_delta) = (varint(&mut body)?, narrow_varint(&mut body)?);
@@ -303,14 +302,14 @@ impl Tally {
         }
     }
 
-    /// What they say, after the last.
+    /// Returns the result, after the last record.
     pub fn done(self) -> Checked {
         self.checked
     }
 }
 
-/// Walk the uncompressed records of a batch: every length fits, offsets go up by one, and nothing is
-/// left over. One malformed record would stop each reader at its offset for ever.
+/// Validates the uncompressed records of a batch: every length fits, offsets increase by one, and no bytes are left
+/// over. One malformed record would block every consumer at its offset forever.
 pub fn check_records(
     head: &BatchHeader,
     mut records: &[u8],
@@ -374,7 +373,7 @@ mod tests {
         let second = records.len() - 11;
         records[second] += 6;
         assert_eq!(youngest(&head, &records), 73);
-        // Without a timestamp, or with one before 1970, a batch bears -1 (`LogValidator.java`).
+        // Without timestamps, or with all before 1970, the largest timestamp is -1 (`LogValidator.java`).
         let base_timestamp = -80;
         assert_eq!(
             youngest(
@@ -406,7 +405,7 @@ mod tests {
         assert_eq!(outside(68, 70), [(0, 67)]);
         assert_eq!(outside(67, 69), [(1, 70)]);
         assert_eq!(outside(100, 200), [(0, 67), (1, 70)]);
-        // -1 is no timestamp, any other before 1970 is one.
+        // -1 means no timestamp. Any other negative value is a timestamp before 1970.
         let bare = BatchHeader {
             base_timestamp: 2,
             ..head
@@ -433,7 +432,7 @@ mod tests {
 
     #[test]
     fn timestamps_may_lie_further_apart_than_32_bits() {
-        // Base 0, then now, then 3.
+        // The base timestamp is 0, and the records have 0, `now` and 3.
         let now = 1_790_000_000_000;
         let mut records = BytesMut::new();
         for (index, time) in [0, now, 3].into_iter().enumerate() {
@@ -467,7 +466,7 @@ mod tests {
             assert!(refused(&records[..cut]), "cut at {cut}");
         }
         assert!(refused(&[&records[..], &[0]].concat()));
-        // Lengths, offset deltas, the number of headers; not attributes, times and contents.
+        // Corrupt lengths, offset deltas and the header count. Attributes, timestamps and contents may be anything.
         let second = 1 + records[0] as usize / 2;
         for at in [0, 3, 4, 8, 14, second, second + 3, second + 5] {
             for change in [1, 2, 3, 4, 0x80, 0xff] {
