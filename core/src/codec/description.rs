@@ -6,37 +6,37 @@ use super::form::Form;
 /// A version that no message reaches.
 pub const NEVER: i16 = i16::MAX;
 
-/// The tag of a field that Seedlog adds to one of Kafka's messages. Kafka counts its own up from 0, and its readers
-/// skip what they do not know.
+/// The tag of a field that Seedlog adds to one of Kafka's messages. Kafka numbers its own tags up from 0, and its
+/// decoders skip unknown tags.
 pub const OWN_TAG: i32 = 10_000;
 
-/// What a value is on the wire.
+/// The wire type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
-    /// One byte; all but 0 are true.
+    /// One byte. Any value other than 0 is true.
     Bool,
-    /// A number of so many bytes, big-endian.
+    /// A big-endian integer of this many bytes.
     Int(usize),
     /// One of Kafka's error codes.
     Error,
-    /// 16 bytes of identity.
+    /// A UUID of 16 bytes.
     Uuid,
-    /// A length, and UTF-8.
+    /// A string: a length, followed by UTF-8.
     Text,
-    /// A length, and any bytes.
+    /// A length, followed by arbitrary bytes.
     Bytes,
-    /// A count, and elements.
+    /// A count, followed by the elements.
     Array(&'static Type),
-    /// A text, bytes, an array or a struct, or null.
+    /// A string, bytes, an array or a struct that may be null.
     Nullable(&'static Type),
-    /// Fields in their order.
+    /// A struct's fields, in wire order.
     Struct(&'static [Field]),
-    /// A type with an encoding of its own, of at least so many bytes.
+    /// A type with a custom encoding of at least this many bytes.
     Other(usize),
 }
 
 impl Type {
-    /// No value of this type takes fewer bytes.
+    /// Returns a lower bound for the encoded size of a value of this type, in bytes.
     pub fn smallest(&self, version: i16, form: Form) -> usize {
         match (self, form) {
             (Type::Int(bytes) | Type::Other(bytes), _) => *bytes,
@@ -55,36 +55,36 @@ impl Type {
     }
 }
 
-/// Where a field's value comes from when a message is read.
+/// The source of a field's value when a message is decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The bytes behind those of the field before it.
+    /// The bytes that follow the previous field.
     InLine,
     /// The tagged field with this number.
     Tag(i32),
-    /// The version: true in those that have the field.
+    /// The message version alone: the value is true in the versions that have the field.
     Version,
 }
 
 /// One field of a struct. The methods that return a `Field` are the options of [`schema!`](crate::schema).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// Its name in Kafka's protocol guide, or ours where Kafka has no such message.
+    /// The field's name in Kafka's protocol guide, or Seedlog's name if Kafka has no such message.
     pub name: &'static str,
-    /// Where the Rust struct keeps it; empty if it is unused.
+    /// The path to the field in the Rust struct; empty for an `unused` field.
     pub path: &'static [&'static str],
-    /// Its type.
+    /// The wire type.
     pub of: Type,
-    /// First and last version that have it.
+    /// The first and the last version that have the field.
     pub versions: (i16, i16),
-    /// First version in which it may be null, if its type may.
+    /// The first version in which the field may be null, if its type is nullable.
     pub nullable: i16,
-    /// Where its value comes from.
+    /// The source of the field's value.
     pub source: Source,
 }
 
 impl Field {
-    /// A field that every version has.
+    /// Creates an untagged field that every version has.
     pub const fn new(name: &'static str, path: &'static [&'static str], of: Type) -> Field {
         Field {
             name,
@@ -96,62 +96,62 @@ impl Field {
         }
     }
 
-    /// Earlier versions lack it.
+    /// Sets the first version that has the field.
     pub const fn since(mut self, version: i16) -> Field {
         self.versions.0 = version;
         self
     }
 
-    /// Later versions lack it.
+    /// Sets the last version that has the field.
     pub const fn until(mut self, version: i16) -> Field {
         self.versions.1 = version;
         self
     }
 
-    /// In earlier versions null is refused, and `None` is written as empty.
+    /// Sets the first version that allows null. Earlier versions reject null, and write `None` as an empty value.
     pub const fn nullable_since(mut self, version: i16) -> Field {
         self.nullable = version;
         self
     }
 
-    /// A tagged field, left out while it has its default. `None` means left out, not null. Tags are stated in
-    /// rising order.
+    /// Makes this a tagged field, which is omitted while it has its default. `None` means omitted, not null. A struct
+    /// must list its tags in ascending order.
     pub const fn tag(mut self, tag: i32) -> Field {
         self.source = Source::Tag(tag);
         self.nullable_since(NEVER)
     }
 
-    /// A `bool` without bytes, true from this version on: how the core learns what a client is capable of.
+    /// Makes a `bool` true from this version on, with no bytes on the wire. It gives the core a client's capabilities.
     pub const fn implied_since(mut self, version: i16) -> Field {
         assert!(matches!(self.of, Type::Bool), "only a bool is implied");
         self.source = Source::Version;
         self.since(version)
     }
 
-    /// Kafka has another name for it.
+    /// Sets Kafka's name of a field that has another name in the Rust struct.
     pub const fn kafka(mut self, name: &'static str) -> Field {
         self.name = name;
         self
     }
 
-    /// This version has it.
+    /// Whether this version has the field.
     #[inline]
     pub const fn is_in(&self, version: i16) -> bool {
         self.versions.0 <= version && version <= self.versions.1
     }
 
-    /// Its bytes follow those of the field before it in this version.
+    /// Whether this version encodes the field untagged, directly after the previous field.
     #[inline]
     pub const fn is_in_line(&self, version: i16) -> bool {
         matches!(self.source, Source::InLine) && self.is_in(version)
     }
 
-    /// It is a tagged field in the versions that have it.
+    /// Whether the field is tagged in the versions that have it.
     pub const fn is_tagged(&self) -> bool {
         matches!(self.source, Source::Tag(_))
     }
 
-    /// Its tag, if it is a tagged field of this version.
+    /// Returns the field's tag, if the field is tagged and this version has it.
     #[inline]
     pub const fn tag_in(&self, version: i16) -> Option<i32> {
         match self.source {
@@ -160,7 +160,7 @@ impl Field {
         }
     }
 
-    /// Tags rise: they are written in the order of the fields, and KIP-482 allows no other.
+    /// Whether the tags strictly ascend. They are written in field order, and KIP-482 requires ascending order.
     pub const fn tags_rise(mut fields: &[Field]) -> bool {
         let mut last = -1;
         while let [field, rest @ ..] = fields {

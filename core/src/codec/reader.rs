@@ -11,23 +11,23 @@ pub struct Reader {
     bytes: Bytes,
     version: i16,
     form: Form,
-    /// Bytes of the whole frame.
+    /// The size of the whole frame, in bytes.
     frame: usize,
-    /// Elements that its arrays may still have, all together.
+    /// The remaining budget of elements, which all arrays of the message share.
     items_left: u32,
     items: u32,
 }
 
-/// Elements of an array that room is made for before the first is read.
+/// The most elements for which an array allocates before its first element is read.
 const RESERVE_AT_ONCE: usize = 16;
 
-/// Bytes by which mended text may grow for the charge of one element.
+/// Replacing invalid UTF-8 lengthens a string. This many bytes of growth are charged as one element.
 const GROWTH_PER_ITEM: usize = 64;
 
 const SHORT: Malformed = Malformed("the message is truncated");
 
 impl Reader {
-    /// Read `bytes` at this version.
+    /// Creates a reader of `bytes` at this version.
     pub fn new(bytes: Bytes, version: i16, form: Form) -> Reader {
         Reader {
             frame: bytes.len(),
@@ -39,34 +39,34 @@ impl Reader {
         }
     }
 
-    /// The same, with at most so many elements in all arrays together: an element takes a byte in the
-    /// frame and up to a hundred in memory.
+    /// Limits the total number of elements in all arrays. An element can take one byte in the frame and up to a
+    /// hundred in memory.
     pub fn with_items(self, items_left: u32) -> Reader {
         Reader { items_left, ..self }
     }
 
-    /// Elements read so far, and what was charged like them.
+    /// Returns the number of elements charged so far, including the charges for repaired strings.
     pub fn items(&self) -> u32 {
         self.items
     }
 
-    /// Read on at another version or in another form: a header tells those of what follows it.
+    /// Continues at another version or in another form. A header determines both for the body that follows.
     pub fn switch(&mut self, version: i16, form: Form) {
         (self.version, self.form) = (version, form);
     }
 
-    /// The version being read.
+    /// Returns the version being read.
     #[inline]
     pub fn version(&self) -> i16 {
         self.version
     }
 
-    /// What has not been read.
+    /// Returns the number of unread bytes.
     pub fn remaining(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Up to five bytes of 32 bits; what a fifth byte has above them is dropped, as Kafka does.
+    /// Reads a 32-bit varint of up to five bytes. Drops the excess bits of the fifth byte, as Kafka does.
     fn varint(&mut self) -> Result<i32, Malformed> {
         let mut value = 0u64;
         for shift in (0..35).step_by(7) {
@@ -79,7 +79,7 @@ impl Reader {
         Err(Malformed("a varint is too long"))
     }
 
-    /// The next bytes as they are.
+    /// Reads the next `N` bytes.
     #[inline]
     pub(super) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         let bytes = *self.bytes.first_chunk().ok_or(SHORT)?;
@@ -87,7 +87,7 @@ impl Reader {
         Ok(bytes)
     }
 
-    /// So many bytes, not copied.
+    /// Reads the next `len` bytes without copying them.
     pub(crate) fn raw(&mut self, len: usize) -> Result<Bytes, Malformed> {
         match len <= self.bytes.len() {
             true => Ok(self.bytes.split_to(len)),
@@ -95,7 +95,7 @@ impl Reader {
         }
     }
 
-    /// A length, or null: Kafka takes every negative length for null.
+    /// Reads a length, or `None` for null. Kafka treats every negative length as null.
     fn length(&mut self, of_text: bool) -> Result<Option<usize>, Malformed> {
         let length = match self.form {
             Form::Flexible => self.varint()?.wrapping_sub(1),
@@ -106,7 +106,7 @@ impl Reader {
         Ok(usize::try_from(length).ok())
     }
 
-    /// Kafka reads several values as null, or as true. On a disk only the one that is written means that.
+    /// Rejects a non-canonical null or true in [`Form::Stored`]. On the wire, Kafka accepts several values for each.
     #[inline]
     pub(super) fn check_canonical(&self, is_canonical: bool) -> Result<(), Malformed> {
         match is_canonical || self.form != Form::Stored {
@@ -115,14 +115,14 @@ impl Reader {
         }
     }
 
-    /// Text or null. What is not UTF-8 in a client's text is replaced, as Kafka does. One of more than 32,767
-    /// bytes could not be told back to a client whose version counts them with 16 bits.
+    /// Reads a nullable string, and replaces invalid UTF-8 from a client, as Kafka does. Rejects a client's string of
+    /// more than 32,767 bytes, because a response with 16-bit lengths could not return it.
     pub(super) fn text(&mut self) -> Result<Option<String>, Malformed> {
         const TOO_LONG: Malformed = Malformed("a string is too long");
         let Some(len) = self.length(true)? else {
             return Ok(None);
         };
-        // Replacing bytes makes no text shorter.
+        // Replacing invalid bytes never shortens a string.
         if len > self.form.text_max() {
             return Err(TOO_LONG);
         }
@@ -135,12 +135,12 @@ impl Reader {
             return Err(TOO_LONG);
         }
         self.bytes.advance(len);
-        // A replaced byte takes three. They are charged as elements are, which have more room.
+        // An invalid byte becomes three. The growth is charged in elements, each of which is allowed more memory.
         self.charge((text.len() - len).div_ceil(GROWTH_PER_ITEM) as u32)?;
         Ok(Some(text))
     }
 
-    /// So many elements more.
+    /// Charges `items` elements to the budget.
     fn charge(&mut self, items: u32) -> Result<(), Malformed> {
         self.items_left = self
             .items_left
@@ -150,20 +150,20 @@ impl Reader {
         Ok(())
     }
 
-    /// Bytes or null.
+    /// Reads nullable bytes.
     pub(super) fn bytes(&mut self) -> Result<Option<Bytes>, Malformed> {
         let Some(len) = self.length(false)? else {
             return Ok(None);
         };
         let bytes = self.raw(len)?;
-        // A small part of a large frame would keep all of it in memory.
+        // A small slice of a large frame would keep the whole frame in memory.
         Ok(Some(match len * 2 < self.frame {
             true => Bytes::copy_from_slice(&bytes),
             false => bytes,
         }))
     }
 
-    /// An array of elements that are no smaller than the smallest `of`, or null.
+    /// Reads a nullable array. The minimum size of the element type `of` bounds the count.
     pub(super) fn array<T>(
         &mut self,
         of: &Type,
@@ -172,17 +172,17 @@ impl Reader {
         let Some(count) = self.length(false)? else {
             return Ok(None);
         };
-        // A short array finds its end soon enough without this sum.
+        // A short array skips this computation: if it is truncated, reading its elements soon fails.
         let smallest = || of.smallest(self.version, self.form).max(1);
         if count > RESERVE_AT_ONCE && count > self.bytes.len() / smallest() {
             return Err(SHORT);
         }
         self.charge(count as u32)?;
-        // The room grows with what was really read.
+        // The capacity grows with the elements actually read, not with the claimed count.
         let mut items = Vec::with_capacity(count.min(RESERVE_AT_ONCE));
         for left in (1..=count).rev() {
             if items.len() == items.capacity() {
-                // Twice the room, but none for more than is to come.
+                // Double the capacity, but not beyond the count.
                 items.reserve_exact(left.min(items.len()));
             }
             items.push(item(self)?);
@@ -190,11 +190,11 @@ impl Reader {
         Ok(Some(items))
     }
 
-    /// The tagged fields that end a flexible struct. `field` is given each tag, and finds that field's bytes
-    /// alone; what it leaves of them is skipped.
+    /// Reads the tagged fields that end a flexible struct. Calls `field` with each tag and a reader that is limited to
+    /// that field's bytes. Skips the bytes that `field` leaves unread.
     ///
     /// # Errors
-    /// If the bytes end early, and those of `field`.
+    /// If the bytes end early, or if `field` fails.
     pub fn tagged(
         &mut self,
         mut field: impl FnMut(&mut Reader, i32) -> Result<(), Malformed>,
@@ -213,7 +213,7 @@ impl Reader {
         Ok(())
     }
 
-    /// [`Reader::tagged`] where no tag means anything.
+    /// Skips all tagged fields. See [`Reader::tagged`].
     pub fn skip_tagged(&mut self) -> Result<(), Malformed> {
         self.tagged(|_, _| Ok(()))
     }
@@ -245,7 +245,7 @@ mod tests {
         assert_eq!((reader.items(), reader.remaining()), (0, 1_000));
     }
 
-    /// Bytes outside a frame's memory do not keep it; those that are most of it need no copy.
+    /// A small slice is copied, so that it does not keep the frame in memory. Half of the frame or more is shared.
     #[test]
     fn a_small_part_of_a_large_frame_gets_memory_of_its_own() {
         for (size, rest, own) in [

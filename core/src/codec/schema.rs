@@ -1,16 +1,16 @@
 //! The `schema!` macro, which generates a message's struct, encoder, decoder, description and docs from one definition.
 
-/// States structs by their fields, in the order of their bytes. From that come the struct, its `Default`, both
-/// directions ([`Wire`](crate::codec::Wire)), its description ([`Type`](crate::codec::Type)) and a table of the
-/// fields in its docs.
+/// Defines structs by their fields, in wire order. For each struct the macro generates its `Default`, its encoder and
+/// decoder ([`Wire`](crate::codec::Wire)), its description ([`Type`](crate::codec::Type)), and a table of the fields in
+/// its docs. That table shows `kafka("...")` beside each field that has another name in Kafka.
 ///
-/// A field is `name: Type = default, option(..), ..;`. Default and options may be missing; the options are methods
-/// of [`Field`](crate::codec::Field). A field that a version lacks is not written, and has its default when read.
-/// Tagged fields that are not stated are skipped. Three more kinds of line:
+/// A field is `name: Type = default, option(..), ..;`. The default and the options may be omitted. The options are
+/// methods of [`Field`](crate::codec::Field). A field that a version lacks is not written, and has its default when
+/// read. The decoder skips tagged fields that the struct does not define. There are three more kinds of line:
 ///
-/// - `unused name: ..;` has bytes but is not in the struct: it is read and dropped, and written as its default.
-/// - `local name: Type;` is in the struct but has no bytes.
-/// - `name: Type { field; .. }` keeps several fields of this struct in one value.
+/// - `unused name: ..;` is on the wire but not in the struct: it is read and dropped, and written as its default.
+/// - `local name: Type;` is in the struct but not on the wire.
+/// - `name: Type { field; .. }` groups several wire fields into one member of the struct.
 ///
 /// ```
 /// use seedlog_core::codec::{Form, Reader, Wire, Writer};
@@ -41,8 +41,8 @@
 /// ```
 #[macro_export]
 macro_rules! schema {
-    // Lines are sorted, one at a time, into the members of the struct and the fields that have bytes. Hygiene makes each
-    // step's `field` a variable of its own, which `@wire` binds to that field's description.
+    // The `@sort` rules consume one line at a time into two lists: struct members and wire fields. Macro hygiene makes
+    // each step's `field` a distinct variable, which `@wire` binds to that field's description.
     (@sort $head:tt $members:tt [$($fields:tt)*]
         unused $name:ident: $type:ty $(= $default:expr)? $(, $option:ident($value:expr))*;
         $($rest:tt)*

@@ -11,55 +11,55 @@ use super::writer::Writer;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 
-/// A type that has bytes. Structs get it from [`schema!`](crate::schema).
+/// A type that can be encoded and decoded. [`schema!`](crate::schema) implements it for structs.
 pub trait Wire: Sized {
-    /// What it is on the wire.
+    /// The wire type.
     const TYPE: Type;
-    /// What a version implies: see [`Field::implied_since`].
+    /// The value of a field that the version implies. See [`Field::implied_since`].
     #[doc(hidden)]
     const IMPLIED: Option<Self> = None;
 
-    /// The next value.
+    /// Decodes the next value.
     ///
     /// # Errors
-    /// If the bytes end early, or are no such value.
+    /// If the bytes end early, or are not a valid value of this type.
     fn read(reader: &mut Reader) -> Result<Self, Malformed>;
 
-    /// Write it; what the writer's version lacks is left out.
+    /// Encodes the value, without the fields that the writer's version lacks.
     fn write(&self, writer: &mut Writer);
 
-    /// Bytes of memory that it holds beside its own size.
+    /// Estimates the heap memory that the value holds, in bytes. Its own size is not included.
     #[inline]
     fn heap_bytes(&self) -> u64 {
         0
     }
 
-    /// [`Wire::read`] where null is not allowed.
+    /// Decodes like [`Wire::read`], in a version that does not allow null.
     #[inline]
     fn read_not_null(reader: &mut Reader) -> Result<Self, Malformed> {
         Self::read(reader)
     }
 
-    /// [`Wire::write`] where null is not allowed.
+    /// Encodes like [`Wire::write`], in a version that does not allow null.
     #[inline]
     fn write_not_null(&self, writer: &mut Writer) {
         self.write(writer);
     }
 }
 
-/// A type of which there are arrays. [`Bytes`] is none: a `Vec<Bytes>` is one run of bytes in pieces.
+/// A type that can be an array element. [`Bytes`] is not one: a `Vec<Bytes>` is a single bytes field, in pieces.
 pub trait Element: Wire {}
 
-/// A type that may be null. As provided here it is a struct's way: a byte of -1 or 1 comes first (KIP-893).
+/// A type that may be null. The default methods suit a struct, which is prefixed by a byte of -1 or 1 (KIP-893).
 pub trait Nullable: Wire + Default {
-    /// [`Wire::read`], or null.
+    /// Decodes a value, or `None` for null.
     fn read_or_null(reader: &mut Reader) -> Result<Option<Self>, Malformed> {
         let mark = i8::read(reader)?;
         reader.check_canonical(matches!(mark, -1 | 1))?;
         (mark >= 0).then(|| Self::read(reader)).transpose()
     }
 
-    /// [`Wire::write`], or null.
+    /// Encodes a value, or null for `None`.
     fn write_or_null(value: Option<&Self>, writer: &mut Writer) {
         value.map_or(-1i8, |_| 1).write(writer);
         if let Some(value) = value {
@@ -68,8 +68,8 @@ pub trait Nullable: Wire + Default {
     }
 }
 
-/// What [`schema!`](crate::schema) does with each field. The field is a constant there, so that all that is left
-/// of these is a comparison of the version, if that.
+/// The methods that [`schema!`](crate::schema) calls for each field. The field is a constant there, so each call
+/// compiles to at most a comparison of the version.
 #[doc(hidden)]
 impl Field {
     #[inline(always)]
@@ -88,7 +88,7 @@ impl Field {
         }
     }
 
-    /// Its value, unless it is tagged or the version lacks it.
+    /// Decodes the field's value. Returns `None` if the field is tagged, or if the version lacks it.
     #[inline(always)]
     pub fn read_untagged<T: Wire>(&self, reader: &mut Reader) -> Result<Option<T>, Malformed> {
         match self.source {
@@ -100,7 +100,7 @@ impl Field {
     }
 }
 
-/// Types of a fixed size: what each is, its value from its bytes, and its bytes.
+/// Implements [`Wire`] for fixed-size types. Each line gives the wire type, the decoder and the encoder.
 macro_rules! fixed {
     ($($type:ty: $of:expr, $from:expr, $to:expr;)*) => {$(
         impl Wire for $type {
@@ -133,7 +133,7 @@ fixed! {
     ErrorCode: Type::Error, known_error, |error: ErrorCode| error.code().to_be_bytes();
 }
 
-/// Kafka's clients too take a code that they do not know for UNKNOWN_SERVER_ERROR (`Errors.forCode`).
+/// Decodes an error code. An unknown code becomes UNKNOWN_SERVER_ERROR, as in Kafka's clients (`Errors.forCode`).
 fn known_error(bytes: [u8; 2]) -> ErrorCode {
     ErrorCode::from_code(i16::from_be_bytes(bytes)).unwrap_or(ErrorCode::UnknownServerError)
 }
@@ -155,7 +155,7 @@ impl Wire for bool {
     }
 }
 
-/// [`Wire`] of a type whose length can say null. Kafka closes the connection where its schema has no null.
+/// Implements [`Wire`] for a length-prefixed type, and rejects null. Kafka closes the connection on such a null.
 macro_rules! not_null {
     ($of:expr, $refusal:literal) => {
         const TYPE: Type = $of;
@@ -208,8 +208,8 @@ impl Nullable for Bytes {
     }
 }
 
-/// Fetched records. Null and empty are read as no piece; null is never written, because librdkafka takes that for
-/// a broken broker.
+/// Fetched records. Null and empty both decode to an empty list. Null is never written, because librdkafka treats it
+/// as a sign of a broken broker.
 impl Wire for Vec<Bytes> {
     const TYPE: Type = Type::Bytes;
 
@@ -265,7 +265,7 @@ impl<T: Nullable> Wire for Option<T> {
     }
 }
 
-/// A struct that is rarely there, so that it takes little room in all that lack it.
+/// A box suits a struct that is rarely present: its absence then takes little memory.
 impl<T: Wire> Wire for Box<T> {
     const TYPE: Type = T::TYPE;
 
@@ -288,7 +288,7 @@ impl<T: Nullable> Nullable for Box<T> {
     }
 }
 
-/// An array in rising order.
+/// A set is encoded as an array in ascending order.
 impl<T: Element + Ord> Wire for BTreeSet<T> {
     const TYPE: Type = Type::Array(&T::TYPE);
 
@@ -301,7 +301,7 @@ impl<T: Element + Ord> Wire for BTreeSet<T> {
     }
 }
 
-/// An array of keys, each with its value. Keys must rise: a second entry would take the first one's place.
+/// A map is an array of key-value pairs. Keys must strictly ascend, because a duplicate would replace an entry.
 impl<K: Wire + Ord, V: Wire> Wire for BTreeMap<K, V> {
     const TYPE: Type = Type::Other(1);
 

@@ -4,19 +4,19 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::form::Form;
 
-/// Elements of an array, and bytes of records, at most.
+/// The maximum number of elements in an array, and of bytes in a records field.
 const WIDE_MAX: usize = i32::MAX as usize;
-/// Fewer bytes than this are copied rather than sent as a piece of their own.
+/// A piece of fewer bytes is copied into the buffer instead of being sent separately.
 const PIECE_MIN: usize = 512;
 
-/// The front of a text: as many bytes as are allowed, or a few less where a character would be cut.
+/// Returns the longest prefix of `text` that has at most `max` bytes and ends at a character boundary.
 pub(crate) fn front(text: &str, max: usize) -> &str {
     let mut ends = (0..=max.min(text.len())).rev();
     let end = ends.find(|end| text.is_char_boundary(*end)).unwrap_or(0);
     &text[..end]
 }
 
-/// Writes a message as pieces to be sent one after the other.
+/// Encodes a message as a list of buffers, called pieces, which are sent in order.
 #[derive(Clone, Debug)]
 pub struct Writer {
     done: Vec<Bytes>,
@@ -26,7 +26,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Write at this version.
+    /// Creates a writer for this version.
     pub fn new(version: i16, form: Form) -> Writer {
         Writer {
             done: Vec::new(),
@@ -36,18 +36,18 @@ impl Writer {
         }
     }
 
-    /// Write on at another version or in another form.
+    /// Continues at another version or in another form.
     pub fn switch(&mut self, version: i16, form: Form) {
         (self.version, self.form) = (version, form);
     }
 
-    /// The version being written.
+    /// Returns the version being written.
     #[inline]
     pub fn version(&self) -> i16 {
         self.version
     }
 
-    /// The pieces.
+    /// Returns the pieces of the message, in order.
     pub fn finish(mut self) -> Vec<Bytes> {
         if !self.buffer.is_empty() {
             self.done.push(self.buffer.freeze());
@@ -55,7 +55,7 @@ impl Writer {
         self.done
     }
 
-    /// All in one piece.
+    /// Returns the message as one buffer.
     pub fn into_bytes(self) -> Bytes {
         match self.done.is_empty() {
             true => self.buffer.freeze(),
@@ -63,7 +63,7 @@ impl Writer {
         }
     }
 
-    /// These bytes as they are.
+    /// Copies these bytes into the message, without a length.
     #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
@@ -77,7 +77,7 @@ impl Writer {
         self.raw(&[value as u8]);
     }
 
-    /// A length, or null. The callers cut what is longer than it can say.
+    /// Writes a length, or null. The callers truncate a value whose length would not fit.
     fn length(&mut self, length: Option<usize>, of_text: bool) {
         let length = length.map_or(-1, |length| length as i64);
         match self.form {
@@ -87,20 +87,20 @@ impl Writer {
         }
     }
 
-    /// Text or null. One that is too long ends early: a length that does not hold it would make the whole answer
-    /// unreadable.
+    /// Writes a nullable string. Truncates a string that is too long, because an overflowing length would make the
+    /// whole response unreadable.
     pub(super) fn text(&mut self, text: Option<&str>) {
         let text = text.map(|text| front(text, self.form.text_max()));
         self.length(text.map(str::len), true);
         self.raw(text.unwrap_or_default().as_bytes());
     }
 
-    /// Pieces as one run of bytes, or null.
+    /// Writes the pieces as one nullable bytes field.
     pub(super) fn bytes(&mut self, pieces: Option<&[Bytes]>) {
         let Some(pieces) = pieces else {
             return self.length(None, false);
         };
-        // What does not fit comes with the next Fetch; nothing asks for so much at once.
+        // Pieces beyond a 32-bit length are left for the next Fetch. No client requests that much at once.
         let mut size = 0;
         let fits = pieces.iter().take_while(|piece| {
             size += piece.len();
@@ -116,7 +116,7 @@ impl Writer {
         }
     }
 
-    /// These bytes as a piece of their own, without a copy.
+    /// Appends these bytes as a separate piece, without copying them.
     pub(crate) fn shared(&mut self, piece: Bytes) {
         if piece.is_empty() {
             return;
@@ -127,12 +127,12 @@ impl Writer {
         self.done.push(piece);
     }
 
-    /// The length of an array whose elements the caller writes next.
+    /// Writes the length of an array whose elements the caller writes next.
     pub(crate) fn count(&mut self, elements: usize) {
         self.length(Some(elements), false);
     }
 
-    /// An array or null.
+    /// Writes a nullable array.
     pub(super) fn array<T>(
         &mut self,
         items: Option<impl ExactSizeIterator<Item = T>>,
@@ -146,14 +146,14 @@ impl Writer {
         items.for_each(|item| write(item, self));
     }
 
-    /// The bytes of what `write` writes at this version, for [`Writer::tagged`].
+    /// Runs `write` on a separate writer of the same version and form, and returns its bytes, as for a tagged field.
     pub fn apart(&self, write: impl FnOnce(&mut Writer)) -> Bytes {
         let mut writer = Writer::new(self.version, self.form);
         write(&mut writer);
         writer.into_bytes()
     }
 
-    /// The tagged fields that end a flexible struct, by rising tags.
+    /// Writes the tagged fields that end a flexible struct. The tags must be in ascending order.
     pub fn tagged(&mut self, fields: &[(i32, Bytes)]) {
         if self.form != Form::Flexible {
             return;
@@ -174,7 +174,7 @@ mod tests {
 
     const TEXT_MAX: usize = i16::MAX as usize;
 
-    /// A text as it comes back, and what is left behind it.
+    /// Writes a string and an `i32`. Returns the string as it is read back, and the number of bytes left after it.
     fn there_and_back(text: &str, form: Form) -> (String, usize) {
         let mut writer = Writer::new(0, form);
         writer.text(Some(text));
@@ -224,7 +224,7 @@ mod tests {
                 let written = writer.finish();
                 let size = kept << 20;
                 let head: &[u8] = match form == Form::Flexible {
-                    // 2_047 MiB and 1, seven bits a byte.
+                    // The varint of 2,047 MiB + 1.
                     true => &[0x81, 0x80, 0xc0, 0xff, 0x07],
                     false => &(size as i32).to_be_bytes(),
                 };
