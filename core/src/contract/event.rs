@@ -43,7 +43,7 @@ pub enum ShardEvent {
     },
     /// Retention removed segments.
     Retained {
-        /// Their number.
+        /// The number of segments.
         segments: u64,
     },
     /// Compaction has replaced some segments with one.
@@ -61,7 +61,7 @@ pub enum ShardEvent {
         /// The file and the reason.
         why: String,
     },
-    /// The log has recognised a duplicate batch, and answered with the original's offset.
+    /// The log has recognised a duplicate batch, and responded with the original's offset.
     DuplicateSequence,
     /// Recovery cut a torn tail off the journal.
     TornTail {
@@ -77,14 +77,14 @@ pub enum ShardEvent {
     },
     /// The scrubber has verified batches.
     Scrubbed {
-        /// Their bytes.
+        /// The bytes that were verified.
         bytes: u64,
     },
     /// The number of this shard's logs that have a damaged range.
     FaultyLogs(u64),
     /// A damaged segment was rebuilt from other replicas.
     Repaired {
-        /// Its former file.
+        /// The segment's former file.
         file: String,
     },
     /// A repair has failed without changing anything. The shard retries, and reports this once.
@@ -161,7 +161,7 @@ pub enum ShardEvent {
     /// The cluster's feature level is too low for named listeners: other brokers know only this broker's first.
     ListenersUnregistered,
     /// The shard halts in this turn because a journal, a checkpoint log or the local store is damaged, missing or
-    /// cannot be written. No peer can repair those. A sound file of a newer build or another owner gives no such note.
+    /// cannot be written. No peer can repair those. An intact file of a newer build or another owner is not reported.
     Unrepairable,
     /// A classic group has begun a rebalance, or a consumer group has raised its epoch.
     Rebalance {
@@ -169,9 +169,9 @@ pub enum ShardEvent {
         group: String,
         /// The generation or group epoch that the rebalance leads to.
         epoch: i32,
-        /// What has started it.
+        /// The reason for the rebalance.
         cause: RebalanceCause,
-        /// The id of the member that `cause` is about, or the first of several. Empty if it is about none.
+        /// The id of the member that `cause` refers to, or the first of several. Empty if it refers to none.
         member: String,
     },
     /// A login, a failed login or a missing right.
@@ -209,6 +209,6 @@ pub struct Aside {
     pub now: Vec<String>,
     /// The number of all such files in the directory.
     pub files: u64,
-    /// Their bytes.
+    /// The total bytes of those files.
     pub bytes: u64,
 }

@@ -1,5 +1,5 @@
-//! What a driver and a shard tell each other about who a client is: new connections, the checks of passwords and
-//! tokens, and the events for the audit log.
+//! The inputs and effects that concern a client's identity: new connections, the checks of passwords and tokens, and
+//! the events for the audit log.
 
 use core::net::IpAddr;
 
@@ -12,32 +12,32 @@ use crate::secret::Secret;
 /// What the driver knows of a new connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Origin {
-    /// The index of its listener, or [`Origin::PROXIED`].
+    /// The index of the connection's listener, or [`Origin::PROXIED`].
     pub listener: usize,
-    /// Its address, and the principal of its certificate if it has shown one. A SASL login replaces that principal.
+    /// The client's address, and the principal of its certificate if it has one. A SASL login replaces that principal.
     /// A connection inside the process has [`Identity::BROKER`], and needs no login.
     pub identity: Identity,
     /// Fresh random bytes, from which the nonces of SCRAM derive. Without them, SCRAM fails.
     pub entropy: Secret,
-    /// The time that the TLS handshake has taken of `connection.authentication.timeout.ms`.
+    /// The duration of the TLS handshake, in ms. It counts against `connection.authentication.timeout.ms`.
     pub handshake_ms: u64,
 }
 
 impl Origin {
     /// In place of a listener: the connection carries one request of an HTTP client, whom a broker has authenticated.
-    /// It needs no login, counts as no new connection, and is told each broker's first address.
+    /// The connection needs no login, does not count as a new one, and sees each broker's first address.
     pub const PROXIED: usize = usize::MAX;
 }
 
-/// A check that takes too long for a shard's turn, and that any client can ask for. The driver runs it on a thread
-/// that does nothing else, and lets the addresses take turns. A connection has at most one.
+/// A check that takes too long for a shard's turn, and that any client can trigger. The driver runs it on a dedicated
+/// thread, and serves client addresses in turn. A connection has at most one job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LoginJob {
     /// The connection, which the result must name.
     pub conn: ConnId,
     /// The client's address.
     pub address: Option<IpAddr>,
-    /// What to check.
+    /// The check to run.
     pub check: LoginCheck,
 }
 
@@ -50,10 +50,10 @@ pub enum LoginCheck {
         hash: ScramHash,
         /// The user's credential, or a fake one that costs the same.
         credential: ScramCredential,
-        /// What the client has sent.
+        /// The password that the client has sent.
         password: Secret,
     },
-    /// The token of OAUTHBEARER. The driver checks its signature, issuer and audience. The core judges its times.
+    /// The token of OAUTHBEARER. The driver checks its signature, issuer and audience. The core checks its times.
     Token(Secret),
 }
 
@@ -62,13 +62,13 @@ pub enum LoginCheck {
 pub enum LoginResult {
     /// Whether the password is right.
     Password(bool),
-    /// What a genuine token says, or why it is refused. The client is told that text.
+    /// The claims of a verified token, or the reason for its refusal. The client receives that text.
     Token(Result<TokenClaims, &'static str>),
     /// The driver has too many jobs. The shard closes the connection without a verdict, so that the client retries.
     Busy,
 }
 
-/// What a genuine token says.
+/// The claims of a verified token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TokenClaims {
     /// The value of the claim that names the user. An authorization id must equal it.
@@ -88,30 +88,30 @@ pub struct Audit {
     pub conn: ConnId,
     /// The index of its listener, or [`Origin::PROXIED`].
     pub listener: usize,
-    /// Who the client is after the event.
+    /// The client's identity after the event.
     pub identity: Identity,
-    /// What has happened.
+    /// The event.
     pub event: AuditEvent,
 }
 
-/// What the audit log records. Allowed requests and the pruning of lists are left out.
+/// The events that the audit log records. Allowed requests and the filtering of listings are left out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum AuditEvent {
     /// A client has logged in.
     Login {
-        /// `None` for a certificate.
+        /// The SASL mechanism; `None` for a certificate.
         mechanism: Option<Mechanism>,
         /// The connection had logged in with SASL before.
         is_renewal: bool,
     },
     /// A login has failed, and the connection closes.
     LoginFailed {
-        /// `None` if the client has named none that the listener offers.
+        /// The SASL mechanism; `None` if the client has named none that the listener offers.
         mechanism: Option<Mechanism>,
         /// The user whom the client named, if there is such a user. An unknown name may be a mistyped password.
         user: Option<String>,
-        /// The reason. It may say more than the client is told.
+        /// The reason. It may be more detailed than the client's error message.
         why: &'static str,
     },
     /// A request lacks rights.
@@ -122,7 +122,7 @@ pub enum AuditEvent {
         is_enforced: bool,
         /// The first missing rights.
         denials: Vec<Denial>,
-        /// The number of further ones.
+        /// The number of missing rights that `denials` leaves out.
         omitted: u64,
     },
 }

@@ -45,7 +45,7 @@ pub enum Input {
         conn: ConnId,
         /// The undecoded bytes; 0 when none are left.
         bytes: u64,
-        /// They start with a complete request, which waits for memory and not for its client.
+        /// Whether those bytes start with a complete request, which waits for memory and not for its client.
         whole: bool,
     },
     /// A client's request.
@@ -56,10 +56,10 @@ pub enum Input {
         call: RequestId,
         /// The decoded request.
         request: Request,
-        /// The memory that it holds: its frame and its decoded form.
+        /// The bytes of memory that the request holds: its frame and its decoded form.
         held: u64,
     },
-    /// The socket has taken responses. A response counts with its [`Response::held_bytes`] once its last byte has left.
+    /// The driver has sent responses. Each counts with its [`Response::held_bytes`] once its last byte has left.
     Sent {
         /// The connection.
         conn: ConnId,
@@ -113,7 +113,7 @@ pub enum Input {
     ConnectTo {
         /// The connection.
         conn: ConnId,
-        /// Where it comes from.
+        /// The connection's listener and client.
         origin: Box<Origin>,
     },
     /// The connection's following requests carry this client id, which quotas can name. It is empty at first.
@@ -221,7 +221,7 @@ impl CloseReason {
 pub enum Halt {
     /// The shard has stopped cleanly, after [`Input::Shutdown`].
     Clean,
-    /// Resharding is complete. Once every shard has halted so, the driver boots the wanted number of shards.
+    /// Resharding is complete. Once every shard has halted this way, the driver boots the configured number of shards.
     Again,
     /// The shard cannot go on. The text is that of a [`HaltCause`], which `Shard::halt_cause` returns.
     Fatal(String),

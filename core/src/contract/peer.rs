@@ -13,65 +13,65 @@ use crate::codec::{Malformed, Reader, Wire, Writer};
 use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
 use crate::schema;
 
-/// [`Address::shard`] of a broker's metadata quorum, however many shards it has.
+/// The [`Address::shard`] of a broker's metadata shard. It does not depend on the broker's number of shards.
 pub const QUORUM_SHARD: u16 = u16::MAX;
 
 schema! {
-    /// One shard of one process.
+    /// The address of one shard of one broker process.
     #[derive(Copy, PartialOrd, Ord)]
     pub struct Address {
         /// The broker.
         node: NodeId;
-        /// Drawn at its start (Kafka's `IncarnationId`); 0 if the sender knows none.
+        /// The id that the process drew at its start (Kafka's `IncarnationId`); 0 if the sender does not know it.
         incarnation: u64;
         /// A shard with partitions, or [`QUORUM_SHARD`].
         shard: u16;
     }
 
-    /// Every node tells every other one how it stands, several times a second and whenever that changes. It is Raft's
-    /// heartbeat, vote request and vote, and a broker's registration and heartbeat.
+    /// The state of a node, which it sends to every other node several times a second and on every change. It serves as
+    /// Raft's heartbeat, vote request and vote, and as a broker's registration and heartbeat.
     pub struct Status {
-        /// One up with each that this process sends.
+        /// A counter that rises with each status that the sending process sends.
         sequence: u64;
-        /// Its epoch in the quorum.
+        /// The sender's epoch in the quorum.
         epoch: i32;
-        /// The leader of that epoch, while it hears one.
+        /// The leader of that epoch, while the sender hears from it; else -1.
         leader: NodeId = NodeId(-1);
-        /// Its vote in that epoch. A candidate's is for itself.
+        /// The node that the sender has voted for in that epoch, or -1. A candidate votes for itself.
         voted_for: NodeId = NodeId(-1);
-        /// Its votes count, if it is among the voters: those of a new folder do not before it is admitted.
+        /// Whether the sender's vote counts if it is in the voter set. A new data directory must be admitted first.
         is_voter: bool;
-        /// It would vote for the receiver in the next epoch (pre-vote).
+        /// Whether the sender would vote for the receiver in the next epoch (pre-vote).
         would_vote: bool;
-        /// Epoch of the last batch of its metadata log.
+        /// The epoch of the last batch of the sender's metadata log.
         last_epoch: i32;
-        /// The end of that log.
+        /// The end offset of that log.
         end: i64;
-        /// Offset of the metadata that it has applied.
+        /// The metadata offset that the sender has applied.
         applied: i64;
-        /// What it wants to be registered as.
+        /// The registration that the sender requests.
         registration: Registration;
-        /// The newest voters that are durable there.
+        /// The newest voter set that is durable on the sender.
         voters: VoterSet, tag(0);
-        /// Its monotonic clock, ns; 0 from a build of level 1.
+        /// The sender's monotonic clock, in ns; 0 from a build of feature level 1.
         sent_at: u64, tag(1);
-        /// Between a leader and its follower: the receiver's last `sent_at` that this answers; else 0.
+        /// Between a leader and its follower: the receiver's last `sent_at`, which this status acknowledges; else 0.
         answers: u64, tag(2);
-        /// The high watermark of its metadata log.
+        /// The high watermark of the sender's metadata log.
         committed: i64, tag(3);
-        /// How the receiver is registered at `applied`.
+        /// The receiver's registration in the sender's metadata, at offset `applied`.
         receiver: Registered, tag(4);
-        /// Where its leader listens for peers, for a receiver that hears none.
+        /// The peer address of the sender's leader, if the receiver knows no leader; else empty.
         leader_address: String, tag(5);
-        /// See [`Progress::is_unfit`], of its metadata log.
+        /// Whether the sender's metadata log is unhealthy. See [`Progress::is_unfit`].
         is_unfit: bool, tag(9);
-        /// The last recovery that is durable there.
+        /// The last recovery that is durable on the sender.
         recovery: Recovery, tag(10);
-        /// What the sender has heard from the receiver's previous process.
+        /// The state of the receiver's previous process, as the sender last heard it.
         receiver_before: FormerProcess, tag(11);
     }
 
-    /// `seedlog recover` has made one node the only voter. All fields are zero in a cluster that has had no recovery.
+    /// A run of `seedlog recover`, which made one node the only voter. All fields are zero if a cluster has had none.
     pub struct Recovery {
         /// The quorum's epochs after the recovery are above this one.
         epoch: i32;
@@ -79,103 +79,103 @@ schema! {
         previous_epoch: i32;
         /// The node that became the only voter.
         survivor: NodeId;
-        /// Its data directory.
+        /// The survivor's data directory.
         directory: Uuid;
-        /// The epoch of the last batch of its metadata log.
+        /// The epoch of the last batch of the survivor's metadata log.
         last_epoch: i32;
-        /// The end of that log.
+        /// The end offset of that log.
         end: i64;
         /// The nodes that are given up.
         lost: Vec<NodeId>;
     }
 
-    /// What a process had on its disk, by its last status.
+    /// The durable state of a node's previous process, according to the last status of that process.
     #[derive(Copy)]
     pub struct FormerProcess {
-        /// Its data directory; zero if no such process was heard.
+        /// The process's data directory; zero if the sender has heard from no previous process.
         directory: Uuid;
-        /// Its epoch in the quorum.
+        /// The process's epoch in the quorum.
         epoch: i32;
-        /// It had voted in that epoch.
+        /// Whether the process had voted in that epoch.
         has_voted: bool;
-        /// The metadata offset that it had applied.
+        /// The metadata offset that the process had applied.
         applied: i64;
     }
 
-    /// Who elects and commits. Of two sets the one with the higher epoch, and then version, is the newer.
+    /// The voters of the metadata quorum. Of two sets, the newer has the higher epoch, or else the higher version.
     pub struct VoterSet {
-        /// The epoch of the last leader that has made it its own; 0 for the founders before there was one.
+        /// The epoch of the last leader that has adopted this set; 0 for the initial voters before the first leader.
         epoch: i32;
-        /// One up with each change.
+        /// A counter that rises with each change of the set.
         version: i32;
-        /// The folder of the first leader. Nodes that are wiped can found a second cluster under the same id.
+        /// The data directory of the first leader. Wiped nodes can bootstrap a second cluster under the same id.
         founder: Uuid;
-        /// Most voters have had that, so every later leader has it.
+        /// Whether a majority of the voters has stored `founder`, so that every later leader has it.
         is_founded: bool;
-        /// In rising order.
+        /// The voters, in ascending order.
         nodes: Vec<NodeId>;
     }
 
-    /// The last start of a node that the metadata knows.
+    /// A node's last registration in the metadata.
     #[derive(Copy)]
     pub struct Registered {
-        /// Its process; 0 if there is none.
+        /// The incarnation of the registered process; 0 if there is none.
         incarnation: u64;
-        /// Its data folder.
+        /// The node's data directory.
         directory: Uuid;
-        /// Its starts on that folder.
+        /// The start counter of that directory.
         starts: i32;
     }
 
     /// A broker's process, as it describes itself.
     pub struct Registration {
-        /// Its data folder.
+        /// The broker's data directory.
         directory: Uuid;
-        /// Its starts on that folder.
+        /// The start counter of that directory.
         starts: i32;
-        /// The incarnation that it has found registered, or 0: a late message replaces no newer registration.
+        /// The registered incarnation that the broker has seen, or 0, so that a late message replaces no newer one.
         replaces: u64;
-        /// Its shards with partitions.
+        /// The number of the broker's shards with partitions.
         shards: u16;
-        /// Where clients reach it.
+        /// The host that clients connect to.
         host: String;
-        /// And on which port.
+        /// The port that clients connect to.
         port: u16;
-        /// The highest feature level of its build.
+        /// The highest feature level that the broker's build supports.
         level: i16 = 1, tag(0);
-        /// Its `broker.rack`.
+        /// The broker's `broker.rack`.
         rack: Option<String>, tag(1);
-        /// Where it listens for peers.
+        /// The address at which the broker listens for peers.
         peer_address: String, tag(2);
-        /// It may hold replicas.
+        /// Whether the node may hold replicas.
         is_broker: bool = true, tag(3);
-        /// It is to be fenced: it stops, or a shard of it stands still (Kafka's `WantFence`).
+        /// Whether the broker asks to be fenced, for example because it is stopping or stalled (Kafka's `WantFence`).
         wants_fence: bool, tag(4);
-        /// Its advertised listeners; `host` and `port` repeat the first. Empty if it has only the default listener.
+        /// The advertised listeners; `host` and `port` repeat the first. Empty if there is only the default listener.
         listeners: Vec<Listener>, tag(5);
-        /// The last of its `starts` at which it has found its directory to be an older copy; else 0.
+        /// The value of `starts` when the broker last found that its directory was restored from an older copy; else 0.
         restored_start: i32, tag(6);
     }
 
-    /// The sender's process ends.
+    /// Announces that the sender's process is ending.
     pub struct Leaving {
         /// See [`Status::sequence`].
         sequence: u64;
     }
 
-    /// A client's request for the controller, or the answer to one.
+    /// A client's request that a broker forwards to the controller, or the controller's response.
     pub struct Forwarded {
-        /// The asker's name for it; these rise.
+        /// The forwarding broker's id for the request. It rises with each request.
         token: u64;
-        /// The quorum's epoch in which it is to be decided.
+        /// The quorum's epoch in which the request must be decided.
         epoch: i32;
-        /// The answer rests on the metadata up to this offset.
+        /// In a response: the metadata offset up to which the response depends on the log.
         offset: i64;
-        /// The API; -1 in an answer if the outcome is not known.
+        /// The API key; -1 in a response if the outcome is unknown.
         key: i16;
-        /// The version of `body`.
+        /// The API version of `body`.
         version: i16;
-        /// Kafka's bytes.
+        /// The request or response, in Kafka's encoding.
         body: Bytes;
         /// The principal of a request's client. An older build sends none, and its clients count as anonymous.
         principal: String, tag(0);
@@ -183,150 +183,150 @@ schema! {
         address: String, tag(1);
     }
 
-    /// A leader asks the controller for other in-sync replicas (Kafka's AlterPartition). The answer is the metadata.
+    /// A leader's request to change ISRs (Kafka's AlterPartition). The leader learns the outcome from the metadata.
     pub struct AlterIsr {
-        /// Per partition.
+        /// The changes, one per partition.
         changes: Vec<IsrChange>;
     }
 
-    /// One replica joins or leaves.
+    /// A proposal that one replica joins or leaves the ISR.
     #[derive(Copy)]
     pub struct IsrChange {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// The state that is to change.
+        /// The partition epoch that the proposal is based on.
         partition_epoch: i32;
-        /// The replica; -1 if only the eligible replicas are to be looked at.
+        /// The replica; -1 if no replica joins or leaves, for example to have the ELR cleared.
         node: NodeId;
-        /// Its process that has caught up; 0 if it is to leave.
+        /// The incarnation of the replica's broker that has caught up; 0 if the replica is to leave.
         incarnation: u64;
-        /// Who of the ISR is to lead afterwards; -1 if the controller chooses.
+        /// The member of the ISR that is to lead afterwards; -1 if the controller chooses.
         successor: NodeId = NodeId(-1), tag(0);
     }
 
-    /// From a follower's shard to a leader's: what has changed since the last one of this session.
+    /// A fetch request from a follower's shard to a leader's. It holds only the changes since the session's last one.
     pub struct Pull {
-        /// Rises with each session of the sender.
+        /// The session's id, which rises with each new session of the sender.
         session: u64;
-        /// From 0, without a gap. A gap ends the session.
+        /// The request's number in the session, from 0. A gap ends the session.
         sequence: u64;
-        /// Batches are wanted, once.
+        /// Whether the leader may send one more response with batches.
         wants_batches: bool;
-        /// Logs that are to go on.
+        /// The positions from which the follower wants its logs continued.
         positions: Vec<LogPosition>;
-        /// Logs of which more is durable.
+        /// The logs whose durable state has changed.
         progress: Vec<Progress>;
-        /// New high watermarks may wait for the next batches or keepalive. Sent from feature level 4 on.
+        /// Whether new high watermarks may wait for the next batches or keepalive. Sent from feature level 4 on.
         may_delay_watermarks: bool, tag(0);
     }
 
-    /// Where a follower's log ends.
+    /// The end of a follower's log.
     #[derive(Copy)]
     pub struct LogPosition {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// The epoch in which it takes the receiver for the leader; -1 if it does not any more.
+        /// The epoch in which the follower takes the receiver for the leader; -1 if it no longer does.
         leader_epoch: i32;
-        /// Offset after its last batch.
+        /// The offset after the follower's last batch.
         end: i64;
-        /// Epoch of that batch, by which the leader finds where the logs diverge (KIP-595); -1 if all is committed.
+        /// That batch's epoch, by which the leader finds where the logs diverge (KIP-595); -1 if all is committed.
         last_epoch: i32;
     }
 
-    /// What is durable at a follower.
+    /// The durable state of a follower's log.
     #[derive(Copy)]
     pub struct Progress {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// Its log start.
+        /// The log start offset.
         start: i64;
-        /// Its durable end.
+        /// The offset below which the log is durable.
         end: i64;
-        /// It has a faulty range or a full disk: another replica had better lead.
+        /// Whether the log is damaged or unwritable, or the disk is full. Another replica should then lead.
         is_unfit: bool, tag(0);
-        /// It has compacted up to here.
+        /// The offset up to which the log is compacted.
         cleaned_to: i64, tag(1);
-        /// It has a faulty range: even one that cannot write had better lead.
+        /// Whether the log has a damaged range. Even a replica that cannot write may then be the better leader.
         is_faulty: bool, tag(2);
     }
 
-    /// From a leader's shard to a follower's.
+    /// A fetch response from a leader's shard to a follower's.
     pub struct Pulled {
         /// The follower's session.
         session: u64;
-        /// From 0, without a gap; `u64::MAX` if the session is not known here.
+        /// The response's number in the session, from 0 and without a gap; `u64::MAX` if the session is unknown.
         sequence: u64;
-        /// Answers to positions.
+        /// The responses to the follower's positions.
         continuations: Vec<Continuation>;
-        /// Of logs whose position was found to be in the leader's.
+        /// The watermarks of the partitions in which the follower's log is verified to match the leader's.
         watermarks: Vec<LeaderWatermark>;
     }
 
-    /// How a follower's log goes on.
+    /// The leader's response to one position: the next batches, or where the follower must truncate or restart.
     pub struct Continuation {
-        /// What this answers.
+        /// The position that this responds to.
         position: LogPosition;
-        /// The leader's last epoch that is not above the follower's, if the logs diverge.
+        /// If the logs diverge: the leader's last epoch that is not above the follower's.
         diverging_epoch: i32 = -1;
-        /// Where that ends; -1 if they do not.
+        /// The end offset of that epoch; -1 if the logs do not diverge.
         diverging_end: i64 = -1;
-        /// The leader's log start, if the follower has nothing of its log from there on; else -1.
+        /// The leader's log start, if the follower must restart there because no overlap can be verified; else -1.
         restart_at: i64 = -1;
         /// Whole batches, in pieces of any size.
         batches: Vec<Bytes>;
-        /// When the leader appended those that are old, by rising offsets. Sent from feature level 4 on.
+        /// The ages of the old batches among them, in ascending order of offset. Sent from feature level 4 on.
         ages: Vec<AppendAge>, tag(0);
     }
 
     /// How long ago a leader appended some batches. An age needs no agreement between the brokers' clocks.
     #[derive(Copy)]
     pub struct AppendAge {
-        /// The batches that begin below this offset.
+        /// The age applies to the batches that begin below this offset.
         end: i64;
-        /// They are at least this old, ms.
+        /// The minimum age of those batches, in ms.
         age_ms: i64;
     }
 
-    /// What a leader has committed, and deleted.
+    /// How far a leader has committed, deleted and compacted its log.
     #[derive(Copy)]
     pub struct LeaderWatermark {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// In this epoch.
+        /// The leader's epoch.
         leader_epoch: i32;
-        /// Its log start.
+        /// The leader's log start offset.
         start: i64;
-        /// Its high watermark.
+        /// The leader's high watermark.
         offset: i64;
-        /// All replicas have compacted up to here.
+        /// The offset up to which all replicas have compacted.
         cleaned_by_all: i64, tag(0);
     }
 
-    /// A replica cannot read its own batches, and asks another for them.
+    /// A request for a copy of batches, from a replica that cannot read its own.
     #[derive(Copy)]
     pub struct CopyWanted {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// From here on.
+        /// The first offset to copy.
         offset: i64;
     }
 
-    /// What that one has.
+    /// The response to [`CopyWanted`].
     pub struct Copied {
-        /// What this answers.
+        /// The request.
         asked: CopyWanted;
-        /// Its log start.
+        /// The sender's log start offset.
         start: i64;
-        /// Its high watermark.
+        /// The sender's high watermark.
         high_watermark: i64;
-        /// Its next batches, none left out, in pieces of any size. Empty if it lacks the first or cannot read it.
+        /// Consecutive batches, in pieces of any size. Empty if the sender lacks the first batch or cannot read it.
         batches: Vec<Bytes>;
     }
 
-    /// A question for high watermarks, or its answer. A driver asks and answers it, for the lag of groups, from feature
+    /// A request for high watermarks, or its response. Drivers exchange it to compute the lag of groups, from feature
     /// level 4 on. Shards ignore it.
     pub struct HighWatermarks {
-        /// The answer repeats it.
+        /// The request's id, which the response repeats.
         token: u64;
         /// The partitions.
         partitions: Vec<HighWatermark>;
@@ -337,14 +337,14 @@ schema! {
     pub struct HighWatermark {
         /// The partition.
         id: PartitionId { topic: Uuid; index: u32; }
-        /// -1 in a question, and from a shard without a replica.
+        /// The high watermark; -1 in a request, and from a shard without a replica.
         offset: i64 = -1;
     }
 }
 
 impl VoterSet {
-    /// Who has `theirs` is of another cluster, and no node that lags. Nothing of it may be followed: its metadata would
-    /// have every topic deleted.
+    /// Whether `theirs` belongs to another cluster, and not to a node that merely lags. A node must never follow that
+    /// cluster, because its metadata would delete every topic here.
     pub fn is_foreign(&self, theirs: &VoterSet) -> bool {
         self.is_founded
             && theirs.founder != self.founder
@@ -354,7 +354,7 @@ impl VoterSet {
 
 macro_rules! messages {
     ($($name:ident($message:ident) = $kind:literal;)*) => {
-        /// What a datagram says.
+        /// The content of a datagram.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         #[allow(clippy::large_enum_variant, reason = "a datagram that waits is in a box, or is bytes")]
         pub enum PeerMessage {
@@ -401,24 +401,24 @@ messages! {
     ProxiedResponse(ProxiedResponse) = 19;
 }
 
-/// One message between two shards. They may be of one broker: the driver then hands it over itself.
+/// One message between two shards. If both belong to one broker, the driver delivers the message itself.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Datagram {
     /// The sender.
     pub from: Address,
     /// The receiver.
     pub to: Address,
-    /// What it says.
+    /// The content.
     pub message: PeerMessage,
 }
 
 impl Datagram {
-    /// It is about the records of topics, and must not hold up those that are not.
+    /// Whether the datagram is for a shard with partitions. Such traffic must not delay the quorum's.
     pub fn is_bulk(&self) -> bool {
         self.to.shard != QUORUM_SHARD
     }
 
-    /// It passes between a transaction coordinator and a leader.
+    /// Whether the datagram passes between a transaction coordinator and a partition's leader.
     pub fn is_of_transactions(&self) -> bool {
         use PeerMessage::{Enlist, Enlisted, Marked, Markers};
         matches!(
@@ -427,7 +427,7 @@ impl Datagram {
         )
     }
 
-    /// The shard that gets it in a broker whose last shard is `quorum`; `None` if it has no such shard.
+    /// Returns the receiving shard, in a broker whose last shard is `quorum`; `None` if the broker has no such shard.
     pub fn receiver(&self, quorum: ShardId) -> Option<ShardId> {
         match self.to.shard {
             QUORUM_SHARD => Some(quorum),
@@ -435,17 +435,17 @@ impl Datagram {
         }
     }
 
-    /// Write it.
+    /// Encodes the datagram.
     pub fn write(&self, writer: &mut Writer) {
         self.from.write(writer);
         self.to.write(writer);
         self.message.write(writer);
     }
 
-    /// Read one.
+    /// Decodes a datagram.
     ///
     /// # Errors
-    /// If these bytes are none.
+    /// If the bytes are not a valid datagram.
     pub fn read(reader: &mut Reader) -> Result<Datagram, Malformed> {
         Ok(Datagram {
             from: Address::read(reader)?,

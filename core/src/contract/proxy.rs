@@ -13,7 +13,7 @@ pub const PROXY_SINCE: i16 = 5;
 schema! {
     /// A request of a client whom the sending broker has authenticated.
     pub struct Proxied {
-        /// The response repeats it.
+        /// The request's id, which the response repeats.
         token: u64;
         /// See [`Proxied::identity`].
         principal: String;
@@ -47,7 +47,7 @@ impl Proxied {
         }
     }
 
-    /// The client.
+    /// Returns the identity of the client.
     pub fn identity(&self) -> Identity {
         Identity::from_texts(&self.principal, &self.address)
     }

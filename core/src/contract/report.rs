@@ -1,4 +1,4 @@
-//! What a shard tells a driver that asks about its state. Asking changes nothing.
+//! The reports that a driver can read from a shard about its state. Reading one changes nothing.
 
 use crate::ids::NodeId;
 use crate::time::Instant;
@@ -7,7 +7,7 @@ use crate::time::Instant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QuorumReport {
-    /// The controller that this node hears.
+    /// The controller that this node hears from.
     pub leader: Option<NodeId>,
     /// The highest epoch that this node knows.
     pub epoch: i32,
@@ -15,7 +15,7 @@ pub struct QuorumReport {
     pub voters: Vec<NodeId>,
     /// This node's metadata log is damaged, or its disk is full or stalled.
     pub is_unhealthy: bool,
-    /// The other nodes that this incarnation has heard.
+    /// The other nodes that this incarnation has heard from.
     pub peers: Vec<PeerReport>,
 }
 
@@ -29,9 +29,9 @@ pub struct PeerReport {
     pub heard_at: Option<Instant>,
     /// The node's epoch.
     pub epoch: i32,
-    /// The controller that the node hears, or -1.
+    /// The controller that the node hears from, or -1.
     pub leader: NodeId,
-    /// The node's vote counts. A new or restored data directory has none until it is admitted.
+    /// Whether the node's vote counts. A new or restored data directory has no vote until it is admitted.
     pub has_vote: bool,
     /// See [`QuorumReport::is_unhealthy`].
     pub is_unhealthy: bool,
@@ -43,7 +43,7 @@ pub struct PeerReport {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JournalReport {
-    /// The bytes that no new block can take before a checkpoint.
+    /// The bytes that new blocks cannot reuse until the next checkpoint.
     pub used_bytes: u64,
     /// The present size of the ring, which may grow.
     pub size_bytes: u64,

@@ -25,7 +25,7 @@ pub enum ShardMessage {
         token: u64,
         /// The client's connection. Its requests run in order, and connections take turns.
         conn: ConnId,
-        /// The metadata offset that routed the request. The receiver waits until it has applied that.
+        /// The metadata offset by which the request was routed. The receiver waits until it has applied that offset.
         metadata: i64,
         /// The request.
         ask: ShardRequest,
@@ -37,7 +37,7 @@ pub enum ShardMessage {
         /// The response.
         answer: ShardResponse,
     },
-    /// A request waits at a coordinator: for other members of its group, possibly for minutes, or for markers.
+    /// A request waits at a coordinator: for other group members, possibly for minutes, or for transaction markers.
     Parked {
         /// The token of the request.
         token: u64,
@@ -57,7 +57,7 @@ pub enum ShardMessage {
         /// The token of the request.
         token: u64,
     },
-    /// From the metadata shard: the broker is new, so an empty journal is no loss and may start.
+    /// From the metadata shard: the receiver's journal is new and not lost, so the receiver writes its first block.
     BeginJournal,
     /// To the metadata shard: the sender has recovered its journal.
     Opened {
@@ -70,9 +70,9 @@ pub enum ShardMessage {
     },
     /// To the metadata shard, before [`ShardMessage::Opened`]: what resharding would have to move.
     Hosts {
-        /// The partitions in the sender's journal.
+        /// The number of partitions in the sender's journal.
         partitions: u64,
-        /// Those of them whose last batch is not known to be committed.
+        /// The number of those partitions whose last batch is not known to be committed.
         uncommitted: u64,
     },
     /// From the metadata shard: the metadata has gone back to this offset, so the absence of a topic that was seen
@@ -128,13 +128,13 @@ pub enum ShardMessage {
         /// The number of its deleted partitions whose directories are not removed yet.
         removing: u64,
     },
-    /// Whether the sender lacks the memory to receive or answer group heartbeats.
+    /// Whether the sender lacks the memory to receive group heartbeats or to respond to them.
     Congested(bool),
     /// A gateway refused a batch of this producer id before it reached a partition, for example for an unknown topic.
     Misdirected(i64),
     /// To the shard that owns a quota's bucket: what the sender's clients have used in one turn.
     QuotaUsed(QuotaUse),
-    /// The owner's reply, if the clients of other shards have used the bucket too: when it is full again.
+    /// The owner's reply, if other shards' clients have used the bucket too: the time at which it is full again.
     QuotaLevel(Arc<QuotaBucket>, Instant),
     /// From the metadata shard: the broker has begun to hand over its leaderships.
     HandingOver,
@@ -147,7 +147,7 @@ pub enum ShardMessage {
 pub struct QuotaUse {
     /// The bucket.
     pub bucket: Arc<QuotaBucket>,
-    /// Bytes, or connections.
+    /// The amount used, in bytes or connections.
     pub amount: u64,
     /// When the bucket is full again, as far as the sender knows.
     pub full_at: Instant,
@@ -162,7 +162,7 @@ pub enum ShardRequest {
         parts: Vec<(u32, PartitionId, PartitionRequest)>,
         /// The byte limit of a fetch.
         max_bytes: usize,
-        /// For a fetch that may park: the receiver wakes it once about so many bytes are available.
+        /// For a fetch that may park: the receiver wakes it once about this many bytes are available.
         interest: Option<u64>,
     },
     /// An admin request of the broker itself, for the controller.
@@ -195,7 +195,7 @@ pub enum PartitionRequest {
     Fetch(PartitionFetch),
     /// Looks up an offset (ListOffsets).
     Offset(PartitionOffsetQuery),
-    /// Finds the end of an epoch: the client's current leader epoch, and the epoch that it asks about.
+    /// Finds the end of an epoch. The fields are the client's current leader epoch and the requested epoch.
     Epoch(i32, i32),
     /// Moves the log start to this offset, or to the last stable offset for -1 (DeleteRecords).
     Delete(i64),

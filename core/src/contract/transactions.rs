@@ -24,15 +24,15 @@ schema! {
         offset: i64;
     }
 
-    /// A leader asks whether its partitions belong to a producer's open transaction (KIP-890).
+    /// A leader's request to check that its partitions belong to a producer's open transaction (KIP-890).
     pub struct Enlist {
-        /// It rises with each question of the sending shard.
+        /// The request's id, which rises with each request of the sending shard.
         token: u64;
         /// The transactional id.
         transactional_id: String;
         /// The producer id of the batches that wait.
         producer_id: i64;
-        /// Their epoch.
+        /// The producer epoch of those batches.
         producer_epoch: i16;
         /// The coordinator adds the partitions, and does not only verify them.
         adds: bool;
@@ -42,13 +42,13 @@ schema! {
 
     /// The coordinator's response to [`Enlist`]. A coordinator that cannot decide sends none.
     pub struct Enlisted {
-        /// The token of the question.
+        /// The token of the request.
         token: u64;
         /// The producer id.
         producer_id: i64;
-        /// Where the coordinator has decided.
+        /// The coordinator's log position at the decision.
         position: CoordinatorPosition;
-        /// The outcomes. One without an error is a grant.
+        /// The outcome for each partition. An outcome without an error is a grant.
         partitions: Vec<EnlistPartition>;
     }
 
@@ -74,13 +74,13 @@ schema! {
         id: PartitionId { topic: Uuid; index: u32; }
         /// Only the leader of this epoch writes the marker.
         leader_epoch: i32;
-        /// Where the coordinator has stored the outcome.
+        /// The log position at which the coordinator has stored the outcome.
         position: CoordinatorPosition;
         /// The producer id.
         producer_id: i64;
         /// The producer epoch to write.
         producer_epoch: i16;
-        /// The transaction commits.
+        /// Whether the transaction commits or aborts.
         is_commit: bool;
     }
 }
@@ -106,7 +106,7 @@ impl TransactionRef {
     }
 }
 
-/// What a gateway adds to a request for a transaction coordinator.
+/// The context that a gateway adds to a request for a transaction coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TransactionClient {
     /// When the broker accepted the client's connection.
@@ -118,16 +118,16 @@ pub struct TransactionClient {
 /// An event of a transaction. A transaction's end is reported as exactly one of the first four.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TransactionEvent {
-    /// Its producer has committed it.
+    /// The producer has committed the transaction.
     Committed,
-    /// Its producer has aborted it.
+    /// The producer has aborted the transaction.
     Aborted,
-    /// The coordinator has aborted it after its timeout.
+    /// The coordinator has aborted the transaction after its timeout.
     TimedOut {
         /// The transactional id.
         id: String,
     },
-    /// The coordinator has aborted it for an InitProducerId.
+    /// The coordinator has aborted the transaction because of an InitProducerId.
     Fenced {
         /// The transactional id.
         id: String,
