@@ -15,7 +15,7 @@ pub const WILDCARD: &str = "*";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hosts {
     All,
-    /// The addresses that equal this one, apart from so many bits at the end.
+    /// The addresses that equal this one, except in the given number of trailing bits.
     Range(IpAddr, u32),
 }
 
@@ -27,7 +27,7 @@ fn bits_of(address: IpAddr) -> u128 {
 }
 
 impl Hosts {
-    /// Reads `*`, an IP address or a CIDR range.
+    /// Parses `*`, an IP address or a CIDR range.
     pub fn parse(text: &str) -> Option<Hosts> {
         if text == WILDCARD {
             return Some(Hosts::All);
@@ -56,20 +56,20 @@ impl Hosts {
     }
 }
 
-/// The ACLs of one principal and one resource pattern. An ACL whose host cannot be read has `None`.
+/// The ACLs of one principal and one resource pattern, each with its parsed host; `None` if that cannot be parsed.
 pub type Rules = BTreeMap<AclBinding, Option<Hosts>>;
-/// By the name or the prefix of their resources.
+/// The ACLs of one principal, by the name or the prefix of their resources.
 pub type Names = BTreeMap<String, Rules>;
 
 /// All ACLs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Acls {
-    /// By principal, and then by resource type and pattern type.
+    /// The ACLs by principal, and then by resource type and pattern type.
     index: BTreeMap<String, BTreeMap<(i8, i8), Names>>,
     bytes: u64,
 }
 
-/// The bytes of an ACL's record in a batch, to within a few.
+/// Returns the approximate bytes of an ACL's record in a batch.
 pub fn acl_bytes(acl: &AclBinding) -> u64 {
     (30 + acl.resource_name.len() + acl.principal.len() + acl.host.len()) as u64
 }
@@ -117,7 +117,7 @@ impl Acls {
         rules.is_some_and(|it| it.contains_key(acl))
     }
 
-    /// The ACLs that `filter` can match: those of its principal, or all.
+    /// Returns the ACLs that `filter` can match: those of its principal, or all if it names none.
     pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a AclBinding> {
         let bound = filter.principal.as_deref().map_or(Unbounded, Included);
         let patterns = self.index.range::<str, _>((bound, bound));
@@ -141,7 +141,7 @@ impl Acls {
     }
 }
 
-/// The rules of every key of `prefixes` with which `name` starts, the longest key first.
+/// Returns the rules of every key of `prefixes` with which `name` starts, the longest key first.
 pub fn matching_prefixes<'a: 'b, 'b>(
     prefixes: &'a Names,
     name: &'b str,

@@ -8,7 +8,7 @@ pub(crate) const BALANCING_SINCE: i16 = 4;
 
 /// A config of one broker. While it is `true`, the controller drains the broker and then removes it.
 pub const DECOMMISSIONING: &str = "broker.decommissioning";
-/// The brokers that have [`DECOMMISSIONING`], as a read-only config of the cluster. A broker that is down cannot be asked.
+/// A read-only cluster config that lists the brokers with [`DECOMMISSIONING`], since a stopped broker cannot be asked.
 pub const DECOMMISSIONING_BROKERS: &str = "decommissioning.brokers";
 /// A config of the cluster. While it is `true`, the controller keeps the brokers balanced.
 pub const AUTO_REBALANCE: &str = "auto.replica.rebalance.enable";
@@ -22,8 +22,8 @@ pub const REBALANCE_DELAY_MS_DEFAULT: u64 = 15 * 60_000;
 /// The default of [`REBALANCE_RATE`], during a decommissioning and with [`AUTO_REBALANCE`]. Otherwise there is none.
 pub const REBALANCE_RATE_DEFAULT: u64 = 100 << 20;
 
-/// The broker resource that has an entry for each removed directory: its node id and its id. No request can name it, and builds of
-/// every feature level keep it.
+/// The name of a pseudo broker resource whose configs list the removed data directories, as node id and directory id.
+/// No request can name it, and builds of every feature level keep it.
 pub(crate) const REMOVED: &str = "removed";
 
 /// Whether `key` is one of the cluster's configs of this module.
@@ -40,7 +40,7 @@ fn boolean(value: &str) -> Option<bool> {
     value.trim().to_ascii_lowercase().parse().ok()
 }
 
-/// Checks the value of such a config.
+/// Validates the value of a config of this module.
 pub(crate) fn check(key: &str, value: &str) -> Result<(), String> {
     match key {
         DECOMMISSIONING | AUTO_REBALANCE if boolean(value).is_none() => {
@@ -58,7 +58,7 @@ pub(crate) fn is_on(configs: &[ConfigEntry], key: &str) -> bool {
     value_of(configs, key).and_then(boolean) == Some(true)
 }
 
-/// The number that these configs give `key`.
+/// Returns the value of `key` in these configs, if it is a number above 0.
 pub(crate) fn number(configs: &[ConfigEntry], key: &str) -> Option<u64> {
     rate_of(value_of(configs, key)?)
 }

@@ -14,13 +14,13 @@ pub enum Kind {
     List = 7,
 }
 
-/// One config.
+/// The definition of one config.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
     pub name: &'static str,
     pub kind: Kind,
     pub default: &'static str,
-    /// Its name on a broker; empty if it has none.
+    /// The name of the broker config that sets its default; empty if there is none.
     pub on_broker: &'static str,
     pub documentation: &'static str,
 }
@@ -29,7 +29,7 @@ const NEVER: &str = "9223372036854775807";
 
 macro_rules! keys {
     ($($name:literal $kind:ident $default:tt $on_broker:literal $documentation:expr;)*) => {
-        /// All of them, by name.
+        /// All topic configs, sorted by name.
         pub const KEYS: [Key; [$($name),*].len()] = [$(Key {
             name: $name,
             kind: Kind::$kind,
@@ -43,7 +43,7 @@ macro_rules! keys {
 const ONLY_DEFAULT: &str = "Not supported: only the default value is accepted.";
 const IGNORED: &str =
     "No effect: the broker has no tiered storage, and neither preallocates nor staggers segments.";
-/// Builds of a lower feature level refuse metadata in which one of those configs differs from its default.
+/// Builds below this feature level refuse metadata in which a config marked `IGNORED` differs from its default.
 pub(crate) const IGNORED_SINCE: i16 = 4;
 
 keys! {
@@ -98,7 +98,7 @@ keys! {
     "unclean.leader.election.enable" Boolean "false" "unclean.leader.election.enable" ONLY_DEFAULT;
 }
 
-/// How many configs a topic has, with those it does not act on.
+/// The number of configs that a topic lists, including those without effect.
 pub const LISTED_CONFIGS: usize = KEYS.len();
 
 /// The name of the broker config that gives all topics a default for this topic or broker config, if there is one.
@@ -107,7 +107,7 @@ pub fn broker_name_of(name: &str) -> Option<&'static str> {
     Some(key.on_broker).filter(|it| !it.is_empty())
 }
 
-/// This sets a config without effect to another value than its default: see [`IGNORED_SINCE`].
+/// Whether `name` is a config without effect and `value` differs from its default. See [`IGNORED_SINCE`].
 pub(crate) fn sets_ignored(name: &str, value: &str) -> bool {
     let key = Key::of_topic(name).or(Key::of_broker(name));
     key.is_some_and(|it| {
@@ -121,13 +121,13 @@ impl Key {
         KEYS.iter().find(|key| key.name == name)
     }
 
-    /// The one that this broker config is the default of.
+    /// Returns the topic config whose default this broker config sets.
     pub fn of_broker(name: &str) -> Option<&'static Key> {
         KEYS.iter()
             .find(|key| key.on_broker == name && !name.is_empty())
     }
 
-    /// As DescribeConfigs tells it under this name, where it is `set` so: name, value and source, the strongest first.
+    /// Builds the DescribeConfigs entry `name`. `set` has the synonyms (name, value, source), highest precedence first.
     pub fn described<'a>(
         &self,
         name: &str,

@@ -9,11 +9,11 @@ use super::state::Image;
 use crate::api::RESOURCE_BROKER;
 use crate::ids::Uuid;
 
-/// The config that a topic has once a partition of it has had an unclean election. Deleting it acknowledges the loss.
+/// The config that a topic has after an unclean election in one of its partitions. Deleting it acknowledges the loss.
 pub const DATA_LOSS: &str = "seedlog.data.loss";
 
-/// The broker resource that maps topic ids, in rising order, to the metadata offset of their acknowledgement. No request can
-/// name it, and builds of every feature level keep it.
+/// The name of a pseudo broker resource whose configs map sorted topic ids to the metadata offset of their
+/// acknowledgement. No request can name it, and builds of every feature level keep it.
 const ACKNOWLEDGED: &str = "acknowledged";
 /// An upper bound of one entry's size.
 pub(crate) const ENTRY_BYTES: u64 = 64;
@@ -39,7 +39,7 @@ impl Image {
     }
 }
 
-/// The record that acknowledges the present losses of these topics. It drops the entries of deleted topics.
+/// Returns the record that acknowledges the current losses of these topics. It drops the entries of deleted topics.
 pub(crate) fn acknowledge(image: &Image, topics: &BTreeSet<Uuid>) -> Option<Record> {
     if topics.is_empty() {
         return None;

@@ -9,7 +9,7 @@ use crate::config::Settings;
 const SESSION: &str = "consumer.session.timeout.ms";
 const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
 
-/// All that a group has. Their defaults are the broker's settings.
+/// All configs of a group. Their defaults are the broker's settings.
 pub(crate) const GROUP_KEYS: [Key; 2] = [
     Key {
         name: HEARTBEAT,
@@ -27,7 +27,7 @@ pub(crate) const GROUP_KEYS: [Key; 2] = [
     },
 ];
 
-/// A group's configs in force.
+/// A group's effective configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `consumer.session.timeout.ms`.
@@ -37,7 +37,7 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// Of the group of this id, which need not be there.
+    /// Returns the effective configs of the group with this id. The group need not exist.
     pub fn of(image: &Image, settings: &Settings, group_id: &str) -> GroupConfig {
         let set = image.group_configs().get(group_id);
         GroupConfig::with(settings, |name| value_of(set?, name))
@@ -51,7 +51,7 @@ impl GroupConfig {
         }
     }
 
-    /// What is wrong with these as all that is set on a group, if anything.
+    /// Validates the complete set of configs of a group.
     pub(crate) fn validate(
         settings: &Settings,
         set: &std::collections::BTreeMap<&str, &str>,

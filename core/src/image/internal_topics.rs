@@ -1,9 +1,9 @@
 //! The topics that only brokers write.
 
-/// The topic that groups are kept in.
+/// The topic in which the group coordinators store groups and offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The topic that transactions are kept in. Older builds let a user create a topic of this name, so look it up with
-/// [`Image::transactions_topic`](super::Image::transactions_topic) and not by name.
+/// The topic in which the transaction coordinators store their state. Older builds let a user create a topic of this
+/// name, so look it up with [`Image::transactions_topic`](super::Image::transactions_topic) and not by name.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Kafka's `Topic.INTERNAL_TOPICS`.

@@ -1,4 +1,4 @@
-//! The metadata image: the records of the metadata log, and the cluster state that they fold to.
+//! The metadata image: the records of the metadata log, and the cluster state that results from applying them.
 //!
 //! This module is data only, so that logs and every component can read it. The controller, which decides what the
 //! next records are, is in `metadata/`.

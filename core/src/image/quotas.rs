@@ -18,10 +18,10 @@ pub enum QuotaKind {
 }
 
 impl QuotaKind {
-    /// All three.
+    /// All kinds.
     pub const ALL: [QuotaKind; 3] = [QuotaKind::Produce, QuotaKind::Fetch, QuotaKind::Connections];
 
-    /// Kafka's name.
+    /// Returns Kafka's name for this quota.
     pub fn key(self) -> &'static str {
         match self {
             QuotaKind::Produce => "producer_byte_rate",
@@ -30,7 +30,7 @@ impl QuotaKind {
         }
     }
 
-    /// Its rate in a record, if it is set.
+    /// Returns the rate of this kind in `record`, if it is set.
     pub fn rate_in(self, record: &QuotaRecord) -> Option<u64> {
         let rate = match self {
             QuotaKind::Produce => record.produce_rate,
@@ -44,9 +44,9 @@ impl QuotaKind {
 /// Names the token bucket that the clients with these values share on one broker.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaBucket {
-    /// What it limits.
+    /// The kind of quota.
     pub kind: QuotaKind,
-    /// Per second. A changed quota thus starts a new bucket, without the old debt.
+    /// The rate per second. It is part of the name, so a changed quota starts a new bucket, without the old debt.
     pub rate: u64,
     /// The user's name, unless all users share the bucket.
     pub user: Option<String>,
@@ -61,7 +61,7 @@ pub struct Quotas {
     bytes: u64,
 }
 
-/// The bytes of a quota's record in a batch, to within a few. One that sets nothing is not kept.
+/// Returns the approximate bytes of a quota's record in a batch. A record that sets no rate is not stored.
 pub fn quota_bytes(record: &QuotaRecord) -> u64 {
     let names = record.entity.iter().flat_map(|it| &it.entity_name);
     80 + names.map(|it| it.len() as u64).sum::<u64>()

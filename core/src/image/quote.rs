@@ -5,11 +5,11 @@ use std::fmt::{self, Write};
 
 use crate::codec::front;
 
-/// Bytes of a client's word that an error text repeats: more than a topic's longest name.
+/// The most bytes of a client's text that an error message repeats. The longest topic name fits.
 const QUOTED_MAX: usize = 256;
 
-/// A client's word in an error text, cut where it is too long. Control characters are escaped, because the text
-/// ends up in logs and terminals.
+/// A client's text in an error message, truncated if it is too long. Control characters are escaped, because the
+/// message ends up in logs and terminals.
 pub struct Quote<'a>(pub &'a str);
 
 impl fmt::Display for Quote<'_> {
@@ -46,7 +46,7 @@ mod tests {
             Quote(&format!("{plain}y")).to_string(),
             format!("{plain}...")
         );
-        // Three bytes a character: 256 lies within the 86th.
+        // Each character has three bytes, so the limit of 256 falls inside the 86th.
         let wide = "\u{4e16}".repeat(200);
         assert_eq!(Quote(&wide).to_string(), format!("{}...", &wide[..255]));
     }

@@ -17,7 +17,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
-/// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
+/// The highest level of the feature `seedlog.version` that this build supports. docs/formats.md describes each level.
 pub const LEVEL: i16 = 6;
 /// The level from which the cluster serves transactions.
 pub const TRANSACTIONS_SINCE: i16 = 5;
@@ -31,41 +31,41 @@ pub const TRANSACTION_FEATURE: &str = "transaction.version";
 schema! {
     /// A broker has started.
     pub struct RegisterBrokerRecord {
-        /// Which.
+        /// The broker.
         node: NodeId;
-        /// Its data folder: with another one it is a new replica.
+        /// The broker's data directory. With another directory, the broker counts as a new replica.
         directory: Uuid;
-        /// Its starts on that folder, from 1.
+        /// The start counter of that directory, from 1.
         incarnation: i32;
     }
 
-    /// The process of a broker in a cluster: it has registered, is fenced, or is so no more.
+    /// A broker's process has registered, was fenced, or was unfenced.
     pub struct MemberRecord {
         /// The broker.
         node: NodeId;
         /// See [`crate::contract::peer::Address`].
         incarnation: u64;
-        /// Its shards with partitions.
+        /// The number of the broker's shards with partitions.
         shards: u16;
-        /// Where clients reach it.
+        /// The host that clients connect to.
         host: String;
-        /// And on which port.
+        /// The port that clients connect to.
         port: u16;
-        /// The offset at which it was fenced, which it must have read to come back; -1 if it is not.
+        /// The offset at which the broker was fenced, which it must apply before it is unfenced; -1 if it is unfenced.
         fenced_at: i64;
-        /// Its `broker.rack`.
+        /// The broker's `broker.rack`.
         rack: Option<String>, since(2);
-        /// Where it listens for peers.
+        /// The address at which the broker listens for peers.
         peer_address: String, since(2);
-        /// It may hold replicas.
+        /// Whether the node may hold replicas.
         is_broker: bool = true, since(2);
-        /// The offset at which it last came with another folder, or an older copy; else 0.
+        /// The offset at which the broker last registered with another data directory or an older copy; else 0.
         replaced_at: i64, since(2);
         /// See [`crate::contract::peer::Registration::listeners`].
         listeners: Vec<Listener>, since(3);
     }
 
-    /// The cluster has another feature level (KIP-584). Without this record it has level 1.
+    /// The cluster's feature level has changed (KIP-584). Without this record the level is 1.
     pub struct LevelRecord {
         /// See [`LEVEL`].
         level: i16;
@@ -73,12 +73,12 @@ schema! {
 
     /// A node has left the cluster for good.
     pub struct UnregisterRecord {
-        /// Which.
+        /// The node.
         node: NodeId;
     }
 
-    /// A broker leads the quorum of a cluster. It is the first record of each epoch (Raft, 5.4.2) and the last of each
-    /// snapshot, so an image without it is not whole.
+    /// A broker has become the leader of the metadata quorum. This is the first record of each epoch (Raft, 5.4.2) and
+    /// the last of each snapshot, so an image without it is incomplete.
     pub struct ControllerRecord {
         /// The broker.
         node: NodeId;
@@ -86,96 +86,96 @@ schema! {
         epoch: i32;
     }
 
-    /// Producer ids were given out.
+    /// A block of producer ids was allocated.
     pub struct ProducerIdsRecord {
-        /// First id not given out.
+        /// The first id that is not allocated yet.
         next: i64;
     }
 
-    /// A topic was created, or has other configs.
+    /// A topic was created, or its configs have changed.
     pub struct TopicRecord {
-        /// Id.
+        /// The topic's id.
         id: Uuid;
-        /// Name.
+        /// The topic's name.
         name: String;
-        /// Configs set.
+        /// All configs that are set on the topic.
         configs: Vec<ConfigEntry>;
     }
 
-    /// All brokers, one, or a group, have other configs.
+    /// The configs of all brokers, of one broker or of a group have changed.
     pub struct ConfigsRecord {
         /// [`crate::api::RESOURCE_BROKER`] or [`crate::api::RESOURCE_GROUP`].
         resource_type: i8;
         /// The group's id, or the broker's; empty for all brokers.
         name: String;
-        /// All that is set.
+        /// All configs that are set on the resource.
         configs: Vec<ConfigEntry>;
     }
 
     /// A config that was set.
     pub struct ConfigEntry {
-        /// Name.
+        /// The config's name.
         key: String;
-        /// Value.
+        /// The config's value.
         value: String;
     }
 
-    /// Adjacent partitions are new or have changed. Kafka has a record for each; with one for all that are alike,
-    /// the metadata of one broker does not grow with them.
+    /// Adjacent partitions with the same state are new or have changed. Kafka has a record for each partition. With one
+    /// record for a range, the metadata of a single broker does not grow with the number of partitions.
     pub struct PartitionsRecord {
-        /// Topic.
+        /// The topic's id.
         topic: Uuid;
-        /// Index of the first; all before it exist.
+        /// The index of the first partition. All partitions before it exist.
         first: u32;
-        /// How many.
+        /// The number of partitions.
         count: u32;
-        /// What each of them is.
+        /// The state of each of these partitions.
         state: PartitionState;
     }
 
-    /// Where a partition lives (Kafka's `PartitionRegistration`).
+    /// A partition's replicas, leader and epochs (Kafka's `PartitionRegistration`).
     pub struct PartitionState {
-        /// Brokers that hold it, the preferred leader first.
+        /// The brokers that hold a replica, the preferred leader first.
         replicas: Vec<NodeId>;
-        /// Those that are in sync.
+        /// The in-sync replicas.
         isr: Vec<NodeId>;
-        /// Those that are not, and hold all that is committed (KIP-966).
+        /// The eligible leader replicas, which are outside the ISR but hold all committed records (KIP-966).
         elr: Vec<NodeId>;
-        /// -1 if there is none.
+        /// The leader; -1 if there is none.
         leader: NodeId;
-        /// Rises with every new leadership.
+        /// The leader epoch, which rises with every new leadership.
         leader_epoch: i32;
-        /// Rises with every change.
+        /// The partition epoch, which rises with every change.
         partition_epoch: i32;
-        /// The replicas that it is to have, while it is reassigned (KIP-455); else empty.
+        /// The target replicas of the reassignment in progress (KIP-455); else empty.
         target: Vec<NodeId>, since(2);
-        /// So many of `replicas`, at their end, are added by that.
+        /// The number of replicas, at the end of `replicas`, that the reassignment adds.
         adding: u16, since(2);
-        /// Metadata up to this offset knows nothing of the last of those; else 0.
+        /// The offset at which the reassignment last added a replica, or 0. Metadata up to it lacks that replica.
         added_at: i64, since(2);
-        /// Its last unclean election.
+        /// The partition's last unclean election.
         loss: Option<DataLoss>, since(2);
     }
 
-    /// An operator has had a replica elected that may lack committed records. All other logs from before are void.
+    /// An operator's unclean election of a replica that may lack committed records. It voids all other earlier logs.
     #[derive(Copy)]
     pub struct DataLoss {
-        /// Metadata up to this offset knows nothing of it.
+        /// The offset of the election. Metadata up to this offset does not contain it.
         offset: i64;
-        /// Whose log counts.
+        /// The elected replica, whose log stays valid.
         leader: NodeId;
-        /// Its first epoch.
+        /// The first leader epoch of that replica after the election.
         leader_epoch: i32;
     }
 
-    /// In a snapshot: what the deletions before it have left.
+    /// In a snapshot: the leader epoch that the metadata remembers of the topics deleted before it.
     pub struct DeletedEpochRecord {
         /// The highest leader epoch that a partition of a deleted topic had.
         leader_epoch: i32;
     }
 
-    /// The transaction coordinators have their topic. From now on any log may hold transactions, which older builds
-    /// would misread. They cannot read this record, and so refuse the directory.
+    /// The topic of the transaction coordinators was created. From now on any log may hold transactions, which older
+    /// builds would misread. Those builds cannot read this record, and so refuse the data directory.
     pub struct TransactionsRecord {
         /// The topic's id.
         topic: Uuid;
@@ -183,13 +183,13 @@ schema! {
 
     /// A topic was deleted.
     pub struct RemoveTopicRecord {
-        /// Topic.
+        /// The topic's id.
         id: Uuid;
     }
 }
 
 impl ConfigEntry {
-    /// Bytes of the record that sets these on something of this name, to within a few.
+    /// Returns the approximate bytes of the record that sets `configs` on a resource of this name.
     pub fn bytes(name: &str, configs: &[ConfigEntry]) -> u64 {
         let configs: usize = configs
             .iter()
@@ -208,24 +208,24 @@ pub fn value_of<'a>(configs: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
 }
 
 impl PartitionsRecord {
-    /// The index after its last.
+    /// Returns the index after the last partition of the range.
     pub fn end(&self) -> u32 {
         self.first.saturating_add(self.count)
     }
 }
 
 impl PartitionState {
-    /// The replicas that it had before the reassignment that is under way; all, if none is.
+    /// Returns the replicas from before the reassignment in progress, or all replicas if there is none.
     pub fn former_replicas(&self) -> &[NodeId] {
         &self.replicas[..self.replicas.len().saturating_sub(self.adding.into())]
     }
 
-    /// The others.
+    /// Returns the replicas that the reassignment in progress adds.
     pub fn added_replicas(&self) -> &[NodeId] {
         &self.replicas[self.former_replicas().len()..]
     }
 
-    /// Those that it has afterwards.
+    /// Returns the replicas after the reassignment in progress, or all replicas if there is none.
     pub fn final_replicas(&self) -> &[NodeId] {
         if self.target.is_empty() {
             &self.replicas
@@ -234,14 +234,14 @@ impl PartitionState {
         }
     }
 
-    /// It has these and no others, and does not move.
+    /// Replaces the replicas, drops all other brokers from the ISR and the ELR, and clears any reassignment.
     pub(crate) fn set_replicas(&mut self, replicas: Vec<NodeId>) {
         self.isr.retain(|it| replicas.contains(it));
         self.elr.retain(|it| replicas.contains(it));
         (self.replicas, self.target, self.adding, self.added_at) = (replicas, Vec::new(), 0, 0);
     }
 
-    /// The most preferred replica of the ISR; -1 if that is empty.
+    /// Returns the most preferred replica of the ISR; -1 if the ISR is empty.
     pub(crate) fn first_in_sync(&self) -> NodeId {
         self.replicas
             .iter()
@@ -250,7 +250,7 @@ impl PartitionState {
             .unwrap_or(NodeId::NONE)
     }
 
-    /// A new partition on one broker.
+    /// Returns the state of a new partition with a single replica.
     pub fn alone(leader: NodeId, leader_epoch: i32) -> PartitionState {
         PartitionState {
             replicas: vec![leader],
@@ -262,7 +262,7 @@ impl PartitionState {
     }
 }
 
-/// The first version that loses nothing of this record.
+/// Returns the lowest version that encodes this record without loss.
 fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
     let holds = |version: &u8| {
         let mut writer = Writer::new((*version).into(), Form::Stored);
@@ -277,7 +277,7 @@ fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
     (1..newest).find(holds).unwrap_or(newest)
 }
 
-/// A record that needs its version: no build writes one at a higher.
+/// Reads a record, and refuses one that a lower version could hold, because no build writes such a record.
 fn read_at_lowest<T: Wire + PartialEq>(reader: &mut Reader, version: u8) -> Result<T, Malformed> {
     let record = T::read(reader)?;
     match lowest_version(&record, version) == version {
@@ -341,7 +341,7 @@ records! {
 }
 
 impl Record {
-    /// The lowest feature level whose builds read it.
+    /// Returns the lowest feature level whose builds can read this record.
     pub fn level(&self) -> i16 {
         let configs = match self {
             Record::Topic(it) => &it.configs[..],
@@ -374,14 +374,14 @@ impl Record {
     }
 }
 
-/// The bytes of records that take effect together.
+/// Encodes records that take effect together.
 pub fn encode_records(records: &[Record]) -> Bytes {
     let mut writer = Writer::new(0, Form::Stored);
     records.iter().for_each(|record| record.write(&mut writer));
     writer.into_bytes()
 }
 
-/// Read records back; `None` for bytes that neither this build nor an older one wrote.
+/// Decodes records. Returns `None` for bytes that neither this build nor an older one wrote.
 pub fn decode_records(bytes: Bytes) -> Option<Vec<Record>> {
     let mut reader = Reader::new(bytes, 0, Form::Stored);
     let mut records = Vec::new();
@@ -428,7 +428,7 @@ mod tests {
         }
     }
 
-    /// A round trip does not see what changes in both directions at once.
+    /// Compares with fixed bytes, because a round trip misses a change that affects encoding and decoding alike.
     #[test]
     fn records_that_are_on_disks_keep_their_meaning() {
         let id = Uuid(*b"0123456789abcdef");

@@ -32,7 +32,7 @@ pub enum AuthorizerMode {
 }
 
 impl AuthorizerMode {
-    /// All three, from the most open.
+    /// All modes, the most permissive first.
     pub const ALL: [AuthorizerMode; 3] = [Self::Off, Self::Log, Self::Enforce];
 
     /// The value of [`AUTHORIZER_MODE`].
@@ -49,7 +49,7 @@ impl AuthorizerMode {
         Self::ALL.into_iter().find(|it| it.name() == name)
     }
 
-    /// The mode of a record. An unknown one must not open the cluster.
+    /// Returns the mode of a record. An unknown mode counts as `Enforce`, because it must not open the cluster.
     pub(crate) fn of(record: &AuthorizerRecord) -> AuthorizerMode {
         let known = Self::ALL.get(record.mode as usize);
         known.copied().unwrap_or(AuthorizerMode::Enforce)
@@ -70,12 +70,12 @@ pub struct Security {
     quotas: Quotas,
 }
 
-/// The bytes of a credential's record in a batch, at most.
+/// Returns an upper bound of the bytes of a credential's record in a batch.
 pub(crate) fn credential_bytes(record: &CredentialRecord) -> u64 {
     (180 + record.user.len() + record.credential.salt.len()) as u64
 }
 
-/// The bytes of the authorizer's record in a batch, to within a few. The default is not kept.
+/// Returns the approximate bytes of the authorizer's record in a batch. The default record is not stored.
 pub(crate) fn authorizer_bytes(record: &AuthorizerRecord) -> u64 {
     record
         .super_users
@@ -85,7 +85,7 @@ pub(crate) fn authorizer_bytes(record: &AuthorizerRecord) -> u64 {
 }
 
 impl Security {
-    /// That of a cluster in which nothing is set.
+    /// The state of a cluster in which nothing is set.
     pub const NONE: Security = Security {
         authorizer: AuthorizerRecord {
             mode: 0,
@@ -98,7 +98,7 @@ impl Security {
         quotas: Quotas::NONE,
     };
 
-    /// What the brokers do with ACLs.
+    /// Returns the authorizer's mode.
     pub fn mode(&self) -> AuthorizerMode {
         AuthorizerMode::of(&self.authorizer)
     }
@@ -158,7 +158,7 @@ impl Security {
         ScramCredential::fake(hash, &key, user, model.map(|it| &it.credential))
     }
 
-    /// The bytes of its records in a snapshot, to within a few.
+    /// Returns the approximate bytes of the security records in a snapshot.
     pub(crate) fn bytes(&self) -> u64 {
         authorizer_bytes(&self.authorizer)
             + self.acls.bytes()
@@ -166,7 +166,7 @@ impl Security {
             + self.quotas.bytes()
     }
 
-    /// Applies a record of `security_records.rs`, or of an ACL. It ignores all others.
+    /// Applies a record of `security_records.rs`, or of an ACL. Ignores all other records.
     pub(super) fn apply(&mut self, record: &Record) {
         match record {
             Record::Credential(it) => {
@@ -197,7 +197,7 @@ impl Security {
         self.salt_key.take_if(|_| self.users.is_empty());
     }
 
-    /// Records that fold to this.
+    /// Returns the records that rebuild this state.
     pub(super) fn records(&self) -> Vec<Record> {
         let authorizer = Some(&self.authorizer).filter(|it| **it != AuthorizerRecord::default());
         let key = self.salt_key.clone().map(|key| SaltKeyRecord { key });

@@ -15,13 +15,13 @@ schema! {
         user: String;
         /// See [`crate::sasl::ScramHash::code`].
         mechanism: i8;
-        /// The metadata offset at which the user was created. It tells the user from a deleted one of the same name.
+        /// The metadata offset at which the user was created. It distinguishes a deleted user of the same name.
         created_at: i64;
-        /// What is kept of the password.
+        /// The SCRAM credential that was derived from the password.
         credential: ScramCredential;
     }
 
-    /// A user has lost the password for one mechanism. A user without any is deleted.
+    /// A user's password for one mechanism was deleted. A user without any password is deleted.
     pub struct RemoveCredentialRecord {
         /// The user's name.
         user: String;
@@ -29,16 +29,16 @@ schema! {
         mechanism: i8;
     }
 
-    /// The key from which all brokers derive the same salt for an unknown user. It comes with the first user, and goes
-    /// with the last.
+    /// The key from which all brokers derive the same salt for an unknown user. It is created with the first user, and
+    /// deleted with the last.
     pub struct SaltKeyRecord {
         /// Random bytes.
         key: Secret;
     }
 
-    /// An entity has other quotas. A rate of 0 is no quota.
+    /// An entity's quotas have changed. A rate of 0 means no quota.
     pub struct QuotaRecord {
-        /// Sorted by type.
+        /// The parts of the entity, sorted by type.
         entity: Vec<QuotaEntity>;
         /// `producer_byte_rate`.
         produce_rate: u64;
@@ -48,7 +48,7 @@ schema! {
         connection_rate: u64;
     }
 
-    /// The authorizer has another mode or other superusers. The default is a cluster without this record.
+    /// The authorizer's mode or its superusers have changed. A cluster without this record has the default values.
     pub struct AuthorizerRecord {
         /// The position of the mode in [`super::AuthorizerMode::ALL`].
         mode: i8;

@@ -16,8 +16,7 @@ use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId, Uuid};
 
-/// Partitions that metadata may have which is read back: a log is made for each. Ten times what may be
-/// created.
+/// The most partitions that loaded metadata may have, since each gets a log. This is ten times the limit for creation.
 const PARTITIONS_READ_MAX: u64 = 1_000_000;
 
 /// A topic.
@@ -25,11 +24,11 @@ const PARTITIONS_READ_MAX: u64 = 1_000_000;
 pub struct Topic {
     record: TopicRecord,
     effective: TopicConfig,
-    /// Its partitions from 0 on, without a gap; neighbours differ.
+    /// The partitions from 0 on, without a gap. Adjacent ranges have different states.
     ranges: Vec<PartitionsRecord>,
 }
 
-/// The metadata: a fold of records.
+/// The cluster's metadata: the result of applying the records in order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
     offset: i64,
@@ -51,63 +50,63 @@ pub struct Image {
     security: Security,
 }
 
-/// A topic's name as metrics see it, where '.' and '_' look alike: two topics must not share it
+/// Replaces '.' with '_', because metric names do not distinguish them. Two topics must not have the same folded name
 /// (Kafka's `Topic.unifyCollisionChars`).
 pub fn fold_name(name: &str) -> String {
     name.replace('.', "_")
 }
 
 impl Topic {
-    /// Its name.
+    /// Returns the topic's name.
     pub fn name(&self) -> &str {
         &self.record.name
     }
 
-    /// Configs set by a user; others have their defaults.
+    /// Returns the configs that are set on the topic. All others have their defaults.
     pub fn configs(&self) -> &[ConfigEntry] {
         &self.record.configs
     }
 
-    /// All configs, resolved.
+    /// Returns all configs, with the defaults filled in.
     pub fn effective(&self) -> &TopicConfig {
         &self.effective
     }
 
-    /// How many partitions it has.
+    /// Returns the number of partitions.
     pub fn partitions(&self) -> u32 {
         self.ranges.last().map_or(0, PartitionsRecord::end)
     }
 
-    /// One of them has this index.
+    /// Whether the topic has a partition with this index.
     pub fn has(&self, index: i32) -> bool {
         u32::try_from(index).is_ok_and(|index| index < self.partitions())
     }
 
-    /// Each of them, with its index.
+    /// Returns the index and the state of each partition.
     pub fn states(&self) -> impl Iterator<Item = (u32, &PartitionState)> {
         self.ranges
             .iter()
             .flat_map(|it| (it.first..it.end()).map(|index| (index, &it.state)))
     }
 
-    /// The same, with neighbours that are alike in one record.
+    /// Returns the partitions as ranges: adjacent partitions with the same state share one record.
     pub fn ranges(&self) -> &[PartitionsRecord] {
         &self.ranges
     }
 
-    /// How many replicas of this partition of it must be in sync: no more than there are (KIP-966), without those
-    /// that are being added.
+    /// Returns the effective `min.insync.replicas` of a partition of this topic. It is capped at the number of replicas
+    /// (KIP-966), not counting those that a reassignment adds.
     pub fn min_isr(&self, state: &PartitionState) -> usize {
         (self.effective.min_isr as usize).min(state.former_replicas().len())
     }
 
-    /// Bytes of its record, to within a few.
+    /// Returns the approximate bytes of the topic's record.
     fn bytes(&self) -> u64 {
         ConfigEntry::bytes(self.name(), self.configs())
     }
 
     fn set(&mut self, new: &PartitionsRecord) {
-        // The ranges that it overlaps or touches.
+        // The ranges that `new` overlaps or touches.
         let from = self.ranges.partition_point(|it| it.end() < new.first);
         let to = self.ranges.partition_point(|it| it.first <= new.end());
         let near = &self.ranges[from..to];
@@ -130,7 +129,7 @@ impl Topic {
     }
 }
 
-/// Make one range of neighbours that are alike.
+/// Merges adjacent ranges that have the same state.
 pub(crate) fn join(ranges: &mut Vec<PartitionsRecord>) {
     ranges.dedup_by(|next, last| {
         let alike = next.state == last.state;
@@ -142,7 +141,7 @@ pub(crate) fn join(ranges: &mut Vec<PartitionsRecord>) {
 }
 
 impl Image {
-    /// Before there is any metadata: nothing stands at an offset before the first.
+    /// The image before any metadata has arrived. It is empty, and its offset is -1.
     pub const NONE: Image = Image {
         offset: -1,
         brokers: BTreeMap::new(),
@@ -163,7 +162,7 @@ impl Image {
         security: Security::NONE,
     };
 
-    /// Next offset of the metadata log.
+    /// Returns the offset after the last applied record.
     pub fn offset(&self) -> i64 {
         self.offset
     }
@@ -178,23 +177,23 @@ impl Image {
         &self.members
     }
 
-    /// That of this broker, unless it is fenced.
+    /// Returns the registered process of this broker, unless it is fenced.
     pub fn unfenced(&self, node: NodeId) -> Option<&MemberRecord> {
         self.members.get(&node).filter(|it| it.fenced_at < 0)
     }
 
-    /// Whether a broker may lead. Metadata without members knows no fencing.
+    /// Whether a broker may lead. In metadata without members, no broker is fenced.
     pub(crate) fn is_up(&self, node: NodeId) -> bool {
         self.members.is_empty() || self.unfenced(node).is_some()
     }
 
-    /// Whether this node is the whole cluster: no other is registered, or is named in its config.
+    /// Whether this node is the whole cluster: no other node is registered, or is a configured voter.
     pub(crate) fn is_only_node(&self, config: &Config) -> bool {
         let mut nodes = self.members.keys().chain(&config.voters);
         nodes.all(|it| *it == config.node)
     }
 
-    /// Who may hold replicas, fenced or not, in rising order. In metadata without members that is this node.
+    /// Returns the sorted brokers that may hold replicas, fenced or not. Without members, that is this node alone.
     pub fn broker_ids(&self, config: &Config) -> Vec<NodeId> {
         if self.members.is_empty() {
             return vec![config.node];
@@ -216,7 +215,7 @@ impl Image {
         is_on(configs, balancing::DECOMMISSIONING)
     }
 
-    /// All nodes for which that holds, in rising order.
+    /// Returns the nodes that are being decommissioned, in ascending order.
     pub fn decommissioning(&self) -> impl Iterator<Item = NodeId> + '_ {
         let nodes = self.members.keys().copied();
         nodes.filter(|it| self.is_decommissioning(*it))
@@ -252,15 +251,15 @@ impl Image {
         removed.any(|it| it.key.parse() == Ok(node.0) && it.value == directory.to_base64())
     }
 
-    /// A topic of which this node has a replica.
+    /// Returns any topic of which this node has a replica.
     pub(crate) fn topic_with_replica_on(&self, node: NodeId) -> Option<&Topic> {
         let has_replica = |it: &PartitionsRecord| it.state.replicas.contains(&node);
         let mut topics = self.topics.values();
         topics.find(|it| it.ranges.iter().any(has_replica))
     }
 
-    /// Replicas of the coordinators' topics, and of other topics unless `default.replication.factor` is set. Where three
-    /// controllers wait for their brokers, topics wait too.
+    /// Returns the replication factor of the coordinators' topics, and of others without `default.replication.factor`.
+    /// Configured voters count too, so with three controllers such topics wait until three brokers have registered.
     pub fn default_replicas(&self, config: &Config) -> usize {
         self.broker_ids(config)
             .len()
@@ -278,7 +277,7 @@ impl Image {
         self.controller.as_ref()
     }
 
-    /// First producer id not given out.
+    /// Returns the first producer id that is not allocated yet.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
@@ -288,12 +287,12 @@ impl Image {
         self.deleted_epoch
     }
 
-    /// Topics by id.
+    /// Returns the topics by id.
     pub fn topics(&self) -> &BTreeMap<Uuid, Topic> {
         &self.topics
     }
 
-    /// Ids by name.
+    /// Returns the topic ids by name.
     pub fn names(&self) -> &BTreeMap<String, Uuid> {
         &self.names
     }
@@ -316,10 +315,10 @@ impl Image {
         name == OFFSETS_TOPIC || (name == TRANSACTIONS_TOPIC && !is_of_user())
     }
 
-    /// The topic that a request names, and its id: by that id where the request goes `by_id` or has one.
+    /// Looks up the topic that a request names: by id if `by_id` is set or the id is not zero, and else by name.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION, by how it was named.
+    /// UNKNOWN_TOPIC_ID for a lookup by id, and UNKNOWN_TOPIC_OR_PARTITION for one by name.
     pub fn resolve(&self, topic: &TopicRef, by_id: bool) -> Result<(Uuid, &Topic), ErrorCode> {
         if by_id || !topic.id.is_zero() {
             let known = self
@@ -332,32 +331,32 @@ impl Image {
             .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
-    /// What is set for all brokers.
+    /// Returns the configs that are set for all brokers.
     pub fn cluster_configs(&self) -> &[ConfigEntry] {
         &self.cluster_configs
     }
 
-    /// What is set for the broker of this id alone.
+    /// Returns the configs that are set only for the broker with this id.
     pub fn broker_configs(&self, id: &str) -> &[ConfigEntry] {
         self.broker_configs.get(id).map_or(&[], |it| it)
     }
 
-    /// What is set on groups, by their ids.
+    /// Returns the configs that are set on groups, by group id.
     pub fn group_configs(&self) -> &BTreeMap<String, Vec<ConfigEntry>> {
         &self.group_configs
     }
 
-    /// Names by what they look like: see [`fold_name`].
+    /// Returns the topic names by their folded form. See [`fold_name`].
     pub fn folded(&self) -> &BTreeMap<String, String> {
         &self.folded
     }
 
-    /// Partitions of all topics.
+    /// Returns the number of partitions of all topics.
     pub fn partitions(&self) -> u64 {
         self.partitions
     }
 
-    /// Bytes of all names and configs, as their records have them.
+    /// Returns the approximate bytes of the records of all topics, broker configs and group configs.
     pub fn topic_bytes(&self) -> u64 {
         self.topic_bytes
     }
@@ -374,18 +373,18 @@ impl Image {
             .filter(|topic| id.index < topic.partitions())
     }
 
-    /// A partition.
+    /// Returns the state of a partition, if it exists.
     pub fn partition(&self, id: PartitionId) -> Option<&PartitionState> {
         let ranges = &self.topics.get(&id.topic)?.ranges;
-        // With several brokers neighbours differ, so each range usually has one partition.
+        // With several brokers, adjacent partitions differ, so each range usually has one partition.
         let own = ranges.get(id.index as usize);
         own.filter(|it| it.first == id.index)
             .or_else(|| ranges.get(ranges.partition_point(|it| it.end() <= id.index)))
             .map(|it| &it.state)
     }
 
-    /// Apply the records up to this offset. Total: what a record says cannot be refused any more. One that says what
-    /// is so changes nothing.
+    /// Applies records that end at `offset`. This cannot fail, because a record in the log can no longer be refused. A
+    /// record that restates the current state changes nothing.
     pub fn apply(&mut self, records: &[Record], offset: i64) {
         self.offset = offset;
         for record in records {
@@ -439,7 +438,7 @@ impl Image {
         }
     }
 
-    /// A lower level forgets the epoch, because its snapshots cannot hold it.
+    /// Raises the remembered epoch of deleted topics. A lower feature level resets it, as its snapshots cannot hold it.
     fn raise_deleted_epoch(&mut self, epoch: i32) {
         self.deleted_epoch = match self.level() {
             ..DELETED_EPOCH_SINCE => 0,
@@ -447,8 +446,8 @@ impl Image {
         };
     }
 
-    /// A broker that has started again leads in new epochs: nobody resumes one (KAFKA-10527). They are no lower than
-    /// its incarnation, so that holds even where older metadata was put back.
+    /// Registers a start, and raises the epochs of the partitions that the broker leads: no leader resumes an epoch
+    /// (KAFKA-10527). The new epochs are at least its start counter, so that holds even if older metadata was restored.
     fn register(&mut self, broker: &RegisterBrokerRecord) {
         if self.brokers.insert(broker.node, broker.clone()).as_ref() == Some(broker) {
             return;
@@ -517,10 +516,10 @@ impl Image {
         Some(topic)
     }
 
-    /// What in an image that was read back this build cannot have written, if anything. A config that it does not know
-    /// would become a default silently, and `compact` would become `delete`.
+    /// Checks a loaded image, and describes anything that this build cannot have written. An unknown config would
+    /// otherwise fall back to its default silently, and `compact` would become `delete`.
     pub fn fault(&self) -> Option<String> {
-        // The first record registers one, and so does the first of a snapshot.
+        // The first record of the log registers a broker, and so does the first record of a snapshot.
         if self.offset > 0 && self.brokers.is_empty() {
             return Some(
                 "the metadata's first records are missing, and no snapshot holds them".into(),
@@ -561,7 +560,7 @@ impl Image {
         })
     }
 
-    /// With one more topic, for unit tests.
+    /// Adds a topic, for unit tests.
     #[cfg(test)]
     pub(crate) fn add_topic(&mut self, id: Uuid, name: &str, count: u32) {
         let topic = TopicRecord {
@@ -580,7 +579,7 @@ impl Image {
         );
     }
 
-    /// Records that fold to this image.
+    /// Returns the records that rebuild this image, for a snapshot.
     pub fn records(&self) -> Vec<Record> {
         let mut records: Vec<Record> = self
             .brokers

@@ -23,7 +23,7 @@ impl ThrottleKeys {
         rate: "follower.replication.throttled.rate",
         replicas: "follower.replication.throttled.replicas",
     };
-    /// Both.
+    /// Both directions.
     pub const BOTH: [ThrottleKeys; 2] = [Self::LEADER, Self::FOLLOWER];
 
     /// The rate that these configs set.

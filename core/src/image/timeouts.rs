@@ -7,7 +7,7 @@ use super::throttles::rate_of;
 /// The longest value of either config. Writes can wait that long for a broker that has failed.
 const MAX_MS: u64 = 600_000;
 
-/// One of these configs.
+/// The definition of one of these configs.
 pub(crate) struct Timeout {
     pub name: &'static str,
     pub default_ms: u64,
@@ -15,7 +15,7 @@ pub(crate) struct Timeout {
     pub documentation: &'static str,
 }
 
-/// Its minimum is the length of a lease, so no change can make a lease outlast its session.
+/// The session timeout. Its minimum is the length of a lease, so no change can make a lease outlast its session.
 pub(crate) const BROKER_SESSION: Timeout = Timeout {
     name: "broker.session.timeout.ms",
     default_ms: 1_500,
@@ -39,7 +39,7 @@ impl Timeout {
         Timeout::ALL.into_iter().find(|it| it.name == name)
     }
 
-    /// The value in force under these configs of the cluster.
+    /// Returns the effective value under these cluster configs, in ms.
     pub fn millis(&self, configs: &[ConfigEntry]) -> u64 {
         number(configs, self.name).map_or(self.default_ms, |it| it.clamp(self.min_ms, MAX_MS))
     }

@@ -6,15 +6,15 @@ use super::quote::Quote;
 use super::record::{ConfigEntry, TopicRecord};
 use crate::batch::Compression;
 
-/// The values of `compression.type` but for `producer`, by the number of their codec.
+/// The values of `compression.type` except `producer`, indexed by codec id.
 const CODECS: [&str; 5] = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
 
 /// A topic's effective configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TopicConfig {
-    /// `retention.ms`; -1 for ever.
+    /// `retention.ms`; -1 for no limit.
     pub retention_ms: i64,
-    /// `retention.bytes` per partition; negative without bound.
+    /// `retention.bytes` per partition; negative for no limit.
     pub retention_bytes: i64,
     /// `cleanup.policy` lacks `delete`: nothing is removed for its age or for the log's size.
     pub keeps_all: bool,
@@ -32,26 +32,24 @@ pub struct TopicConfig {
     pub compression: Compression,
     /// `segment.bytes`, or Kafka's `internal.segment.bytes` where that is set.
     pub segment_bytes: i64,
-    /// `internal.segment.bytes` is set: it goes before `segment.bytes` and has no lower bound to speak
-    /// of. It is there for tests, as in Kafka (`LogConfig.INTERNAL_SEGMENT_BYTES_CONFIG`).
+    /// Whether `internal.segment.bytes` is set, which overrides `segment.bytes` and allows tiny segments. It exists for
+    /// tests, as in Kafka (`LogConfig.INTERNAL_SEGMENT_BYTES_CONFIG`).
     pub internal_segment: bool,
-    /// `segment.ms`; of a compacted topic no more than `max.compaction.lag.ms` (KIP-354).
+    /// `segment.ms`. In a compacted topic it is capped at `max.compaction.lag.ms` (KIP-354).
     pub segment_ms: i64,
-    /// `max.message.bytes`: largest batch.
+    /// `max.message.bytes`: the size of the largest batch.
     pub max_message_bytes: i64,
     /// `message.timestamp.type` is LogAppendTime.
     pub log_append_time: bool,
     /// `message.timestamp.before.max.ms`.
     pub before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`: an hour, so that a far future time cannot pin a segment
-    /// (KIP-937).
+    /// `message.timestamp.after.max.ms`. The default is an hour, so that a timestamp far in the future cannot keep a
+    /// segment from expiring (KIP-937).
     pub after_max_ms: i64,
-    /// `flush.messages`: records of a partition that may be acknowledged before they are synced,
-    /// this one included. 1, the default here, syncs before every acknowledgement; more opts out,
-    /// and a crash of the machine may then lose that many.
+    /// `flush.messages`: the number of unsynced records at which an acknowledgement waits for the sync. The default
+    /// here is 1, which syncs before every acknowledgement. With more, a machine crash may lose up to that many.
     pub flush_messages: i64,
-    /// `flush.ms`: how long an acknowledged record may wait for its sync, where `flush.messages`
-    /// lets it wait.
+    /// `flush.ms`: how long an acknowledged record may stay unsynced, if `flush.messages` allows that.
     pub flush_ms: i64,
     /// `min.insync.replicas`.
     pub min_isr: u32,
@@ -84,8 +82,8 @@ impl Default for TopicConfig {
 }
 
 impl TopicConfig {
-    /// Of this topic, where these are set for all brokers. All was checked when it was set, and at each start
-    /// ([`super::Image::fault`]).
+    /// Resolves a topic's configs over the cluster's defaults, `for_all`. Ignores errors, because every value was
+    /// validated when it was set, and again at each start ([`super::Image::fault`]).
     pub(crate) fn of(topic: &TopicRecord, for_all: &[ConfigEntry]) -> TopicConfig {
         let defaults = for_all
             .iter()
@@ -95,7 +93,7 @@ impl TopicConfig {
         {
             let _ = config.set(name, value);
         }
-        // Whatever the defaults are, and whatever an older build has let a client make of this name.
+        // This overrides the defaults, and any configs that an older build let a client set on this topic.
         if topic.name == OFFSETS_TOPIC {
             (config.compacts, config.keeps_all, config.flush_messages) = (true, true, 1);
         }
@@ -109,19 +107,18 @@ impl TopicConfig {
         config
     }
 
-    /// This broker config gives topics a default that this build knows.
+    /// Whether this broker config is a topic default that this build knows, with a valid value.
     pub(crate) fn is_default(entry: &ConfigEntry) -> bool {
         Key::of_broker(&entry.key)
             .is_some_and(|key| TopicConfig::default().set(key.name, &entry.value).is_ok())
     }
 
-    /// Some records of the topic may be acknowledged before they are synced.
+    /// Whether records of the topic may be acknowledged before they are synced.
     pub fn opts_out_of_syncing(&self) -> bool {
         self.flush_messages > 1 && self.flush_ms > 0
     }
 
-    /// How long and how much of a partition's log is kept at most, in ms and bytes: negative
-    /// without bound.
+    /// Returns the retention limits of a partition, in ms and in bytes. A negative value means no limit.
     pub fn retention(&self) -> (i64, i64) {
         match self.keeps_all {
             true => (-1, -1),
@@ -129,8 +126,8 @@ impl TopicConfig {
         }
     }
 
-    /// Set one config by its Kafka name: for a topic to be created. The bounds are Kafka 4.3's
-    /// (`LogConfig`); values that this broker would not honour are refused, with the reason.
+    /// Sets one config from a request, by its Kafka name. The bounds are Kafka 4.3's (`LogConfig`). Refuses a value
+    /// that this broker would not honour, and returns the reason.
     pub fn set_new(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
             "segment.bytes" => drop(number(name, value, SMALLEST_SEGMENT, i32::MAX.into())?),
@@ -143,8 +140,7 @@ impl TopicConfig {
         self.set(name, value)
     }
 
-    /// What configs of a topic to be created must be beside each other, as `get` says they are set
-    /// (`LogConfig.validateValues`).
+    /// Validates the constraints between configs (`LogConfig.validateValues`). `get` returns a config's value if set.
     pub fn fit_together<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<(), String> {
         let (low, high) = ("min.compaction.lag.ms", "max.compaction.lag.ms");
         let ms = |name: &str| get(name).and_then(|value| value.trim().parse::<i64>().ok());
@@ -154,7 +150,7 @@ impl TopicConfig {
         }
     }
 
-    /// Set one config by its Kafka name, as a topic that exists bears it.
+    /// Sets one config by its Kafka name. Also accepts values that only an existing topic can have.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let long = |low: i64| number(name, value, low, i64::MAX);
         let int = |low: i64| number(name, value, low, i32::MAX.into());
@@ -208,8 +204,8 @@ impl TopicConfig {
             "compression.zstd.level" => {
                 self.compression.zstd_level = number(name, value, -131_072, 22)? as i32
             }
-            // They tune what this broker does in another way. Kafka Streams, Connect and Terraform send some of
-            // them with every topic.
+            // These are validated and ignored, because this broker works differently. Kafka Streams, Connect and
+            // Terraform send some of them with every topic.
             "compression.lz4.level" => drop(number(name, value, 1, 17)?),
             "file.delete.delay.ms" | "segment.jitter.ms" => drop(long(0)?),
             "local.retention.ms" | "local.retention.bytes" => drop(long(-2)?),
@@ -228,7 +224,7 @@ impl TopicConfig {
 /// Kafka 4's lower bound of `segment.bytes` (KIP-1030).
 const SMALLEST_SEGMENT: i64 = 1 << 20;
 
-/// Another value would ask for something that this broker does not do yet.
+/// Accepts only the config's default, because any other value needs a feature that this broker lacks.
 fn only_default(name: &str, value: &str) -> Result<(), String> {
     let default = Key::of_topic(name)
         .ok_or_else(|| format!("{} is not a topic config", Quote(name)))?
@@ -242,7 +238,7 @@ fn only_default(name: &str, value: &str) -> Result<(), String> {
     }
 }
 
-/// Whether it lacks `delete`, and whether it has `compact`. Kafka 4.3 takes an empty list.
+/// Returns whether the policy lacks `delete`, and whether it has `compact`. Kafka 4.3 accepts an empty list.
 fn cleanup_policy(value: &str) -> Result<(bool, bool), String> {
     let policies = Vec::from_iter(
         value
@@ -280,9 +276,9 @@ fn number(name: &str, value: &str, low: i64, high: i64) -> Result<i64, String> {
     }
 }
 
-/// 0 to 1 in what `Double.parseDouble` takes as decimal: a point anywhere, an exponent, the suffix of a
-/// float. No float takes part in a decision, so it is judged by its digits. Java's hexadecimal numbers
-/// and NaN, which Kafka takes for being in any bounds, are not taken.
+/// Parses a ratio from 0 to 1 into millionths, in the decimal syntax of `Double.parseDouble`: a point anywhere, an
+/// exponent, a float suffix. It works on the digits, because no decision may depend on a float. Java's hexadecimal
+/// numbers are refused, and so is NaN, which passes any of Kafka's bounds.
 fn millionths(value: &str) -> Option<u32> {
     let value = value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value);
     let (mantissa, exponent) = value.split_once(['e', 'E']).unwrap_or((value, "0"));
@@ -309,7 +305,7 @@ fn millionths(value: &str) -> Option<u32> {
     is_share.then(|| places.fold(0, |number, digit| number * 10 + u32::from(digit - b'0')))
 }
 
-/// The number after the `e`: a sign and at least one digit. What is far out is held within bounds.
+/// Parses the number after the `e`: an optional sign and at least one digit. A huge value saturates.
 fn exponent_of(text: &str) -> Option<i64> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
