@@ -27,7 +27,7 @@ use crate::image::timeouts::Timeout;
 use crate::image::topic_config::TopicConfig;
 use crate::principal::Principal;
 
-/// What is set, by name.
+/// The configs that are set on a resource, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
 
 const FOR_ALL: &str = "this config can only be changed for all brokers: use an empty resource name (--entity-default)";
@@ -36,7 +36,7 @@ fn invalid(text: String) -> Refusal {
     (ErrorCode::InvalidConfig, text)
 }
 
-/// As a record has them.
+/// Converts the configs to the entries of a record.
 pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
     set.iter()
         .map(|(key, value)| ConfigEntry {
@@ -46,7 +46,7 @@ pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
         .collect()
 }
 
-/// Check all that is to be set on a topic. A coordinator's topic gets the policy that it cannot do without.
+/// Validates the complete configs of a topic. Adds `cleanup.policy=compact` for a coordinator's topic, which needs it.
 pub(super) fn check_topic(
     image: &Image,
     config: &Config,
@@ -75,7 +75,7 @@ pub(super) fn check_topic(
     }
 }
 
-/// Check the configs that depend on the cluster: throttles, and those that older builds refuse.
+/// Validates the configs that depend on the feature level: throttles, and others that older builds refuse.
 pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     for (name, value) in set {
         let (since, checked) = match Timeout::named(name) {
@@ -106,7 +106,7 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
     })
 }
 
-/// Check all that is to be set for all brokers.
+/// Validates the complete configs for all brokers.
 fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
     let of_topics = set
         .iter()
@@ -127,7 +127,7 @@ fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusa
     check_topic(image, config, "", &mut of_topics.collect::<Result<_, _>>()?)
 }
 
-/// Check all that is to be set for one broker.
+/// Validates the complete configs for one broker.
 fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Result<(), Refusal> {
     if !set.keys().all(|it| is_rate(it) || *it == DECOMMISSIONING) {
         return Err((ErrorCode::InvalidRequest, FOR_ALL.into()));
@@ -138,7 +138,7 @@ fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Resu
     }
 }
 
-/// What is set once these changes are made. A list that is not set begins as its default.
+/// Returns the configs after these changes. APPEND and SUBTRACT on a list that is not set start from its default.
 fn changed(
     image: &Image,
     before: &[ConfigEntry],
@@ -182,7 +182,7 @@ fn changed(
     Ok(set)
 }
 
-/// A list with these items, or without them.
+/// Returns the comma-separated `list` with `items` added if `with` is true, and else with `items` removed.
 fn edited(list: &str, items: &str, with: bool) -> String {
     fn items_of(list: &str) -> impl Iterator<Item = &str> {
         list.split(',').map(str::trim).filter(|it| !it.is_empty())
@@ -200,7 +200,7 @@ fn deletes_min_isr(change: &ConfigChange) -> bool {
     change.operation == OPERATION_DELETE && change.name == MIN_ISR
 }
 
-/// The configs that are set on the resource which these changes are for.
+/// Returns the current configs of the resource that `asked` names.
 pub(super) fn configs_of<'a>(
     image: &'a Image,
     asked: &ConfigChanges,
@@ -224,7 +224,7 @@ pub(super) fn configs_of<'a>(
     }
 }
 
-/// The record that one resource's changes come to, unless they change nothing. With `replaces` nothing else stays.
+/// Returns the record for one resource's changes, if any. With `replaces`, the configs that they omit are deleted.
 fn alter_one(
     budget: &mut Budget,
     image: &Image,
@@ -283,7 +283,7 @@ fn alter_one(
     }))
 }
 
-/// [`alter_one`], with the configs of the authorizer, which have a record of their own.
+/// Calls [`alter_one`], and also changes the configs of the authorizer, which have a record of their own.
 fn alter_resource(
     budget: &mut Budget,
     image: &Image,
@@ -302,7 +302,7 @@ fn alter_resource(
     ])
 }
 
-/// The topic whose data loss these changes acknowledge.
+/// Returns the topic whose data loss these changes acknowledge, if any.
 fn acknowledged_topic(image: &Image, asked: &ConfigChanges) -> Option<Uuid> {
     let deletes = |it: &ConfigChange| it.operation == OPERATION_DELETE && it.name == DATA_LOSS;
     if asked.resource_type != RESOURCE_TOPIC || !asked.configs.iter().any(deletes) {
@@ -312,7 +312,7 @@ fn acknowledged_topic(image: &Image, asked: &ConfigChanges) -> Option<Uuid> {
     image.data_losses(id).next().map(|_| id)
 }
 
-/// The refusal of a request that changes the authorizer, if only a superuser may.
+/// Returns the refusal if the request makes a change to the authorizer that `caller` may not make.
 pub(crate) fn check_caller(
     image: &Image,
     caller: &Principal,
@@ -331,7 +331,7 @@ pub(crate) fn check_caller(
     Some(request.refusal(ErrorCode::ClusterAuthorizationFailed, checked.err()?))
 }
 
-/// The records of a request, and the outcome for each of its resources.
+/// Returns the records of a request, and the outcome for each of its resources.
 pub(super) fn alter(
     mut budget: Budget,
     image: &Image,
@@ -376,7 +376,7 @@ pub(super) fn alter(
     (records, results)
 }
 
-/// AlterConfigs as changes that set all it names.
+/// Converts a resource of AlterConfigs to incremental changes, with a SET for each of its configs.
 pub(super) fn as_changes(replacement: &ConfigReplacement) -> ConfigChanges {
     let set = |it: &NewConfig| ConfigChange {
         name: it.name.clone(),

@@ -14,15 +14,15 @@ use crate::image::record::*;
 use crate::image::{Image, Topic};
 use crate::turn::Turn;
 
-/// How many partitions one batch may change.
+/// Returns how many partitions one batch may change.
 pub fn changes_in(config: &Config, space: Space) -> usize {
     let bytes = space.journal_bytes.min(config.batch_bytes_max() / 2);
     (bytes / partitions_bytes(config)).max(1) as usize
 }
 
-/// What this broker appends first as the controller of an epoch, and the cluster's defaults for topics.
+/// Returns the first records of this broker's epoch as controller, including the cluster's defaults for topics.
 ///
-/// The first controller of all enters its `founders`, as they were heard, so that the first topics have replicas on all.
+/// A cluster's first controller also adds the `founders` that it has heard from, so that the first topics use them all.
 pub fn begin_epoch<'a>(
     config: &Config,
     image: &Image,
@@ -57,7 +57,7 @@ pub fn begin_epoch<'a>(
     records
 }
 
-/// What a cluster of this feature level can know of a member.
+/// Resets the fields of a member that the metadata cannot hold at this feature level.
 pub fn at_level(level: i16, member: MemberRecord) -> MemberRecord {
     match level {
         1 => MemberRecord {
@@ -76,7 +76,7 @@ pub fn at_level(level: i16, member: MemberRecord) -> MemberRecord {
     }
 }
 
-/// This broker's session is over.
+/// Returns the record that fences this broker, unless it is fenced already or not registered.
 pub fn fence(image: &Image, node: NodeId) -> Vec<Record> {
     let fenced = |it: &MemberRecord| {
         Record::Member(MemberRecord {
@@ -87,7 +87,7 @@ pub fn fence(image: &Image, node: NodeId) -> Vec<Record> {
     Vec::from_iter(image.unfenced(node).map(fenced))
 }
 
-/// This process, registered and unfenced.
+/// Builds the record of this process as a registered, unfenced member.
 fn member_of(
     image: &Image,
     node: NodeId,
@@ -111,12 +111,12 @@ fn member_of(
         rack: wanted.rack.clone(),
         listeners: wanted.listeners.clone(),
         peer_address: wanted.peer_address.clone(),
-        // It may hold replicas until it is unregistered.
+        // A node that was a broker may still hold replicas, so it stays a broker until it is unregistered.
         is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
     }
 }
 
-/// This process of a broker follows the controller, and has applied the metadata up to that offset.
+/// Returns the next records to register a broker process that follows the controller and is at offset `applied`.
 pub fn register(
     turn: &Turn,
     image: &Image,
@@ -127,7 +127,7 @@ pub fn register(
     most: usize,
 ) -> Vec<Record> {
     let known = image.members().get(&node);
-    // Another folder, or an older copy of the same, holds nothing of what was counted on.
+    // Another data directory, or an older copy of the same one, lacks the records that the ISR and the ELR rely on.
     let before = image
         .brokers()
         .get(&node)
@@ -148,11 +148,11 @@ pub fn register(
             (*known != member && known.fenced_at < applied).then_some(Record::Member(member)),
         );
     }
-    // It has yet to read the log, and its former process serves nobody meanwhile.
+    // The new process has not read the current registration yet. Its predecessor serves nobody, so it is fenced.
     if wanted.replaces != known.map_or(0, |it| it.incarnation) {
         return fence(image, node);
     }
-    // Nothing tells a copy of its folder from within its last life: it is in sync once its leaders have seen that.
+    // A copy of the directory from its last run is undetectable, so a restarted broker leaves the ISRs and catches up.
     let records = match image.unfenced(node) {
         Some(_) => fence(image, node),
         None => reconcile(turn, image, most),
@@ -169,8 +169,8 @@ pub fn register(
     start(wanted, member)
 }
 
-/// Registers a new process of a cluster's only node, at the level of its build. No other node could take over, so it
-/// is not fenced first: its registration raises the epochs of all that it leads.
+/// Registers a new process of a cluster's only node, at the level of its build. No other node could take over, so the
+/// node is not fenced first. Its registration raises the epochs of all partitions that it leads.
 pub fn register_only_node(
     image: &Image,
     node: NodeId,
@@ -189,7 +189,7 @@ fn start(wanted: &Registration, member: MemberRecord) -> Vec<Record> {
     vec![Record::RegisterBroker(start), Record::Member(member)]
 }
 
-/// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.
+/// Removes fenced brokers from ISRs, elects leaders where possible, and completes reassignments.
 pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
     changed(image, most, |state, topic| {
         shrink(state, topic.min_isr(state), |it| {
@@ -201,8 +201,8 @@ pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
     })
 }
 
-/// A leader's proposal. If it is about the state in force the partition epoch rises, granted or not: only so does the
-/// leader know that a copy of it which is still under way will change nothing.
+/// Decides a leader's ISR proposal. A proposal for the current state raises the partition epoch, granted or not. Only
+/// then does the leader know that a duplicate of the proposal, which may still be in flight, will change nothing.
 pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) -> Option<Record> {
     let IsrChange {
         id,
@@ -229,7 +229,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     } else if is_current && state.replicas.contains(&node) && !state.isr.contains(&node) {
         state.isr.push(node);
         state.elr.retain(|it| *it != node);
-        // Else all leaders would end up on the broker that has run longest.
+        // The preferred replica leads again. Otherwise all leaders would end up on the broker that has run longest.
         if state.replicas.first() == Some(&node) {
             state.leader = node;
         }
@@ -250,7 +250,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     }))
 }
 
-/// Records for so many of the partitions that `change`, which is told their topic, does not leave as they are.
+/// Applies `change` to each range of partitions, and returns records for at most `most` of the ranges that it alters.
 pub(super) fn changed(
     image: &Image,
     most: usize,
@@ -273,7 +273,7 @@ pub(super) fn changed(
     records.take(most).collect()
 }
 
-/// A reassignment ends once all that it adds are in sync, and enough of those that stay to commit without the others.
+/// Completes a reassignment once all added replicas are in sync, and the target replicas alone can meet the min ISR.
 pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionState) {
     let in_sync = |all: &[NodeId]| all.iter().filter(|it| state.isr.contains(it)).count();
     let min_isr = topic.effective().min_isr as usize;
@@ -285,22 +285,23 @@ pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionS
     }
 }
 
-/// The state with its epochs. Other replicas make a new leadership: what one that was removed has told of its log must not
-/// count when it comes back without it, and who joins an only replica must first have all that this took for committed.
+/// Returns `state` with its epochs raised. A new replica set also starts a new leader epoch, for two reasons. The
+/// progress of a removed replica must not count when it returns without its log. And a replica that joins a partition's
+/// only replica must first have all records that the only replica took for committed.
 pub(super) fn next_state(before: &PartitionState, state: PartitionState) -> PartitionState {
     let has_same_replicas = state.replicas.len() == before.replicas.len()
         && state.replicas.iter().all(|it| before.replicas.contains(it));
     let is_new = state.leader != before.leader || !has_same_replicas;
     let next_epoch = before.leader_epoch.saturating_add(is_new.into());
     PartitionState {
-        // A recovery has raised it further.
+        // A recovery may have raised the epoch further.
         leader_epoch: state.leader_epoch.max(next_epoch),
         partition_epoch: before.partition_epoch.saturating_add(1),
         ..state
     }
 }
 
-/// Some leave the ISR. They stay eligible if too few are left to commit anything without them.
+/// Removes the replicas that `leaves` selects from the ISR. They join the ELR if the ISR falls below `min_isr`.
 fn shrink(state: &mut PartitionState, min_isr: usize, leaves: impl Fn(NodeId) -> bool) {
     let (gone, kept): (Vec<_>, Vec<_>) = state.isr.iter().partition(|it| leaves(**it));
     state.isr = kept;
@@ -309,8 +310,8 @@ fn shrink(state: &mut PartitionState, min_isr: usize, leaves: impl Fn(NodeId) ->
     }
 }
 
-/// A leader below min ISR has resigned. The next eligible replica after it leads, even if it is in the ELR and others are
-/// in the ISR: two replicas that reach only each other would otherwise take turns for ever.
+/// Replaces a leader that has resigned below min ISR with the next eligible replica after it. That replica leads even
+/// from the ELR while the ISR is not empty. Otherwise two replicas that reach only each other would alternate for ever.
 fn pass_on(image: &Image, state: &mut PartitionState) {
     let mut order = state.replicas.clone();
     let at = order.iter().position(|it| *it == state.leader);
@@ -329,7 +330,7 @@ fn pass_on(image: &Image, state: &mut PartitionState) {
     state.leader = next;
 }
 
-/// If the leader is not in sync any more: the first replica that is, or else the first eligible one that is not fenced.
+/// Replaces a leader that is not in the ISR with the first in-sync replica, or else the first unfenced one of the ELR.
 fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
     if state.isr.contains(&state.leader) {
         return;

@@ -16,14 +16,14 @@ pub const METADATA: PartitionId = PartitionId {
     index: 0,
 };
 
-/// What the controller is asked.
+/// A request to the controller's ledger.
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
-    /// What a start, or the quorum, has decided about brokers.
+    /// Appends the records that a start, or the quorum, has decided about brokers.
     Append(Vec<Record>),
-    /// The same for a client, and its answer.
+    /// Appends the records that the quorum has decided for a client's request, and sends this response.
     Answer(Vec<Record>, Box<Response>),
-    /// A client's request, and what there is room for.
+    /// Decides a client's request, within the available space.
     Admin(Box<Request>, Space),
 }
 
@@ -33,10 +33,10 @@ pub(crate) struct Controller;
 
 impl Ledger for Controller {
     type Hard = Image;
-    /// Where topic ids come from.
+    /// The random stream for topic ids.
     type Soft = Stream;
     type Record = Record;
-    /// Every decision reads all of it: there are bounds over all topics.
+    /// There is one key: every decision reads the whole image, because some limits span all topics.
     type Key = ();
     type Request = Command;
     type Reply = Response;
@@ -87,7 +87,7 @@ impl Ledger for Controller {
         }
     }
 
-    /// After a downgrade the log is to start behind all that the older build cannot read.
+    /// Requests a snapshot after a downgrade, so that the log can start after all records that an older build refuses.
     fn needs_snapshot(record: &Record) -> bool {
         matches!(record, Record::Level(it) if it.level < crate::image::LEVEL)
     }

@@ -17,11 +17,11 @@ use crate::image::{
     TransactionsRecord, TRANSACTIONS_SINCE, TRANSACTIONS_TOPIC,
 };
 
-/// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
-/// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
+/// The most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH` (`ReplicationControlManager`). More
+/// get POLICY_VIOLATION, as in Kafka.
 pub const ADDED_MAX: u64 = 10_000;
 
-/// Ends the text for a name that collides with another topic's, which may be hidden from the client.
+/// The end of the error message for a name that collides with another topic, which may be hidden from the client.
 pub(crate) const COLLIDES: &str = "('.' and '_' look alike)";
 
 /// Why a cluster below [`TRANSACTIONS_SINCE`] has no transaction coordinators.
@@ -30,16 +30,16 @@ pub(crate) const TRANSACTIONS_NEED_UPGRADE: &str =
 
 const ALL_FENCED: &str = "all brokers that are assigned to a partition are fenced";
 
-/// What to append, and what to answer once it is durable and applied.
+/// The records to append, and the response to send once they are durable and applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// Records, one atomic batch; may be empty.
+    /// The records, which form one atomic batch. There may be none.
     pub records: Vec<Record>,
-    /// The answer.
+    /// The response.
     pub response: Response,
 }
 
-/// Decide an admin request; `ids` gives fresh topic ids. `None` if the request is not for the ledger.
+/// Decides an admin request. `ids` supplies new topic ids. Returns `None` if the request is not for the ledger.
 pub fn decide(
     image: &Image,
     space: Space,
@@ -112,10 +112,10 @@ fn create_topics(
     let mut topics = Vec::new();
     let twice = doubled(request.topics.iter().map(|topic| &topic.name[..]));
     let mut told = BTreeSet::new();
-    // Names that this request takes, as they look.
+    // The folded names of the topics that this request has accepted so far.
     let mut taken = BTreeSet::new();
     let mut budget = Budget::new(image, space, config);
-    // Doubled topics are taken out before anything is counted (`ControllerApis.createTopics`).
+    // Duplicate topics are left out before anything is counted (`ControllerApis.createTopics`).
     let single = |topic: &&NewTopic| !twice.contains(&topic.name[..]);
     let wanted = request.topics.iter().filter(single);
     let wanted = wanted.map(|topic| wanted_partitions(config, topic));
@@ -169,10 +169,10 @@ fn topic_record(
     Record::Topic(TopicRecord { id, name, configs })
 }
 
-/// Replicas that each partition of a topic is to have, if that is valid.
+/// Returns the replication factor of a new topic. The caller validates it.
 fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
     let set = config.settings.topic_defaults.replication_factor();
-    // As in Kafka, a low default for topics must not cost coordinators their replicas.
+    // As in Kafka, the default for topics does not apply to the coordinators' topics, since it may be low.
     let default = set.filter(|_| !image.is_coordinator_topic(&topic.name));
     let named = usize::try_from(topic.replication_factor).ok().or(default);
     let named = named.unwrap_or(image.default_replicas(config));
@@ -202,14 +202,14 @@ fn new_partitions(
     )
 }
 
-/// Replicas that each partition of this topic has.
+/// Returns the replication factor of an existing topic, which is that of its first partition.
 fn factor_in(image: &Image, topic: Uuid) -> usize {
     image
         .partition(PartitionId { topic, index: 0 })
         .map_or(1, |it| it.final_replicas().len().max(1))
 }
 
-/// Partitions that a topic asks for, valid or not.
+/// Returns the number of partitions that a new topic requests, whether the topic is valid or not.
 fn wanted_partitions(config: &Config, topic: &NewTopic) -> u64 {
     match topic.partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len() as u64,
@@ -247,7 +247,7 @@ fn created(
     }
 }
 
-/// The answer for a topic that exists just as this would have created it.
+/// Returns a successful response if the topic already exists exactly as `topic` would have created it.
 pub(super) fn already_created(
     image: &Image,
     config: &Config,
@@ -297,7 +297,7 @@ fn check_new_topic(
         );
         return Err((ErrorCode::InvalidTopic, text));
     }
-    // Configs go before counts (`ReplicationControlManager.createTopics`).
+    // Configs are validated before the counts (`ReplicationControlManager.createTopics`).
     let configs = check_configs(image, config, topic)?;
     let partitions = match topic.assignments.is_empty() {
         true => check_counts(image, config, topic)?,
@@ -306,7 +306,7 @@ fn check_new_topic(
     Ok((partitions, configs))
 }
 
-/// Of a key that is named twice the last value counts, but none may be null: as in Kafka 4.3.
+/// Validates a new topic's configs. As in Kafka 4.3, the last value of a duplicate key counts, and none may be null.
 fn check_configs(
     image: &Image,
     config: &Config,
@@ -326,8 +326,8 @@ fn check_configs(
     Ok(entries(&set))
 }
 
-/// Partitions, as `ReplicationControlManager.createTopic` judges the counts: a replication factor that
-/// is no count, then the partitions, then whether there are brokers for it.
+/// Returns the partition count. Validates in the order of `ReplicationControlManager.createTopic`: the replication
+/// factor's sign, then the partition count, then whether there are enough brokers.
 fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
     let factor = topic.replication_factor;
     let brokers = match image.placeable_ids(config).len() {
@@ -392,26 +392,25 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
     Ok(indexes.len() as u32)
 }
 
-/// What a deletion does about one of its entries.
+/// The outcome for one entry of a DeleteTopics request.
 enum Deletion {
-    /// The topic goes.
+    /// The topic is deleted.
     Topic(Uuid),
-    /// It is answered by another entry.
+    /// The response to another entry covers this one.
     Told,
-    /// Nothing goes, and this is answered.
+    /// Nothing is deleted, and the entry gets this response.
     Refused(TopicDeleted),
 }
 
-/// The topics that a deletion names, and how often: Kafka 4.3 deletes none that is named twice, by its
-/// name, by its id or once by each, and answers INVALID_REQUEST once for it
-/// (`ControllerApis.deleteTopics`).
+/// Finds the duplicates in a DeleteTopics request. Kafka 4.3 deletes no topic that is named twice, whether by name, by
+/// id or once by each, and responds with one INVALID_REQUEST for it (`ControllerApis.deleteTopics`).
 struct Deletions<'a> {
     image: &'a Image,
     names_twice: BTreeSet<&'a str>,
     ids_twice: BTreeSet<Uuid>,
-    /// Ids that are given, doubled or not.
+    /// The ids in the request, including those that occur twice.
     ids: BTreeSet<Uuid>,
-    /// Ids of the topics that a name stands for which is given once.
+    /// The ids of the topics whose name occurs exactly once in the request.
     named: BTreeSet<Uuid>,
     told: BTreeSet<&'a TopicToDelete>,
 }
@@ -454,7 +453,7 @@ impl<'a> Deletions<'a> {
         }
         let Some(name) = &wanted.name else {
             return match self.image.topics().contains_key(&wanted.id) {
-                // The entry with the name answers for both.
+                // The response to the entry with the name covers both entries.
                 true if self.named.contains(&wanted.id) => Deletion::Told,
                 true => Deletion::Topic(wanted.id),
                 false => refused(ErrorCode::UnknownTopicId, "no such topic"),
@@ -564,7 +563,7 @@ fn create_partitions(
     }
 }
 
-/// The topic, and how many partitions are added to it.
+/// Validates one topic of CreatePartitions. Returns the topic's id and the number of added partitions.
 fn check_growth(
     image: &Image,
     config: &Config,
@@ -577,7 +576,7 @@ fn check_growth(
         let text = "no such topic".to_string();
         return Err((ErrorCode::UnknownTopicOrPartition, text));
     };
-    // Kafka lets it grow, and finds no offsets after its next start.
+    // Kafka lets such a topic grow, and then cannot find the committed offsets after its next start.
     if image.is_coordinator_topic(name) {
         let keys = match name {
             TRANSACTIONS_TOPIC => "transactional ids",

@@ -14,8 +14,8 @@ use crate::image::{Image, TopicConfig};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
-/// The broker resource that remembers which of the cluster's configs came from settings. No request can name it, and
-/// builds of every feature level keep it without acting on it.
+/// The name of a pseudo broker resource that remembers which of the cluster's configs came from settings. No request
+/// can name it, and builds of every feature level keep it without acting on it.
 const FROM_SETTINGS: &str = "static";
 
 /// The settings that a single broker follows at each start.
@@ -37,13 +37,13 @@ fn configs_record(name: &str, configs: Vec<ConfigEntry>) -> Record {
     })
 }
 
-/// The records that this node appends for its settings when it becomes the controller.
+/// Returns the records that this node appends for its settings when it becomes the controller.
 pub(crate) fn store_settings(config: &Config, image: &Image) -> Vec<Record> {
     let is_founding = image.controller().is_none();
     let (before, stored) = (image.cluster_configs(), image.broker_configs(FROM_SETTINGS));
     let (mut configs, mut records) = (before.to_vec(), Vec::new());
     let is_only = image.is_only_node(config);
-    // A cluster that has grown owns its values: a node that is left alone later must not drop them.
+    // A cluster that has grown owns its values: a node that later becomes the only one again must not drop them.
     let wanted = if is_only {
         followed(config)
     } else {
@@ -79,8 +79,8 @@ fn add_missing(configs: &mut Vec<ConfigEntry>, more: impl Iterator<Item = Config
     }
 }
 
-/// The cluster's configs once a request has left only these. `min.insync.replicas` never goes, and a single broker
-/// falls back to its settings.
+/// Completes the cluster's `configs` after a request has changed them. `min.insync.replicas` is never removed, and a
+/// single broker falls back to its settings.
 pub(super) fn with_fallbacks(
     config: &Config,
     image: &Image,
@@ -98,7 +98,7 @@ pub(super) fn with_fallbacks(
     configs
 }
 
-/// One warning for each setting of this broker that differs from the cluster's value.
+/// Returns one warning for each setting of this broker that differs from the cluster's value.
 pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<ShardEvent> {
     let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
     let all = config.settings.topic_defaults.cluster_configs().into_iter();

@@ -1,4 +1,4 @@
-//! Answers DescribeConfigs and ListConfigResources from the metadata image and the broker's settings (Kafka's
+//! Responds to DescribeConfigs and ListConfigResources from the metadata image and the broker's settings (Kafka's
 //! `ConfigHelper.scala`).
 
 use crate::image::topic_config::TopicConfig;
@@ -22,16 +22,16 @@ use crate::image::throttles::is_rate;
 use crate::image::timeouts::Timeout;
 use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
-/// Bytes of memory that the configs of one resource take in an answer, nearly.
+/// The approximate bytes of memory that the configs of one resource take in a response.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;
-/// One answer takes no more memory, beside a multiple of the metadata's own configs.
+/// The most bytes of memory for one response, in addition to `GROWTH` times the configs in the metadata.
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
-/// A config that is set takes about so many times more memory in an answer than in the metadata.
+/// The approximate factor by which a config takes more memory in a response than in the metadata.
 const GROWTH: u64 = 8;
-/// The configs that the topics of one answer inherit stand for no more bytes, so that its length fits a frame.
+/// The most bytes that the inherited configs of one response may expand to, so that its length fits a frame.
 const INHERITED_BYTES_MAX: u64 = 1 << 30;
 
-/// The cluster's `min.insync.replicas` where it is above these replicas, capped as it is in force.
+/// Returns `replicas` if the cluster's `min.insync.replicas` is higher, because the effective value is capped there.
 fn capped_min_isr(image: &Image, replicas: usize) -> Option<String> {
     let for_all: usize = value_of(image.cluster_configs(), MIN_ISR)?
         .trim()
@@ -40,7 +40,7 @@ fn capped_min_isr(image: &Image, replicas: usize) -> Option<String> {
     (for_all > replicas).then(|| replicas.to_string())
 }
 
-/// The `wanted` configs of a topic on which these are set, and whose partitions have so many replicas.
+/// Describes the `wanted` configs of a topic that has the configs `set` and the replication factor `replicas`.
 pub(super) fn of_topic(
     image: &Image,
     set: &[ConfigEntry],
@@ -86,7 +86,7 @@ fn data_loss(image: &Image, topic: Uuid) -> Option<DescribedConfig> {
     (!all.is_empty()).then(|| plain(DATA_LOSS, Kind::List, (all.join(","), SOURCE_STATIC), what))
 }
 
-/// The brokers that are being decommissioned, if there are any.
+/// Describes the brokers that are being decommissioned, if there are any.
 fn decommissioning(image: &Image) -> Option<DescribedConfig> {
     let all = Vec::from_iter(image.decommissioning().map(|it| it.0.to_string()));
     let (name, what) = (
@@ -168,7 +168,7 @@ fn meaning_of(key: &str) -> (Kind, &'static str) {
     }
 }
 
-/// The throttles and balancing configs that are set for the broker of this id, or for all.
+/// Describes the throttles and balancing configs that are set for the broker with this id, or for all brokers.
 fn of_moves<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + 'a {
     let own = image.broker_configs(id);
     let for_all = image
@@ -189,7 +189,7 @@ fn of_moves<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedCon
     })
 }
 
-/// A config that has one value, from one source.
+/// Describes a config that has one value, from one source.
 fn plain(
     name: &str,
     kind: Kind,
@@ -231,7 +231,7 @@ fn topic_defaults(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
 /// A config that no request changes: its name, kind, value with its source, and documentation.
 type Fixed = (&'static str, Kind, (String, i8), &'static str);
 
-/// A value, and whether it is the default or comes from the broker's start.
+/// Pairs a value with its source: the default if it equals `default`, and else the broker's static config.
 fn from(value: &dyn ToString, default: &str) -> (String, i8) {
     let value = value.to_string();
     let source = if value == default {
@@ -258,7 +258,7 @@ fn retention_in(image: &Image, name: &'static str, unit_ms: u64) -> Fixed {
     )
 }
 
-/// What clients read of a broker, and is the same in all.
+/// Returns the read-only configs that clients read from a broker, and that are the same on all brokers.
 fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 8] {
     let set = config.settings.topic_defaults.replication_factor();
     let factor = set.unwrap_or(image.default_replicas(config));
@@ -304,7 +304,7 @@ fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 8] {
     ]
 }
 
-/// What this broker was started with, beside its settings.
+/// Returns the read-only configs from this broker's start that are not part of `config.settings`.
 fn of_start(config: &Config) -> [Fixed; 8] {
     let limits = &config.limits;
     [
@@ -359,7 +359,7 @@ fn of_start(config: &Config) -> [Fixed; 8] {
     ]
 }
 
-/// Where this broker is. Kafka's tools know the unnamed listener by its protocol.
+/// Describes this broker's listeners and rack. The default listener is named by its protocol, as Kafka's tools expect.
 fn of_place(config: &Config, listeners: &[ClientListener]) -> [DescribedConfig; 3] {
     let list = |address: fn(&ClientListener) -> &(String, u16)| {
         let each = listeners.iter().map(|it| {
@@ -475,7 +475,7 @@ fn of_group(image: &Image, config: &Config, id: &str) -> Vec<DescribedConfig> {
     each.collect()
 }
 
-/// A topic that `inherits` is described only by the configs in which it differs from the cluster's defaults.
+/// Describes one resource. With `inherits`, a topic lists only the configs that override the cluster's defaults.
 fn of_resource(
     image: &Image,
     config: &Config,
@@ -539,9 +539,9 @@ fn is_asked(query: &ConfigQuery, key: &str) -> bool {
     asks_for_all(query) || query.keys.iter().flatten().any(|it| it == key)
 }
 
-/// Answer DescribeConfigs. A key that is not known is left out, and an empty list of keys is all of them.
+/// Responds to DescribeConfigs. An unknown key is left out, and an empty list of keys means all keys.
 ///
-/// Where the configs of all resources would not fit the answer's memory, topics share one list of defaults
+/// If the configs of all resources would exceed the response's memory limit, topics share one list of defaults
 /// ([`ResourceConfigs::inherited`]).
 pub fn describe_configs(
     image: &Image,
@@ -582,7 +582,7 @@ pub fn describe_configs(
             Ok(configs) => ((ErrorCode::None, None), strip(configs)),
             Err((error, text)) => ((error, Some(text)), Vec::new()),
         };
-        // What is left out has cost its time too.
+        // The configs that are filtered out below count too, because building them took time.
         budget = budget.saturating_sub(configs.heap_bytes());
         configs.retain(|it| is_asked(&query, &it.name));
         configs.shrink_to_fit();
@@ -600,7 +600,7 @@ pub fn describe_configs(
     }
 }
 
-/// Answer ListConfigResources. Of groups those are listed that have a config set.
+/// Responds to ListConfigResources. Lists only those groups that have a config set.
 pub fn list_config_resources(
     image: &Image,
     request: &ListConfigResourcesRequest,
@@ -656,7 +656,7 @@ mod tests {
     use crate::ids::Uuid;
     use crate::image::{ConfigsRecord, Record};
 
-    /// One replica each, and every other topic has configs of its own.
+    /// Builds an image of `count` topics with one partition each. Every other topic has configs of its own.
     fn many_topics(count: u128) -> Image {
         let entry = |key: &str, value: &str| ConfigEntry {
             key: key.into(),

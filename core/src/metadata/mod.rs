@@ -38,7 +38,7 @@ pub use crate::legacy::metadata::*;
 
 use crate::ids::PartitionId;
 
-/// The shard that hosts a partition: spread by topic and index.
+/// Returns the shard that hosts a partition. Partitions are spread by topic id and index.
 pub fn shard_of(partition: PartitionId, shards: u16) -> u16 {
     let mut word = [0; 4];
     word.copy_from_slice(&partition.topic.0[..4]);

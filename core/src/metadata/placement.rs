@@ -7,7 +7,7 @@ use crate::ids::{NodeId, Uuid};
 use crate::image::state::join;
 use crate::image::{Image, PartitionState, PartitionsRecord, Record};
 
-/// These are so many brokers of the cluster, each once.
+/// Whether `brokers` are exactly `factor` distinct brokers of the cluster.
 pub(super) fn is_assignment(
     image: &Image,
     config: &Config,
@@ -35,16 +35,16 @@ pub(super) fn check_placeable<'a>(
     }
 }
 
-/// A new partition on these brokers would have a leader.
+/// Whether a new partition on these brokers would have a leader.
 pub(super) fn has_leader(image: &Image, brokers: &[NodeId]) -> bool {
     brokers.iter().any(|it| image.is_up(*it))
 }
 
-/// The partitions that a topic lacks of `total`, with `factor` replicas each, or on the brokers that are `assigned` to
-/// its n-th new one.
+/// Returns the records that grow a topic to `total` partitions. The n-th new partition goes on the brokers
+/// `assigned[n]`, or else on `factor` chosen brokers.
 ///
-/// Their epoch is no lower than that of any deleted topic: a client that knew an earlier topic of this name takes a lower
-/// epoch for stale metadata, and librdkafka then stalls.
+/// The new leader epoch is no lower than that of any deleted topic. A client that knew an earlier topic of this name
+/// would take a lower epoch for stale metadata, and librdkafka then stalls.
 pub(super) fn place(
     image: &Image,
     config: &Config,
@@ -81,7 +81,7 @@ pub(super) fn place(
             ),
         };
         let (isr, mut elr): (Vec<NodeId>, Vec<_>) = replicas.iter().partition(|it| is_up(it));
-        // All hold what an empty partition has committed.
+        // Fenced replicas may be in the ELR, because an empty partition has no committed record that they could lack.
         elr.retain(|_| isr.len() < 2);
         let leader = isr.first().copied().unwrap_or(NodeId::NONE);
         let state = PartitionState {
@@ -104,8 +104,8 @@ pub(super) fn place(
     ranges.into_iter().map(Record::Partitions).collect()
 }
 
-/// Leaders take turns, and so do the second replicas of each: what a broker has led is spread over all others when it fails.
-/// No rack gets a second replica before each has one (KIP-36).
+/// Chooses the replicas of the `nth` partition. Leaders rotate, and so do each leader's second replicas, so a failed
+/// broker's leaderships spread over all others. No rack gets a second replica before each has one (KIP-36).
 fn striped<R: PartialEq>(
     brokers: &[NodeId],
     nth: usize,

@@ -12,21 +12,21 @@ use crate::ids::{Caller, ShardId};
 use crate::image::{Image, Record};
 use crate::turn::Turn;
 
-/// What the shards of this broker know.
+/// Tracks how much of the metadata each shard of this broker has received and applied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Publisher {
-    /// Offset up to which they were told.
+    /// The offset up to which the metadata was sent to the shards.
     published: i64,
-    /// How far each is, and how many partitions it has yet to remove.
+    /// For each shard: its applied offset, and the number of deleted partitions that it has yet to remove.
     applied: BTreeMap<ShardId, (i64, u64)>,
-    /// Partitions of topics that are being deleted, until every shard knows.
+    /// The offset and the partition count of each deletion, until every shard has applied it.
     deleted: VecDeque<(i64, u64)>,
     answers: VecDeque<(i64, Caller, Response)>,
 }
 
 impl Publisher {
-    /// These records, from an offset on, have made this image of what is committed. Shards that were told nothing yet,
-    /// or up to another offset, get all of it.
+    /// Sends the committed `records`, which begin at offset `from` and result in `image`, to all shards. Sends the
+    /// whole image instead if nothing was published yet, or the published offset is not `from`.
     pub fn follow(&mut self, turn: &mut Turn, from: i64, records: Vec<Record>, image: &Image) {
         let first = self.published == 0 || self.published != from;
         self.published = image.offset();
@@ -37,12 +37,12 @@ impl Publisher {
         });
     }
 
-    /// The offset up to which the shards were told.
+    /// Returns the offset up to which the metadata was sent to the shards.
     pub fn published(&self) -> i64 {
         self.published
     }
 
-    /// What there is room for, where the journal has so many bytes.
+    /// Returns the space that a request may use, if the journal can take `journal_bytes`.
     pub fn space(&self, journal_bytes: u64) -> Space {
         Space {
             removing: self.removing(),
@@ -50,13 +50,13 @@ impl Publisher {
         }
     }
 
-    /// The records up to `offset` delete so many partitions.
+    /// Notes that the records up to `offset` delete this number of partitions.
     pub fn deleting(&mut self, offset: i64, partitions: u64) {
         self.deleted
             .extend((partitions > 0).then_some((offset, partitions)));
     }
 
-    /// Partitions that are gone and not removed yet.
+    /// Returns the number of partitions that are deleted in the metadata but not yet removed from disk.
     fn removing(&self) -> u64 {
         self.applied
             .values()
@@ -65,7 +65,7 @@ impl Publisher {
             .sum()
     }
 
-    /// Sends an answer once all shards have applied the metadata up to `offset`, and all that is published.
+    /// Sends a response once all shards have applied the metadata up to `offset`, and all that is published so far.
     pub fn answer(&mut self, turn: &mut Turn, caller: Caller, offset: i64, response: Response) {
         let at = offset.max(self.published);
         let place = self.answers.partition_point(|it| it.0 <= at);
@@ -73,7 +73,7 @@ impl Publisher {
         self.release(turn);
     }
 
-    /// A shard has applied metadata up to an offset, and has so many partitions yet to remove.
+    /// Records that a shard has applied the metadata up to `offset`, and has `removing` partitions yet to remove.
     pub fn shard_applied(&mut self, turn: &mut Turn, from: ShardId, offset: i64, removing: u64) {
         self.applied.insert(from, (offset, removing));
         self.release(turn);
@@ -95,7 +95,7 @@ impl Publisher {
         }
     }
 
-    /// Answers that wait.
+    /// Returns the number of waiting responses.
     pub fn unfinished(&self) -> usize {
         self.answers.len()
     }

@@ -23,12 +23,12 @@ fn refuse<T>(error: ErrorCode, why: &str) -> Result<T, Refusal> {
 struct Changes<'a> {
     image: &'a Image,
     config: &'a Config,
-    /// So many fit into its batch.
+    /// The most partitions that fit into the request's batch.
     most: usize,
     states: BTreeMap<PartitionId, PartitionState>,
 }
 
-/// The records and the answer, if the request is about reassignments or elections.
+/// Returns the records and the response, if the request is about reassignments or elections.
 pub(super) fn decide(
     image: &Image,
     space: Space,
@@ -65,8 +65,8 @@ pub(super) fn decide(
     Some((changes.records(), response))
 }
 
-/// The records of moves that the controller has planned itself. It leaves out those that a client would be refused. A
-/// partition whose replicas are only reordered gets its preferred leader at once.
+/// Returns the records of moves that the controller has planned itself. Skips the moves that it would refuse a client.
+/// A partition whose replicas are only reordered gets its preferred leader at once.
 pub(crate) fn begin_moves<'a>(
     image: &Image,
     config: &Config,
@@ -106,7 +106,7 @@ impl Changes<'_> {
         self.states.into_iter().map(record).collect()
     }
 
-    /// A partition becomes what `next` makes of it. Returns what its client is told.
+    /// Changes a partition to the state that `next` returns. Returns the error code and message for the response.
     fn change(
         &mut self,
         name: &str,
@@ -179,7 +179,7 @@ impl Changes<'_> {
             Some(it) => it,
         };
         let adding = Vec::from_iter(target.iter().copied().filter(|it| !former.contains(it)));
-        // A larger factor could keep a decommissioning from ending.
+        // A higher replication factor could keep a decommissioning from ending, so then all target brokers are checked.
         let grows = target.len() > former.len().max(before.final_replicas().len());
         check_placeable(self.image, if grows { target } else { &adding }.iter())?;
         let mut state = before.clone();
@@ -194,7 +194,7 @@ impl Changes<'_> {
                 false => self.image.offset(),
             };
         }
-        // Those that an earlier request has added may be among the few that hold what is committed.
+        // The dropped replicas, which an earlier request added, may be among the few that hold the committed records.
         let loses_copies = (&state.isr, &state.elr) != (&before.isr, &before.elr);
         if loses_copies
             && state.isr.len() < topic.min_isr(&state)
@@ -212,7 +212,7 @@ impl Changes<'_> {
         Ok(state)
     }
 
-    /// Where all partitions are meant, those that need no election are left out of the answer.
+    /// Decides ElectLeaders. If the request names no topics, the response omits the partitions that need no election.
     fn elect(&mut self, request: &ElectLeadersRequest) -> ElectLeadersResponse {
         let all = self.image.topics().values().map(|it| TopicElections {
             name: it.name().into(),
@@ -253,7 +253,7 @@ impl Changes<'_> {
         }
     }
 
-    /// The first replica that is up leads. No eligible one is: it would have been elected before any request is decided.
+    /// Elects the first unfenced replica. It is not in the ELR, or it would have been elected before any request.
     fn unclean(&self, topic: &Topic, before: &PartitionState) -> Result<PartitionState, Refusal> {
         if before.leader != NodeId::NONE {
             return refuse(ErrorCode::ElectionNotNeeded, "");
@@ -287,7 +287,7 @@ impl Changes<'_> {
     }
 }
 
-/// What is not there, or does not move, is left out.
+/// Responds to ListPartitionReassignments. Omits the partitions that do not exist or are not being reassigned.
 fn list(
     image: &Image,
     request: &ListPartitionReassignmentsRequest,

@@ -1,7 +1,7 @@
 //! The controller's decisions about nodes that leave for good: decommissioned ones, and those that a recovery gives up.
 //!
-//! The metadata remembers the directory of a removed node, and never registers that directory again. A member whose
-//! directory is remembered so is lost: a recovery has given it up, and the controller has not removed it yet.
+//! The metadata remembers the data directory of a removed node, and never registers that directory again. A member with
+//! such a directory is called lost: a recovery has given it up, and the controller has not unregistered it yet.
 
 use super::brokers::changed;
 use super::space::Refusal;
@@ -15,7 +15,7 @@ use crate::image::Image;
 
 /// A recovery skips this many epochs, because clients and nodes may have seen some that the survivor has not.
 pub const EPOCH_MARGIN: i32 = 10_000;
-/// It skips this many producer ids for the same reason.
+/// A recovery skips this many producer ids, because clients may hold some that the survivor does not know.
 const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
 
 /// Refuses to decommission a node that the cluster cannot do without.
@@ -31,7 +31,7 @@ pub(super) fn check_decommission(
         return refuse("no other broker would be left".into());
     }
     let factors = image.topics().values().filter_map(|topic| {
-        // A reassignment may yet be cancelled.
+        // The former replicas count too, because a reassignment may still be cancelled.
         let states = topic.ranges().iter().map(|it| &it.state);
         let lists = states.flat_map(|it| [it.former_replicas(), it.final_replicas()]);
         let factor = lists.map(<[NodeId]>::len).max()?;
@@ -46,7 +46,7 @@ pub(super) fn check_decommission(
     }
 }
 
-/// The record that bars the registered directories of these nodes.
+/// Returns the record that bars the current data directories of these nodes from registering again.
 fn bar(image: &Image, nodes: &[NodeId]) -> Record {
     let mut configs = image.broker_configs(REMOVED).to_vec();
     for node in nodes {
@@ -60,13 +60,13 @@ fn bar(image: &Image, nodes: &[NodeId]) -> Record {
     })
 }
 
-/// The last records of a decommissioning, for a node that has neither replicas nor a vote.
+/// Returns the last records of a decommissioning, for a node that has neither replicas nor a vote.
 pub(crate) fn remove(image: &Image, node: NodeId) -> Vec<Record> {
     let unregister = Record::Unregister(UnregisterRecord { node });
     vec![bar(image, &[node]), unregister]
 }
 
-/// The records with which the survivor's first epoch begins. [`next_of_recovery`] needs nothing else to finish.
+/// Returns the records that begin the survivor's first epoch. [`next_of_recovery`] needs nothing else to finish.
 pub(crate) fn begin_recovery(image: &Image, lost: &[NodeId]) -> Vec<Record> {
     let next = image.next_producer_id() + PRODUCER_ID_MARGIN;
     vec![
@@ -76,7 +76,7 @@ pub(crate) fn begin_recovery(image: &Image, lost: &[NodeId]) -> Vec<Record> {
     ]
 }
 
-/// The next records that remove lost members, for at most `most` partitions. `survivor` is the controller.
+/// Returns the next records that remove lost members, for at most `most` partitions. `survivor` is the controller.
 pub(crate) fn next_of_recovery(image: &Image, survivor: NodeId, most: usize) -> Vec<Record> {
     let members = image.members().keys().copied();
     let lost = Vec::from_iter(members.filter(|it| image.is_removed(*it, image.directory_of(*it))));
@@ -93,12 +93,12 @@ pub(crate) fn next_of_recovery(image: &Image, survivor: NodeId, most: usize) -> 
     }
 }
 
-/// What a recovery by `survivor` makes of a partition.
+/// Returns the state of a partition after a recovery by `survivor`.
 ///
-/// It keeps the replicas that are not lost, so that its min ISR can be met. A single one leads whether it was
-/// in sync or not, and the partition records a loss. So does a partition with none left, which begins empty on the
-/// survivor, or on another broker if the survivor is only a controller. Several wait for an unclean election of the
-/// longest log: a lost leader may have committed more to one of them, under metadata that is lost too.
+/// The partition keeps the replicas that are not lost, so that its min ISR can be met. If one is left, it leads whether
+/// it was in sync or not. If none is left, the partition begins empty on the survivor, or on another broker if the
+/// survivor is only a controller. Both cases record a data loss. If several are left, they wait for an unclean election
+/// of the longest log: a lost leader may have committed more to one of them, under metadata that is lost too.
 pub fn after_recovery(
     image: &Image,
     survivor: NodeId,
@@ -142,7 +142,7 @@ mod tests {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    /// Brokers 1 to 4, and a partition for each pair of replicas and ISR.
+    /// Builds an image with brokers 1 to 4, and a partition for each pair of replicas and ISR.
     fn cluster(partitions: &[(&[i32], &[i32])]) -> Image {
         let mut image = Image::default();
         image.add_topic(TOPIC, "t", partitions.len() as u32);

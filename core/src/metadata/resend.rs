@@ -1,8 +1,8 @@
-//! Finds out what became of a request whose controller was replaced before it answered.
+//! Finds the outcome of a request whose controller was replaced before it responded.
 //!
-//! Once the metadata holds a record of a later controller, the request has either taken effect or never will. If
-//! nothing that it is about has changed since it was sent, it is safe to send again. Kafka sends it again in any case,
-//! and may then apply it twice.
+//! Once the metadata holds a record of a later controller, the request has either taken effect or never will. If none
+//! of the resources that it names has changed since it was sent, it is safe to send again. Kafka sends it again in any
+//! case, and may then apply it twice.
 //!
 //! Equal states before and after do not prove that: another client may have undone the request, for example by deleting
 //! the topic that it created. So the sender also watches the records in between for [`Changes`].
@@ -21,31 +21,31 @@ use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId, Uuid};
 use crate::image::{Image, PartitionsRecord, Record};
 
-/// The state of one thing that a request would change.
+/// The state of one resource that a request would change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Subject {
-    /// Zero unless it is a topic that exists.
+    /// The topic's id; zero unless the resource is a topic that exists.
     topic: Uuid,
-    /// The topic's partitions, or a hash of what else the request sets.
+    /// The topic's partition count, or a hash of the other state that the request sets.
     state: u64,
 }
 
 impl Subject {
-    /// The name now stands for another topic. The sender may have lagged, and so may have seen one that was deleted already.
+    /// Whether `name` now stands for another topic. A sender that lagged may have seen one that was already deleted.
     fn is_replaced(&self, image: &Image, name: &str) -> bool {
         self.topic != id_of(image, name)
     }
 }
 
-/// The state of all that a request would change, in the order of the request.
+/// The states of all resources that a request would change, in the order of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Subjects(Vec<Subject>);
 
-/// What became of a request.
+/// The outcome of a request whose response was lost.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Fate {
     NotApplied,
-    /// The metadata has changed to what the request asked for, and this is its answer.
+    /// The metadata has changed to the requested state, and this is the response.
     Applied(Response),
     Unknown,
 }
@@ -55,9 +55,9 @@ pub(crate) enum Fate {
 pub(crate) struct Changes<'a> {
     created_names: BTreeSet<&'a str>,
     created_ids: BTreeSet<Uuid>,
-    /// Resources with other configs, by type and name.
+    /// The resources whose configs have changed, by type and name.
     configured: BTreeSet<(i8, &'a str)>,
-    /// Topics in which a partition has other replicas.
+    /// The topics in which a partition's replicas have changed.
     reassigned: BTreeSet<&'a str>,
     unregistered: BTreeSet<NodeId>,
     has_other_level: bool,
@@ -71,7 +71,7 @@ fn moves_replicas(image: &Image, range: &PartitionsRecord) -> bool {
 }
 
 impl<'a> Changes<'a> {
-    /// `image` is the state before `records`. A snapshot restates it, and so changes nothing.
+    /// Collects the changes that `records` make to `image`. A snapshot restates the image, and so changes nothing.
     pub fn of(image: &'a Image, records: &'a [Record]) -> Changes<'a> {
         let mut changes = Changes::default();
         for record in records {
@@ -189,8 +189,8 @@ fn replicas(image: &Image, asked: &TopicTargets) -> Subject {
 }
 
 impl Subjects {
-    /// `None` for a request whose effect is not looked for: a change of voters, users, ACLs or quotas, or an
-    /// unclean election.
+    /// Captures the resources of `request`. Returns `None` for a request whose effect is not tracked: a change of
+    /// voters, users, ACLs or quotas, or an unclean election.
     pub fn of(image: &Image, request: &Request) -> Option<Subjects> {
         let named = |name: &str| topic(image, id_of(image, name));
         Some(Subjects(match request {
@@ -241,7 +241,7 @@ impl Subjects {
         self.0.is_empty()
     }
 
-    /// The fate of the request that was sent when these were taken. `image` must be of a later controller.
+    /// Returns the outcome of the request that was sent when `self` was captured. `image` must have a later controller.
     pub fn fate(&self, image: &Image, config: &Config, request: &Request) -> Fate {
         match Subjects::of(image, request).as_ref() == Some(self) {
             true => Fate::NotApplied,
@@ -363,7 +363,7 @@ mod tests {
         })
     }
 
-    /// The fate of `sent` where `applied` was decided meanwhile, and the answer that `applied` got.
+    /// Returns the outcome of `sent` if `applied` was decided meanwhile, and the response to `applied`.
     fn fate(sent: &Request, applied: &Request) -> (Fate, Response) {
         let (mut image, config) = (Image::default(), Config::of_tests());
         image.add_topic(Uuid([1; 16]), "a", 1);

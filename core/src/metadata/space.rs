@@ -8,47 +8,47 @@ use crate::error_code::ErrorCode;
 use crate::image::quote::Quote;
 use crate::image::state::Image;
 
-/// Most partitions of the broker. Each is a replica in memory, an entry of every checkpoint, and a
-/// folder; Kafka has no limit and advises some thousands a broker. Where the journal is small there are
-/// fewer: the frames that create or drop them, of so many bytes at most, fit into an eighth of it.
+/// The most partitions of a broker. Each is a replica in memory, an entry of every checkpoint, and a directory. Kafka
+/// has no limit, and advises some thousands per broker. Small journals lower the limit: the frames that create or drop
+/// all partitions, of at most `FRAME_BYTES` each, must fit into an eighth of the journals.
 pub(super) const MAX_PARTITIONS: u64 = 100_000;
 const FRAME_BYTES: u64 = 256;
 
-/// Bytes of a record of new partitions in its batch, and of the frame of a topic's record.
+/// The bytes that a new topic adds to a batch for its partitions record and for the framing of its topic record.
 pub(super) const PARTITIONS_BYTES: u64 = 80;
 
-/// Characters of a topic's name at most (`Topic.java`).
+/// The most characters in a topic's name (`Topic.java`).
 pub(crate) const NAME_MAX: usize = 249;
 
-/// An error, and why.
+/// An error code and its message.
 pub(super) type Refusal = (ErrorCode, String);
 
 pub(super) fn invalid_request(why: impl Into<String>) -> Refusal {
     (ErrorCode::InvalidRequest, why.into())
 }
 
-/// An outcome as a response has it: an error code and its text.
+/// Splits an outcome into the error code and the error message of a response.
 pub(super) fn split(outcome: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
     let (error, why) = outcome.err().unzip();
     (error.unwrap_or_default(), why)
 }
 
-/// What new topics need beside their place in the metadata.
+/// The state outside the metadata that limits what a request may add.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
-    /// Partitions of deleted topics whose folders are still there.
+    /// The number of partitions of deleted topics whose directories are not removed yet.
     pub removing: u64,
-    /// Bytes that the journal has room for now.
+    /// The bytes that the journal can take now.
     pub journal_bytes: u64,
 }
 
-/// Most partitions that the journals of a broker with this config can hold.
+/// Returns the most partitions that the journals of a broker with this config can hold.
 pub(crate) fn journals_capacity(config: &Config) -> u64 {
     let journals = config.journal_max_bytes * u64::from(config.shards);
     MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
 }
 
-/// Most partitions of a cluster that has only the nodes of this config.
+/// Returns the most partitions of a cluster that has only the nodes of this config.
 pub fn partitions_max(config: &Config) -> u64 {
     partitions_max_in(&Image::NONE, config)
 }
@@ -60,7 +60,7 @@ fn partitions_max_in(image: &Image, config: &Config) -> u64 {
     journals_capacity(config).min(in_snapshot.unwrap_or(u64::MAX))
 }
 
-/// Bytes that each partition adds to the metadata. On a single node all partitions of a topic share one record.
+/// Returns the bytes that each partition adds to the metadata. On a single node a topic's partitions share one record.
 fn own_record_bytes(image: &Image, config: &Config) -> u64 {
     match image.is_only_node(config) {
         true => 0,
@@ -68,12 +68,12 @@ fn own_record_bytes(image: &Image, config: &Config) -> u64 {
     }
 }
 
-/// Bytes of a partition's record at most.
+/// Returns an upper bound of the bytes of a partition's record.
 pub(super) fn partitions_bytes(config: &Config) -> u64 {
     PARTITIONS_BYTES + 8 * config.voters.len().max(3) as u64
 }
 
-/// What a request may still add, over all its topics.
+/// Counts what one request adds over all its topics, and checks that against the limits.
 pub(super) struct Budget<'a> {
     image: &'a Image,
     config: &'a Config,
@@ -99,8 +99,8 @@ impl<'a> Budget<'a> {
         }
     }
 
-    /// Take room for partitions and for bytes of metadata. All topics are written into the journal
-    /// as one snapshot, so their names and configs may fill a sixteenth of it.
+    /// Reserves partitions and bytes of metadata. All topics are written into the journal as one snapshot, so their
+    /// names and configs may fill only a sixteenth of it.
     pub fn take(&mut self, partitions: u32, bytes: u64) -> Result<(), Refusal> {
         let all = self.image.partitions() + self.partitions + u64::from(partitions);
         let most = partitions_max_in(self.image, self.config);
@@ -108,8 +108,8 @@ impl<'a> Budget<'a> {
             let text = format!("the broker has room for {most} partitions in all");
             return Err((ErrorCode::PolicyViolation, text));
         }
-        // Each of those takes memory and the journal too. Kafka answers so where its controller is asked
-        // for more changes than it is to make (KIP-599), and clients try again.
+        // Partitions that are being removed still take memory and journal space. Kafka returns the same error when its
+        // controller's mutation quota is exceeded (KIP-599), and clients retry.
         let removing = self.space.removing;
         if all + removing > most {
             let text = format!("{removing} partitions of deleted topics are still being removed");
@@ -126,7 +126,7 @@ impl<'a> Budget<'a> {
         Ok(())
     }
 
-    /// Take room for a record of so many bytes, in place of one that had so many.
+    /// Reserves space for a record of `bytes` bytes that replaces one of `before` bytes.
     pub fn change(&mut self, before: u64, bytes: u64) -> Result<(), Refusal> {
         let stored = self.image.topic_bytes() + self.image.security().bytes();
         let all = stored + self.bytes + bytes - before;
@@ -138,7 +138,7 @@ impl<'a> Budget<'a> {
         self.append(bytes)
     }
 
-    /// Take room in the journal for records of so many bytes.
+    /// Reserves `bytes` in the journal for the request's records.
     pub fn append(&mut self, bytes: u64) -> Result<(), Refusal> {
         // The records of one request are one batch.
         let batch = self.bytes + bytes + self.topics * PARTITIONS_BYTES;
@@ -152,7 +152,7 @@ impl<'a> Budget<'a> {
     }
 }
 
-/// Values that occur more than once.
+/// Returns the values that occur more than once.
 pub(super) fn doubled<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     let mut twice = BTreeSet::new();
@@ -166,7 +166,7 @@ pub(super) fn doubled<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
     twice
 }
 
-/// Kafka's rules for topic names (`Topic.java`).
+/// Validates a topic name by Kafka's rules (`Topic.java`).
 pub fn check_name(name: &str) -> Result<(), String> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if name.is_empty()

@@ -5,7 +5,7 @@ use super::*;
 use crate::ids::NodeId;
 use crate::metadata::space::{MAX_PARTITIONS, PARTITIONS_BYTES};
 
-/// Bytes of the record of this topic.
+/// Returns the bytes of this topic's record.
 fn topic_bytes(topic: &NewTopic) -> u64 {
     let configs = topic.configs.iter().map(|it| ConfigEntry {
         key: it.name.clone(),
@@ -31,7 +31,7 @@ fn id(byte: u8) -> Uuid {
     Uuid([byte; 16])
 }
 
-/// Metadata with these topics: names and partitions; the ids count up from 1.
+/// Builds an image from topic names and partition counts. The ids count up from 1.
 fn image(topics: &[(&str, u32)]) -> Image {
     let mut image = Image::default();
     for (at, (name, partitions)) in topics.iter().enumerate() {
@@ -49,7 +49,7 @@ fn new(name: &str, partitions: i32) -> NewTopic {
     }
 }
 
-/// Codes of a CreateTopics in the order of the answer, and the partitions that are made.
+/// Decides a CreateTopics. Returns the error codes in response order, and the partition count of each created topic.
 fn create(image: &Image, topics: &[NewTopic], validate_only: bool) -> (Vec<i16>, Vec<u32>) {
     let request = CreateTopicsRequest {
         topics: topics.to_vec(),
@@ -71,7 +71,7 @@ fn create(image: &Image, topics: &[NewTopic], validate_only: bool) -> (Vec<i16>,
     (codes.collect(), made)
 }
 
-/// Codes of a CreatePartitions, and the new totals.
+/// Decides a CreatePartitions. Returns the error codes and the new partition counts.
 fn grow(image: &Image, topics: &[(&str, i32)], validate_only: bool) -> (Vec<i16>, Vec<u32>) {
     let topics = topics.iter();
     let request = CreatePartitionsRequest {
@@ -108,10 +108,10 @@ fn a_request_creates_so_many_partitions_or_none() {
     assert_eq!(all, (vec![0], vec![10_000]));
     let more = create(&image, &[new("a", 10_001)], false);
     assert_eq!(more, (vec![44], vec![]));
-    // Together: as Kafka, all of them.
+    // If the sum is too large, all topics are refused, as in Kafka.
     let both = create(&image, &[new("a", 9_998), new("b", 3)], false);
     assert_eq!(both, (vec![44, 44], vec![]));
-    // The default counts, and so does an assignment; what is no count does not.
+    // The default count and a manual assignment add to the sum. An invalid count does not.
     let both = create(&image, &[new("a", 9_998), new("b", -1)], false);
     assert_eq!(both, (vec![44, 44], vec![]));
     let rows = (0..3).map(|index| Assignment {
@@ -142,7 +142,7 @@ fn a_request_adds_so_many_partitions_and_no_more() {
     assert_eq!(both, (vec![0, 44], vec![9_001]));
     let both = grow(&image, &[("a", 9_001), ("b", 1_001)], false);
     assert_eq!(both, (vec![0, 0], vec![9_001, 1_001]));
-    // What is refused takes no room.
+    // A refused topic does not count towards the limit.
     let both = grow(&image, &[("a", i32::MAX), ("b", 10_001)], false);
     assert_eq!(both, (vec![44, 0], vec![10_001]));
     assert_eq!(grow(&image, &[("a", 10_002)], true).0, [44]);
@@ -156,14 +156,14 @@ fn the_broker_has_room_for_so_many_partitions() {
     assert_eq!(image.partitions(), 99_990);
     assert_eq!(create(&image, &[new("c", 10)], false).0, [0]);
     assert_eq!(create(&image, &[new("c", 11)], false).0, [44]);
-    // Those of the request before it count.
+    // The earlier topics of the same request count too.
     let made = create(&image, &[new("c", 9), new("d", 2), new("e", 1)], false);
     assert_eq!(made, (vec![0, 44, 0], vec![9, 1]));
     assert_eq!(grow(&image, &[("a", 60_010)], false).0, [0]);
     assert_eq!(grow(&image, &[("a", 60_011)], false).0, [44]);
     let both = grow(&image, &[("a", 60_006), ("b", 39_995)], false);
     assert_eq!(both, (vec![0, 44], vec![60_006]));
-    // Their manifests take an eighth of all journals at most.
+    // The partitions' frames take at most an eighth of all journals.
     let small = Config {
         journal_max_bytes: 2_048_000,
         shards: 2,
@@ -233,19 +233,19 @@ fn what_is_named_twice_is_told_once_and_not_done() {
     let image = image(&[("a", 1), ("b", 1)]);
     let topics = [new("x", 1), new("y", 1), new("x", 2), new("x", 1)];
     assert_eq!(create(&image, &topics, false), (vec![42, 0], vec![1]));
-    // Twins in looks: the first is made.
+    // Of two names that collide, the first is created.
     let topics = [new("x.y", 1), new("x_y", 1)];
     assert_eq!(create(&image, &topics, false), (vec![0, 17], vec![1]));
     let topics = [("a", 2), ("b", 2), ("a", 3)];
     assert_eq!(grow(&image, &topics, false), (vec![42, 0], vec![2]));
 }
 
-/// Entries of the answer to a DeleteTopics, and what is removed.
+/// Decides a DeleteTopics. Returns the entries of the response, and the ids of the deleted topics.
 fn delete(image: &Image, topics: &[TopicRef]) -> (Vec<(TopicRef, i16)>, Vec<Uuid>) {
     delete_with(image, topics, &[])
 }
 
-/// The same where the entries at these places are misnamed.
+/// Decides a DeleteTopics in which the entries at the indexes `misnamed` are invalid.
 fn delete_with(
     image: &Image,
     topics: &[TopicRef],
@@ -253,7 +253,7 @@ fn delete_with(
 ) -> (Vec<(TopicRef, i16)>, Vec<Uuid>) {
     let mut topics: Vec<TopicToDelete> = topics.iter().cloned().map(Into::into).collect();
     for at in misnamed {
-        // Null without an id, or an empty name beside one.
+        // The entry has a null name and no id, or an empty name and an id.
         let topic = &mut topics[*at as usize];
         topic.name = (!topic.id.is_zero()).then(String::new);
     }
@@ -326,7 +326,7 @@ fn a_deletion_removes_no_topic_twice_and_none_that_it_names_twice() {
         (two, 42),
     ];
     assert_eq!(told, (refused, vec![]));
-    // An empty name is a name like any other, but for an id beside it.
+    // An empty name is a name like any other, so it is invalid together with an id.
     let topics = [none.clone(), none.clone(), by_id(1), by_id(2)];
     let told = delete_with(&image, &topics, &[1, 2]);
     let refused = [(none.clone(), 3), (none.clone(), 42), (by_id(1), 42)];

@@ -13,7 +13,7 @@ use crate::metadata::space::{invalid_request, split, Budget, Refusal};
 const CHANGED_MAX: usize = 10_000;
 /// The most bytes of the ACLs that one deletion matches. Its response lists them, and must fit a peer's frame.
 const MATCHED_BYTES_MAX: u64 = 2 << 20;
-/// The most comparisons of a filter with an ACL in one deletion. The same thread answers heartbeats.
+/// The most comparisons of a filter with an ACL in one deletion, because the same thread must respond to heartbeats.
 const COMPARISONS_MAX: usize = 20_000_000;
 /// The most bytes of an ACL's principal, and of its resource's name.
 const TEXT_MAX: usize = 2_048;

@@ -19,7 +19,7 @@ use crate::principal::Principal;
 /// The most bytes of [`SUPER_USERS`], which must fit a string of DescribeConfigs.
 const SUPER_USERS_BYTES_MAX: u64 = 32_000;
 
-/// Whether a resource is all brokers, and a config of it is one of this module.
+/// Whether `config` is the authorizer's mode or its superusers, and the resource is the one for all brokers.
 pub fn is_own(resource_type: i8, resource_name: &str, config: &str) -> bool {
     resource_type == RESOURCE_BROKER
         && resource_name.is_empty()
@@ -43,7 +43,7 @@ fn parse_super_users(list: &str) -> Result<Vec<String>, Refusal> {
     }
 }
 
-/// The record after the changes of one resource. A config that they do not name stays.
+/// Returns the record after the changes of one resource. A config that they do not name keeps its value.
 fn changed(before: &AuthorizerRecord, asked: &ConfigChanges) -> Result<AuthorizerRecord, Refusal> {
     let own = asked
         .configs
@@ -99,7 +99,7 @@ fn validate(image: &Image, config: &Config, record: &AuthorizerRecord) -> Result
     Err(invalid(why))
 }
 
-/// The record that one resource's changes come to, unless they change neither config.
+/// Returns the record for one resource's changes, or `None` if they change neither config.
 pub fn alter(
     budget: &mut Budget,
     image: &Image,
@@ -116,7 +116,7 @@ pub fn alter(
     Ok(Some(Record::Authorizer(after)))
 }
 
-/// The record that makes these users superusers. A cluster that had no such record starts to enforce ACLs.
+/// Returns the record that makes these users superusers. A cluster that had no such record starts to enforce ACLs.
 pub fn bootstrapped(
     image: &Image,
     config: &Config,
@@ -136,8 +136,8 @@ pub fn bootstrapped(
     Ok(Record::Authorizer(record))
 }
 
-/// Checks that only a superuser who has logged in enters or leaves `enforce`, or changes the superusers under it. One
-/// who enters it has thus shown that somebody can still administer the cluster.
+/// Checks that only a logged-in superuser turns `enforce` on or off, or changes the superusers while it is on. A caller
+/// who turns it on has thus shown that somebody can still administer the cluster.
 pub fn check_caller(
     image: &Image,
     caller: &Principal,

@@ -12,7 +12,7 @@ use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 use crate::image::{AuthorizerMode, Image, Record, SECURITY_SINCE};
 
-/// The refusal of a request for ACLs, users or quotas that the cluster cannot serve as it is.
+/// Returns the refusal of an ACL, user or quota request that the authorizer's mode or the feature level rules out.
 pub(crate) fn unavailable(image: &Image, request: &Request) -> Option<Response> {
     let refusal: Refusal = match request {
         Request::DescribeAcls(_) | Request::CreateAcls(_) | Request::DeleteAcls(_)
@@ -33,7 +33,7 @@ pub(crate) fn unavailable(image: &Image, request: &Request) -> Option<Response> 
     Some(request.refusal(refusal.0, &refusal.1))
 }
 
-/// Answers DescribeAcls, DescribeClientQuotas and DescribeUserScramCredentials. `None` for any other request.
+/// Responds to DescribeAcls, DescribeClientQuotas and DescribeUserScramCredentials. `None` for any other request.
 pub(crate) fn describe(image: &Image, request: &Request) -> Option<Response> {
     let security = image.security();
     let described = match request {

@@ -14,7 +14,7 @@ use crate::principal::USER_NAME_MAX;
 
 const IP_ALONE: &str = "an ip cannot be combined with a user or a client-id";
 
-/// An address as the broker prints that of a client.
+/// Normalises an IP address to the form in which the broker prints a client's address.
 fn canonical_ip(name: &str) -> Option<String> {
     Some(name.parse::<IpAddr>().ok()?.to_canonical().to_string())
 }
@@ -29,7 +29,7 @@ fn checked_name(entity: &QuotaEntity) -> Result<Option<String>, Refusal> {
         (ENTITY_USER, Some(name)) if !(1..=USER_NAME_MAX).contains(&name.len()) => {
             format!("a user's name has 1 to {USER_NAME_MAX} bytes")
         }
-        // A longer id would share its quota with every other that starts alike.
+        // Client ids are truncated, so a longer id would share its quota with all others that have the same prefix.
         (ENTITY_CLIENT_ID, Some(name)) if !(1..CLIENT_ID_CHARS).contains(&name.chars().count()) => {
             format!(
                 "a client id with a quota has 1 to {} characters",
@@ -45,7 +45,7 @@ fn checked_name(entity: &QuotaEntity) -> Result<Option<String>, Refusal> {
     Err(invalid_request(why))
 }
 
-/// The entity as a record has it.
+/// Validates an entity, and returns it in the sorted, normalised form of a record.
 fn checked_entity(parts: &[QuotaEntity]) -> Result<Vec<QuotaEntity>, Refusal> {
     if parts.is_empty() || !doubled(parts.iter().map(|it| &it.entity_type)).is_empty() {
         return Err(invalid_request(
@@ -66,7 +66,7 @@ fn checked_entity(parts: &[QuotaEntity]) -> Result<Vec<QuotaEntity>, Refusal> {
     Ok(entity)
 }
 
-/// The record after these changes.
+/// Returns the record after these changes.
 fn changed(mut record: QuotaRecord, ops: &[QuotaChange]) -> Result<QuotaRecord, Refusal> {
     if !doubled(ops.iter().map(|it| &it.key)).is_empty() {
         return Err(invalid_request("a quota is named twice"));

@@ -48,7 +48,7 @@ fn checked_credential(
     ))
 }
 
-/// The records for all changes of one user.
+/// Validates all changes of one user, and returns their records.
 fn alter_user(
     budget: &mut Budget,
     image: &Image,
@@ -147,7 +147,7 @@ pub fn alter(
             error_message,
         });
     }
-    // Deletions go last, because the salt key goes with the last user.
+    // Deletions come last, because deleting the last user also deletes the salt key.
     records.sort_by_key(|it| matches!(it, Record::RemoveCredential(_)));
     if security.users().is_empty() && !records.is_empty() {
         let key = Secret::new(&[random().0, random().0].concat());
