@@ -73,12 +73,12 @@ impl Replica {
         }
     }
 
-    /// Whether it leads and the partition has other replicas.
+    /// Whether this broker leads and the partition has other replicas.
     pub fn leads_others(&self) -> bool {
         self.role.leads().is_some_and(|(_, only)| !only)
     }
 
-    /// Whether it leads and the partition has no other replica.
+    /// Whether this broker leads and the partition has no other replica.
     pub(crate) fn is_only(&self) -> bool {
         self.role.leads().is_some_and(|(_, only)| only)
     }
@@ -98,7 +98,7 @@ impl Replica {
         self.leads_others() && self.high_watermark() < self.epoch_start()
     }
 
-    /// The other replicas that its commit rule counts, with their durable ends.
+    /// The other replicas that the commit rule counts, with their durable end offsets.
     pub fn counted(&self) -> &[(NodeId, i64)] {
         self.role.progress().map_or(&[], |it| it.1)
     }
@@ -132,8 +132,8 @@ impl Replica {
         self.role = std::mem::take(&mut self.role).follow(epoch);
     }
 
-    /// Takes a follower's durable end on a leader, or the leader's high watermark on a follower. Both count only as far
-    /// as the logs are verified to match, and only in the current epoch. Returns whether the high watermark moved.
+    /// Records a follower's durable end on a leader, or the leader's high watermark on a follower. Both count only as
+    /// far as the logs are verified to match, and only in the current epoch. Returns whether the high watermark moved.
     pub(crate) fn receive_watermark(
         &mut self,
         from: NodeId,
@@ -169,7 +169,7 @@ impl Replica {
         self.commit()
     }
 
-    /// [`Log::append`] in the leader's epoch.
+    /// Calls [`Log::append`] with the leader's epoch. Fails unless this broker leads.
     pub(crate) fn append(
         &mut self,
         records: &Bytes,
@@ -185,7 +185,7 @@ impl Replica {
         self.log.append(records, admitted, leads, now_ms)
     }
 
-    /// [`Log::epoch_end`] as the leader answers it.
+    /// Returns the result of [`Log::epoch_end`] for the leader's response to a client.
     pub(crate) fn epoch_end(&self, asked: i32) -> (i32, i64) {
         let meant = self.meant_epoch(asked);
         let (epoch, end) = self.log.epoch_end(meant, self.leader_epoch());
@@ -199,7 +199,7 @@ impl Replica {
         )
     }
 
-    /// [`Log::diverging`] as the leader answers it.
+    /// Returns the result of [`Log::diverging`] for the leader's response to a client.
     pub(crate) fn diverging(
         &self,
         last: i32,
@@ -208,14 +208,14 @@ impl Replica {
         let diverging = self
             .log
             .diverging(self.meant_epoch(last), offset, self.leader_epoch())?;
-        // A replica that began anew at its log start does not know the epoch before it. A consumer there has nothing to undo.
+        // A replica that restarted at its log start lacks the epoch before it. A consumer there has nothing to undo.
         let is_at_start = offset == self.log.start() && !planted!(self.log, DivergeAtLogStart);
         let diverging = diverging.filter(|_| !is_at_start);
         Ok(diverging.map(|(epoch, end)| (epoch.min(last), end)))
     }
 
-    /// Kafka's partitions start in epoch 0 and ours later. Some Go clients commit every offset with epoch 0, and a Java
-    /// consumer would rewind if that ended at offset 0. So 0 stands for the first epoch of the log.
+    /// Maps epoch 0 to the log's first epoch, because Kafka's partitions start in epoch 0 and ours later. Some Go
+    /// clients commit every offset with epoch 0, and a Java consumer would rewind if that epoch ended at offset 0.
     fn meant_epoch(&self, asked: i32) -> i32 {
         match self.log.epochs().first() {
             Some((first, _)) if asked == 0 => *first,

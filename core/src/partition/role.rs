@@ -102,7 +102,7 @@ impl Role {
             } if same == epoch => (start, progress, Some(partition_epoch)),
             _ => (end, Vec::new(), None),
         };
-        // In the same partition epoch, a pending proposal may still be granted, so its replica keeps counting.
+        // In the same partition epoch, a pending ISR proposal may still be granted, so its replica keeps counting.
         if was != Some(partition_epoch) {
             let known = |node| {
                 progress
@@ -210,10 +210,10 @@ impl Role {
 
     /// The commit rule, and the only code that moves a high watermark. Returns whether it moved. It never goes back.
     ///
-    /// In every role, the high watermark is at least the log's stored commit point, where a start begins. A partition's
-    /// only replica marks each batch as committed when it appends it ([`Leadership::only`]), so that a start shows
-    /// everything that was acknowledged. For that replica this floor decides, and not the arms below. The simulator's
-    /// model restates the rule (`sim/src/replicas/model.rs`).
+    /// In every role, the high watermark is at least the log's stored commit point, where it begins after a restart. A
+    /// partition's only replica marks each batch as committed when it appends it ([`Leadership::only`]), so that a
+    /// restart shows everything that was acknowledged. For that replica this floor decides, and not the arms below. The
+    /// simulator's model restates the rule (`sim/src/replicas/model.rs`).
     pub fn commit(&mut self, own: &Log) -> bool {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {

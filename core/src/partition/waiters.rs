@@ -1,6 +1,6 @@
 //! Holds produce responses and ledger responses until a partition's high watermark reaches them.
 //!
-//! An offset identifies a record only within one leadership, so each waits for a leader epoch and an offset.
+//! An offset identifies a record only within one leadership, so each response waits for a leader epoch and an offset.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use crate::ids::PartitionId;
 /// How far a partition is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
-    /// The epoch in which this broker leads it; -1 if it does not.
+    /// The epoch in which this broker leads the partition; -1 if it does not.
     pub epoch: i32,
     /// The high watermark.
     pub offset: i64,
 }
 
 impl Watermark {
-    /// Of a partition that is gone.
+    /// The watermark of a partition that no longer exists on this shard.
     pub const NONE: Watermark = Watermark {
         epoch: -1,
         offset: -1,
@@ -26,13 +26,13 @@ impl Watermark {
 /// How a wait ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// What it waited for is committed.
+    /// The awaited records are committed.
     Definite,
-    /// The leadership ended first: the next leader may commit it or cut it off.
+    /// The leadership ended first. The next leader may commit the records or truncate them.
     Maybe,
 }
 
-/// What waits, by partition, epoch, offset and arrival.
+/// The parked responses, ordered by partition, leader epoch, offset and arrival.
 #[derive(Clone, Debug)]
 pub struct Waiters<T> {
     waiting: BTreeMap<PartitionId, BTreeMap<(i32, i64, u64), T>>,
@@ -49,7 +49,7 @@ impl<T> Default for Waiters<T> {
 }
 
 impl<T> Waiters<T> {
-    /// Keep this until the partition is committed so far, or the epoch ends.
+    /// Parks `what` until the partition is committed up to `until`, or that leader epoch ends.
     pub fn park(&mut self, id: PartitionId, until: Watermark, what: T) {
         self.parked += 1;
         self.waiting
@@ -58,7 +58,7 @@ impl<T> Waiters<T> {
             .insert((until.epoch, until.offset, self.parked), what);
     }
 
-    /// The next whose wait is over now.
+    /// Removes and returns the partition's next waiter, if its wait is over at the watermark `now`.
     pub fn release(&mut self, id: PartitionId, now: Watermark) -> Option<(T, Outcome)> {
         let waiting = self.waiting.get_mut(&id)?;
         let first = waiting.first_entry()?;
@@ -74,7 +74,7 @@ impl<T> Waiters<T> {
         Some((what, outcome))
     }
 
-    /// Ends the waits for this partition that `is_over` picks.
+    /// Removes and returns the partition's waiters that `is_over` selects.
     pub(crate) fn withdraw(&mut self, id: PartitionId, is_over: impl Fn(&T) -> bool) -> Vec<T> {
         let waiting = self.waiting.remove(&id).into_iter().flatten();
         let (over, left): (BTreeMap<_, _>, _) = waiting.partition(|(_, it)| is_over(it));
@@ -84,12 +84,12 @@ impl<T> Waiters<T> {
         over.into_values().collect()
     }
 
-    /// The partitions that something waits for.
+    /// Returns the partitions that have waiters.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.waiting.keys().copied()
     }
 
-    /// How many wait.
+    /// Returns the number of waiters.
     pub fn count(&self) -> usize {
         self.waiting.values().map(BTreeMap::len).sum()
     }
