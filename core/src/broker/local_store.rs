@@ -38,7 +38,7 @@ schema! {
         /// The checksum of [`crate::config::Config::voters`], or 0 in a standalone directory. Older builds left zeros from
         /// this field on.
         voters: u32;
-        /// This node votes.
+        /// Whether this node's vote counts.
         is_voter: bool;
         /// The newest voter set that this node knows.
         voter_set: VoterSet;
@@ -50,10 +50,10 @@ schema! {
         recovery: Recovery;
     }
 
-    /// One copy. Its page has the magic number and the version before it, and a checksum at the end.
+    /// One copy of the state. Its page has the magic number and the version before it, and a checksum at the end.
     pub(super) struct Stored {
         directory: Uuid;
-        /// Rises with every change.
+        /// A counter that rises with every change.
         sequence: u64;
         state: NodeState;
     }
@@ -68,7 +68,7 @@ impl Stored {
         page.into()
     }
 
-    /// The newer of the copies that were read and are intact, and its page.
+    /// Returns the newer of the intact copies, and its page number.
     pub(super) fn newest(
         pages: [Option<Bytes>; 2],
         directory: Uuid,
@@ -101,7 +101,7 @@ impl Stored {
     }
 }
 
-/// For migrations: the file of a standalone directory whose broker has started `starts` times and has `shards` journals.
+/// Builds, for migrations, the local store of a standalone directory with `starts` starts and `shards` journals.
 pub fn standalone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
     let state = NodeState {
         incarnation: starts,
@@ -197,7 +197,7 @@ impl LocalStore {
         self.submit_next(turn);
     }
 
-    /// The operation in flight has completed.
+    /// Handles the result of the operation in flight, and submits the next one.
     ///
     /// # Errors
     /// The cause if the broker must halt.

@@ -1,7 +1,7 @@
 //! The start and the clean stop of a broker as a whole, on which all its shards must agree.
 //!
 //! This component touches no file but the local store and appends no record. It returns the next step, and the shard
-//! tells it when that step is durable.
+//! reports back when that step is durable.
 
 mod local_store;
 mod startup;

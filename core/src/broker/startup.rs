@@ -35,7 +35,7 @@ enum Phase {
     Opening,
     /// A sole voter reads its metadata, so that a refused start has written nothing.
     Checking,
-    /// The metadata is sound. Shards that have seen newer metadata are told that it was rolled back.
+    /// The metadata is intact. Shards that have seen newer metadata are notified that it was rolled back.
     Checked,
     /// Storing that partitions are about to move.
     BeforeReshard,
@@ -56,7 +56,7 @@ struct Opened {
     fresh: bool,
     /// The journal holds partitions.
     holds: bool,
-    /// The highest metadata offset at which one of them saw its topic.
+    /// The highest metadata offset at which one of those partitions saw its topic.
     seen: i64,
 }
 
@@ -87,7 +87,7 @@ impl Startup {
         self.store.running()
     }
 
-    /// That operation has completed. Returns the cause if the broker must halt.
+    /// Handles the result of the disk operation in flight. Returns the cause if the broker must halt.
     pub fn disk_done(&mut self, turn: &mut Turn, result: DiskResult) -> Option<HaltCause> {
         self.store.done(turn, result).err()
     }
@@ -232,7 +232,7 @@ impl Startup {
         })
     }
 
-    /// Why the partitions cannot move to the configured number of shards.
+    /// Returns the reason why the partitions cannot move to the configured number of shards, if any.
     fn check_shards(&self, config: &Config, state: &NodeState) -> Option<HaltCause> {
         if state.home == config.shards {
             return None;
@@ -269,7 +269,7 @@ impl Startup {
         } else {
             self.phase = Phase::BeforeReshard;
             turn.out.notes.push(ShardEvent::Resharding);
-            // Otherwise nothing moves, and only empty journals are removed.
+            // If the partitions are in the right journals already, nothing moves, and only empty journals are removed.
             if state.home != shards && !planted!(turn, LocalStoreOmitsReshard) {
                 (state.journals, state.home) = (running, 0);
             }
@@ -277,9 +277,9 @@ impl Startup {
         self.store.write(turn, state);
     }
 
-    /// Tells the shards that have seen metadata beyond `offset` that it was rolled back, and waits for them again.
-    /// Every start appends to the metadata log, so it will pass their offsets, and their topics would then seem
-    /// deleted. Returns true if there is such a shard.
+    /// Notifies the shards that have seen metadata beyond `offset` that it was rolled back, and waits for them again.
+    /// Every start appends to the metadata log, so the log will pass their offsets, and their topics would then seem
+    /// deleted. Returns whether there is such a shard.
     fn notify_shards_ahead(&mut self, turn: &mut Turn, offset: i64) -> bool {
         let before = self.opened.len();
         self.opened.retain(|shard, journal| {
@@ -301,7 +301,7 @@ fn voters_checksum(config: &Config) -> u32 {
     ))
 }
 
-/// Why a data directory with this state cannot start with the configured voters.
+/// Returns the reason why a data directory with this state cannot start with the configured voters, if any.
 fn check_voters(config: &Config, state: &NodeState) -> Option<HaltCause> {
     if state.voters == 0 {
         // A majority of other voters need not know what this broker has committed.

@@ -1,8 +1,8 @@
-//! Coordinates a clean stop, which answers every accepted request and leaves the journal durable and attested.
+//! Coordinates a clean stop, which responds to every accepted request and leaves the journal durable and attested.
 //!
-//! A shard that owes its clients no response tells all shards. Once a shard has heard this from all, nobody can send it
-//! another request, and it ends when it is idle. If each shard ended on its own, a response to another shard's client
-//! could be lost.
+//! A shard that owes its clients no response notifies all shards. Once a shard has this notice from all, nobody can
+//! send it another request, and it ends when it is idle. If each shard ended on its own, a response to another shard's
+//! client could be lost.
 
 use std::collections::BTreeSet;
 
@@ -31,14 +31,14 @@ impl Stopping {
         self.requested
     }
 
-    /// Tells all shards, once, that this shard owes no response.
+    /// Notifies all shards, once, that this shard owes no response.
     pub fn drained(&mut self, turn: &mut Turn) {
         if !std::mem::replace(&mut self.drained, true) {
             turn.broadcast(&ShardMessage::Drained);
         }
     }
 
-    /// Whether this shard has told them, and so begins no further request.
+    /// Whether this shard has announced that it owes no response, and so begins no further request.
     pub fn is_drained(&self) -> bool {
         self.drained
     }

@@ -14,16 +14,16 @@ use crate::metadata::removal::EPOCH_MARGIN;
 #[derive(Clone, Debug, PartialEq, Error)]
 #[non_exhaustive]
 pub enum RecoveryRefusal {
-    /// Its local store cannot be used.
+    /// The node's local store cannot be used.
     #[error(transparent)]
     Store(#[from] HaltCause),
-    /// It has never followed a controller.
+    /// The node has never followed a controller.
     #[error("this node has never been part of a working cluster")]
     NoCluster,
-    /// It is the only voter already.
+    /// The node is the only voter already.
     #[error("this node is the only voter already, so it needs no recovery: start it")]
     SoleVoter,
-    /// This node is to be kept, and is not one of the other voters.
+    /// The given node is to be kept, but is not one of the other voters.
     #[error("node {} is not one of the other voters; observers are kept unless --lost names them", .0.0)]
     NoVoter(NodeId),
     /// The nodes that are left are a majority of the voters.
@@ -38,13 +38,13 @@ pub struct Takeover {
     pub lost: Vec<NodeId>,
     /// The last epoch and the end of the node's metadata log.
     pub log: (i32, i64),
-    /// Offsets in the file, and what to write there. Each write must be durable before the next begins.
+    /// The file offsets and the bytes to write at each. Each write must be durable before the next begins.
     pub writes: Vec<(u64, Bytes)>,
 }
 
 impl Takeover {
-    /// Plans it for the node whose local store has the bytes `file`. The voters in `keep` become observers, and
-    /// the observers in `also_lost` are given up like the other voters.
+    /// Plans the takeover by the node whose local store has the bytes `file`. The voters in `keep` become observers,
+    /// and the observers in `also_lost` are given up like the other voters.
     ///
     /// # Errors
     /// If the store cannot be used, or no recovery is needed.
