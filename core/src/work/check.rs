@@ -8,10 +8,10 @@ use super::WorkResult;
 use crate::batch::{narrow, BatchHeader, RecordRules, Tally};
 use crate::codec::Malformed;
 
-/// Records up to this size are looked at where they stand in the buffer, larger ones piece by piece.
+/// The buffer size, in bytes. A record that fits is validated in place, and a larger one field by field.
 const BUFFER: usize = 64 << 10;
 
-/// Read through a compressed batch of which no more than `plain_max` bytes come out.
+/// Validates a compressed batch, decompressing at most `plain_max` bytes.
 pub(super) fn check_batch(
     head: &BatchHeader,
     records: &[u8],
@@ -39,13 +39,13 @@ fn told(stopped: Stopped) -> WorkResult {
     }
 }
 
-/// Why a walk did not come to its end.
+/// The reason why validation stopped early.
 enum Stopped {
-    /// More comes out than may.
+    /// The decompressed records exceed the limit.
     TooLarge,
-    /// It is not what its codec writes.
+    /// Decompression failed.
     Read(io::Error),
-    /// It is not records.
+    /// The decompressed bytes are not valid records.
     Shape(Malformed),
 }
 
@@ -57,16 +57,16 @@ impl From<Malformed> for Stopped {
 
 const CUT_OFF: Stopped = Stopped::Shape(Malformed("the records end early"));
 
-/// What comes out of a codec, seen through a buffer.
+/// A buffered reader of decompressed records.
 struct Walk<R> {
     plain: R,
-    /// Bytes that may yet come out.
+    /// The bytes that may still be decompressed.
     left: u64,
     buffer: Vec<u8>,
-    /// What is in the buffer and not taken.
+    /// The start of the unread part of `buffer`, which ends at `to`.
     from: usize,
     to: usize,
-    /// Bytes taken one by one.
+    /// The number of bytes read through `byte`. It gives the length of a varint.
     taken: u64,
 }
 
@@ -82,7 +82,7 @@ impl<R: Read> Walk<R> {
         }
     }
 
-    /// All records, and nothing after them.
+    /// Validates all records, and that no bytes follow them.
     fn all(&mut self, tally: &mut Tally) -> Result<(), Stopped> {
         while tally.wants_more() {
             self.record(tally)?;
@@ -93,7 +93,7 @@ impl<R: Read> Walk<R> {
         Ok(())
     }
 
-    /// Read on into the buffer; 0 at the end.
+    /// Reads more into the buffer. Returns the number of new bytes, which is 0 at the end of the stream.
     fn fill(&mut self) -> Result<usize, Stopped> {
         if self.from == self.to {
             (self.from, self.to) = (0, 0);
@@ -137,7 +137,7 @@ impl<R: Read> Walk<R> {
         Err(Malformed("a varint is too long").into())
     }
 
-    /// A number of 32 bits.
+    /// Reads a 32-bit varint.
     fn narrow_varint(&mut self) -> Result<i64, Stopped> {
         let before = self.taken;
         let value = self.varint()?;
@@ -177,8 +177,7 @@ impl<R: Read> Walk<R> {
         Ok(())
     }
 
-    /// A record of `left` bytes that does not fit into the buffer: what [`Tally::take`] looks at, one
-    /// field after the other.
+    /// Validates a record of `left` bytes that exceeds the buffer, field by field, with the checks of [`Tally::take`].
     fn large_record(&mut self, left: u64, tally: &mut Tally) -> Result<(), Stopped> {
         let mut record = Large { walk: self, left };
         record.skip(1)?;
@@ -233,7 +232,7 @@ impl<R: Read> Large<'_, R> {
         self.walk.skip(count)
     }
 
-    /// A nullable field; false if it is null.
+    /// Skips a nullable field. Returns false if it is null.
     fn field(&mut self) -> Result<bool, Stopped> {
         match self.narrow_varint()? {
             -1 => Ok(false),
@@ -259,7 +258,7 @@ mod tests {
 
     const PLENTY: u64 = 1 << 20;
 
-    /// A record's body.
+    /// Builds a record without its length prefix.
     fn record(index: i64, time_delta: i64, value: &[u8], headers: &[u8]) -> Vec<u8> {
         let mut body = BytesMut::from(&[0][..]);
         put_varint(&mut body, time_delta);
@@ -280,7 +279,7 @@ mod tests {
         out.to_vec()
     }
 
-    /// The head of so many records from time 1000 on.
+    /// Builds the header of a batch of `record_count` records with base timestamp 1000.
     fn head(attributes: i16, record_count: i32) -> BatchHeader {
         let built = build_batch(BatchSpec::plain(1000), &[(None, &b"x"[..])]);
         BatchHeader {
@@ -306,8 +305,7 @@ mod tests {
 
     #[test]
     fn good_records_pass_in_every_compression_and_tell_the_youngest() {
-        // Among them one that no buffer holds, and headers with and without values, a doubled and an
-        // empty name.
+        // One record exceeds the buffer. The headers include null values, a duplicate name and an empty name.
         let headers = [
             10, 0, 1, 2, b'h', 0, 2, b'h', 2, b'2', 2, 0xff, 1, 2, b'x', 1,
         ];
@@ -352,7 +350,7 @@ mod tests {
                     "{attributes}: {told:?}"
                 );
             };
-            // Three records announced and two there; one more than announced.
+            // The header announces three records, or one, but the batch has two.
             refused(3, &good);
             refused(1, &good);
             refused(2, &[record(0, 0, b"a", &[0]), record(2, 1, b"b", &[0])]);

@@ -9,17 +9,17 @@ use super::{Filter, WorkResult, PLAIN_LOGGED_MAX};
 use crate::batch::*;
 use crate::codec::Malformed;
 
-/// What a job writes is so many times what it has read at most, and so many bytes more. A producer can pack tighter than
-/// the topic's level does, and without a bound megabytes become gigabytes in memory. Leaving such a batch as it is
-/// would let a value outlive its tombstone, so the pass fails there.
+/// The bound on a job's output: a multiple of its input, plus a number of bytes. A producer can compress better than
+/// the topic's level does, so without a bound megabytes could become gigabytes in memory. The pass fails at the bound,
+/// because leaving such a batch unchanged would let a value outlive its tombstone.
 const GROWTH_MAX: (usize, usize) = (4, 16 << 20);
-/// Even the smallest journal takes a batch of this size. A larger one that has grown by half is compressed again with
-/// stronger settings, because a follower takes only twice the size that a producer may send.
+/// A batch size that even the smallest journal accepts. A larger batch that has grown by half is compressed again with
+/// stronger settings, because a follower accepts only twice the size that a producer may send.
 const REPLICABLE_BYTES: usize = 16 << 10;
-/// Records whose keys are looked up together: more than a processor has reads of memory under way.
+/// The number of keys that are looked up together. It exceeds the memory reads that a CPU can have in flight.
 const KEYS_AT_ONCE: i32 = 64;
 
-/// The head of a verified batch, and its records without their compression.
+/// Returns the header and the decompressed records of a verified batch.
 fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
     let head = parse_header(batch).ok()?;
     let records = batch.slice(HEADER_LEN..);
@@ -29,7 +29,7 @@ fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
     ))
 }
 
-/// The entries of these batches from the map's end on, so many at most, and the offset at which they end.
+/// Collects at most `room` key entries from the map's end on, and reports the offset that it reached.
 pub(super) fn index(batches: &[Bytes], map: &KeyMap, room: usize) -> Option<WorkResult> {
     let (mut entries, mut end, mut is_full) = (Vec::new(), map.end, false);
     'all: for batch in batches {
@@ -57,7 +57,7 @@ pub(super) fn index(batches: &[Bytes], map: &KeyMap, room: usize) -> Option<Work
     })
 }
 
-/// A record, with the bytes behind its timestamp: they stay as they are.
+/// A record that survives compaction. `rest` is the bytes after its timestamp, which are copied unchanged.
 struct Kept<'a> {
     time: i64,
     is_tombstone: bool,
@@ -65,8 +65,8 @@ struct Kept<'a> {
 }
 
 impl Filter {
-    /// What stays of these batches, and the earliest horizon of a tombstone in that. `None` if one cannot be read,
-    /// or they would grow beyond [`GROWTH_MAX`].
+    /// Compacts the batches, and reports the earliest delete horizon of the remaining tombstones. Returns `None` if a
+    /// batch is unreadable, or if the output would exceed [`GROWTH_MAX`].
     pub(super) fn run(&self) -> Option<WorkResult> {
         let (mut batches, mut horizon_ms) = (Vec::new(), None);
         let read: usize = self.batches.iter().map(|(batch, _)| batch.len()).sum();
@@ -101,16 +101,16 @@ impl Filter {
         })
     }
 
-    /// The records of a batch that stay, and from when on its tombstones may go if it has some.
+    /// Returns the records of a batch that survive, and their delete horizon if they include a tombstone.
     ///
-    /// A tombstone gets its horizon in the pass that takes what it replaces, and goes in a later one (KIP-534). A
-    /// record without a key, of a time before the topic was compacted, stays; Kafka drops it.
+    /// The pass that removes a tombstone's older values sets its horizon, and a later pass removes it (KIP-534). A
+    /// record without a key, written before the topic was compacted, is kept. Kafka drops it.
     fn sift<'a>(
         &self,
         head: &BatchHeader,
         mut records: &'a [u8],
     ) -> Result<(Vec<Kept<'a>>, Option<i64>), Malformed> {
-        // A producer can set the mark too.
+        // A producer can set the delete horizon flag too, so it counts only in the compacted part of the log.
         let horizon = horizon_of(head).filter(|_| head.next_offset() <= self.map.first);
         let is_over = horizon
             .is_some_and(|it| it <= self.now_ms && head.next_offset() <= self.cleaned_by_all)
@@ -140,7 +140,7 @@ impl Filter {
         }
         let has_tombstone =
             head.next_offset() <= self.map.end && kept.iter().any(|it| it.is_tombstone);
-        // Deltas count from the horizon. One that would not fit is of a time that no clock has had.
+        // The horizon becomes the base timestamp. Only an absurd timestamp makes its delta overflow.
         let fits = |base: &i64| kept.iter().all(|it| it.time.checked_sub(*base).is_some());
         let horizon = has_tombstone
             .then(|| horizon.unwrap_or(self.horizon_ms))
@@ -148,7 +148,7 @@ impl Filter {
         Ok((kept, horizon))
     }
 
-    /// The batch with these records. Its offsets and its producer's sequences stay, also where no record does.
+    /// Rebuilds the batch with the kept records. It keeps its offset and sequence ranges, even if it becomes empty.
     fn rebuild(
         &self,
         front: &[u8],
@@ -202,7 +202,7 @@ fn horizon_of(head: &BatchHeader) -> Option<i64> {
     (head.attributes & ATTRIBUTE_DELETE_HORIZON != 0).then_some(head.base_timestamp)
 }
 
-/// What follows the length, the attributes and the timestamp of a well-formed record.
+/// Returns the bytes after the length, the attributes and the timestamp of a well-formed record.
 fn behind_timestamp(record: &[u8]) -> &[u8] {
     let skip_varint = |bytes: &[u8]| {
         bytes
@@ -225,7 +225,7 @@ mod tests {
 
     const NOW_MS: i64 = 1_700_000_000_000;
 
-    /// What stays of these batches by their own keys; their tombstones are due a horizon.
+    /// Compacts these batches with a map of their own keys. Their tombstones get a delete horizon.
     fn filtered(batches: Vec<Bytes>, levels: Compression) -> Option<WorkResult> {
         filter(batches, levels).run()
     }
@@ -343,7 +343,7 @@ mod tests {
         }
     }
 
-    /// What stays of one batch, and its horizon.
+    /// Compacts one batch, and returns the result and its delete horizon.
     fn passed(batch: Bytes) -> (Bytes, Option<i64>) {
         match filtered(vec![batch], Compression::DEFAULT) {
             Some(WorkResult::Filtered {

@@ -13,26 +13,24 @@ use super::lz4::Lz4;
 use super::{bad, PLAIN_LOGGED_MAX};
 use crate::batch::{Compression, ATTRIBUTE_COMPRESSION};
 
-/// A snappy block grows to at most so many times its size: a copy of 64 bytes takes three.
+/// The largest expansion factor of a snappy block: a 3-byte copy element yields at most 64 bytes.
 const SNAPPY_GROWTH_MAX: usize = 32;
-/// Log of the largest window of zstd's own tools without `--long`; the window is the memory it takes.
+/// The log2 of the largest window that zstd's own tools use without `--long`. The window sets the decoder's memory.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
-/// What snappy-java puts before its blocks: a magic, then a version and the oldest reader (4 bytes
-/// each). Clients written in C send a bare block instead, and Kafka's reader takes both.
+/// The magic of a snappy-java stream. A version and the oldest compatible version follow, 4 bytes each. Clients written
+/// in C send a bare block instead, and Kafka's reader accepts both.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER: usize = 16;
 
-/// Bytes that are not what their batch's attributes say, or that hold too much.
+/// The records do not match the codec in the batch's attributes, or they decompress beyond the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadCompression;
 
-/// The records of a batch as they come out of its compression (low three bits of `attributes`). The
-/// caller reads no more than `limit` of them; a codec that unpacks a whole block at once is held to it
-/// here.
+/// Returns a reader that decompresses `records` with the codec in the low three bits of `attributes`. The caller must
+/// stop reading at `limit` bytes. For a codec that decompresses a whole block at once, the limit is enforced here.
 ///
 /// # Errors
-/// `FileTooLarge` if a block claims to be larger than `limit`; others if the bytes are not what the
-/// codec writes.
+/// `FileTooLarge` if a block claims to be larger than `limit`. Another kind if the data is invalid for the codec.
 pub(super) fn open(attributes: i16, records: &[u8], limit: u64) -> io::Result<Box<dyn Read + '_>> {
     Ok(match attributes & ATTRIBUTE_COMPRESSION {
         0 => Box::new(records),
@@ -58,7 +56,7 @@ pub(super) fn open(attributes: i16, records: &[u8], limit: u64) -> io::Result<Bo
     })
 }
 
-/// A batch's records without their compression, for who wants them all. At most `limit` bytes.
+/// Decompresses all records of a batch. Fails if they expand beyond `limit` bytes.
 pub fn plain(attributes: i16, records: &Bytes, limit: u64) -> Result<Bytes, BadCompression> {
     if attributes & ATTRIBUTE_COMPRESSION == 0 {
         return Ok(records.clone());
@@ -73,7 +71,7 @@ pub fn plain(attributes: i16, records: &Bytes, limit: u64) -> Result<Bytes, BadC
     }
 }
 
-/// Records in this codec, as Kafka's own client frames them.
+/// Compresses records with `codec`, in the framing of Kafka's own client.
 ///
 /// # Errors
 /// If there is no such codec.
@@ -93,7 +91,7 @@ pub fn compress(codec: i16, levels: &Compression, records: &[u8]) -> io::Result<
     }
 }
 
-/// [`compress`] with settings that find the repetitions which a producer's strongest settings find.
+/// Compresses as [`compress`] does, but finds the same repetitions as a producer's strongest settings.
 pub(super) fn compress_tightly(
     codec: i16,
     levels: &Compression,
@@ -135,8 +133,8 @@ fn lz4_frame(records: &[u8], blocks: BlockSize) -> io::Result<Vec<u8>> {
     Ok(packer.finish()?)
 }
 
-/// gzip's members, one after the other. Producers write one; an empty one takes 20 bytes and the time that
-/// [`MEMBER_COSTS`] of records take, so each that follows counts as so many of the bytes that may come out.
+/// Reads concatenated gzip members. Producers write only one. An empty member has 20 bytes, but takes as long as
+/// [`MEMBER_COSTS`] bytes of records, so each further member counts as that many bytes against the limit.
 struct Gzip<'a> {
     member: GzDecoder<&'a [u8]>,
     left: u64,
@@ -172,7 +170,7 @@ fn snappy_block(block: &[u8], limit: u64) -> io::Result<Vec<u8>> {
         .map_err(|_| bad())
 }
 
-/// snappy-java's stream: blocks, each with its length before it.
+/// Reads snappy-java's stream of length-prefixed blocks.
 struct Xerial<'a> {
     rest: &'a [u8],
     block: Cursor<Vec<u8>>,

@@ -9,26 +9,26 @@ use std::sync::Arc;
 
 use siphasher::sip128::SipHasher13;
 
-/// Entries, rising, each hash once.
+/// Entries in ascending order, with at most one for each hash.
 pub type Run = Arc<[u128]>;
 
-/// Bytes of an entry.
+/// The size of an entry, in bytes.
 pub const ENTRY_BYTES: u64 = 16;
 /// The bits of an entry that hold its offset.
 const OFFSET: u128 = u32::MAX as u128;
-/// Each guess leaves about the square root of the distance before: of 2^17 entries, four leave one or two.
+/// The interpolation steps of a search. Each cuts the distance to about its square root: four take 2^17 to one or two.
 const GUESSES: usize = 4;
 
-/// The last offsets of the keys of some adjacent records.
+/// The last offset of each key in a range of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KeyMap {
-    /// What keys are hashed under.
+    /// The SipHash key.
     pub secret: [u8; 16],
-    /// The first offset that counts: what is below was compacted before.
+    /// The first offset of the range. An earlier pass has compacted the records below it.
     pub first: i64,
-    /// The offset after the last one.
+    /// The exclusive end of the range.
     pub end: i64,
-    /// Each holds higher hashes than the one before; none is empty.
+    /// The entries, split into non-empty runs in ascending order of hash.
     pub leaves: Vec<Run>,
 }
 
@@ -37,17 +37,17 @@ impl KeyMap {
         SipHasher13::new_with_key(&self.secret).hash(key).as_u128() & !OFFSET
     }
 
-    /// The entry of a record; `None` if it is too far from the first for this pass.
+    /// Returns the entry for a record, or `None` if its distance from `first` does not fit into 32 bits.
     pub fn entry(&self, key: &[u8], offset: i64) -> Option<u128> {
         u32::try_from(offset - self.first)
             .ok()
             .map(|delta| self.hash(key) | u128::from(delta))
     }
 
-    /// For each of these keys the offset of its last record, if the map has one.
+    /// Returns the last offset of each of these keys, or `None` for a key that the map lacks.
     ///
-    /// A map of 100 MB is in no cache of the processor, and each step of a search needs what the last one has read. So
-    /// all keys take a step in turn, and their reads of memory overlap (group prefetching: Chen and others, ICDE 2004).
+    /// A map of 100 MB fits in no CPU cache, and each step of a search depends on the previous read. So the searches
+    /// advance in lockstep, and their memory reads overlap (group prefetching: Chen and others, ICDE 2004).
     pub fn last_offsets<'a>(
         &self,
         keys: impl Iterator<Item = Option<&'a [u8]>>,
@@ -61,7 +61,7 @@ impl KeyMap {
         searches.into_iter().map(offset)
     }
 
-    /// The entries that this leaf is for: from its own first, or from 0, up to those of the next.
+    /// Returns the inclusive range that a leaf covers: from its first hash (0 for the first leaf) up to the next leaf.
     pub fn span(&self, leaf: usize) -> (u128, u128) {
         let start = |leaf: usize| self.leaves.get(leaf).map(|it| it[0] & !OFFSET);
         (
@@ -71,24 +71,24 @@ impl KeyMap {
     }
 }
 
-/// An interpolation search for one hash. Hashes are spread evenly whatever the keys are, so the distance from a known
-/// entry tells nearly where it is.
+/// An interpolation search for one hash. Hashes are uniform whatever the keys are, so the difference from a known entry
+/// predicts the position closely.
 struct Search<'a> {
     hash: u128,
-    /// Its last entry is not below the hash.
+    /// The first leaf whose last entry is not below the hash.
     leaf: &'a [u128],
-    /// The mean distance of two entries, by [`top`].
+    /// The mean difference between adjacent entries, in units of [`top`].
     apart: i64,
     at: usize,
 }
 
-/// So many of an entry's highest bits that no difference overflows.
+/// Returns the highest 62 bits of an entry, so that no difference overflows.
 fn top(entry: u128) -> i64 {
     (entry >> 66) as i64
 }
 
 impl Search<'_> {
-    /// `None` if all entries are below the hash.
+    /// Starts a search. Returns `None` if all entries are below the hash.
     fn begin(leaves: &[Run], hash: u128) -> Option<Search<'_>> {
         let last = |leaf: &Run| leaf[leaf.len() - 1];
         let leaf = leaves.get(leaves.partition_point(|it| last(it) < hash))?;
@@ -106,7 +106,7 @@ impl Search<'_> {
         self.at = (self.at as i64 + away).clamp(0, self.leaf.len() as i64 - 1) as usize;
     }
 
-    /// The entry of the hash. It is found from any place: guesses only shorten the way.
+    /// Returns the entry with the hash, by a linear scan. The scan works from any position: guesses only shorten it.
     fn end(self) -> Option<u128> {
         let below = self.leaf[..self.at].iter().rposition(|it| *it < self.hash);
         let rest = &self.leaf[below.unwrap_or(0)..];
@@ -115,7 +115,7 @@ impl Search<'_> {
     }
 }
 
-/// Of these rising entries the last of each hash.
+/// Keeps only the last entry of each hash. The entries must be sorted.
 pub fn lasts(mut entries: Vec<u128>) -> Vec<u128> {
     entries.dedup_by(|later, kept| {
         let is_same = *later & !OFFSET == *kept & !OFFSET;
@@ -125,7 +125,7 @@ pub fn lasts(mut entries: Vec<u128>) -> Vec<u128> {
     entries
 }
 
-/// The entries of these runs within this span, in leaves of so many at most.
+/// Merges the entries of `runs` that lie in the inclusive range into leaves of at most `leaf_max` entries.
 pub fn merge(runs: &[Run], (from, to): (u128, u128), leaf_max: usize) -> Vec<Run> {
     let within = runs
         .iter()

@@ -18,30 +18,30 @@ const INDEPENDENT_BLOCKS: u8 = 1 << 5;
 const BLOCK_CHECKSUM: u8 = 1 << 4;
 const CONTENT_SIZE: u8 = 1 << 3;
 const CONTENT_CHECKSUM: u8 = 1 << 2;
-/// Reserved, and a dictionary's id.
+/// The reserved bit and the dictionary id flag.
 const REFUSED: u8 = 0b11;
 const STORED_PLAIN: u32 = 1 << 31;
-/// A block is first taken to hold so many times its size.
+/// The output buffer starts at this multiple of a block's size, and grows by this factor.
 const GROWTH: usize = 4;
 const LEAST: usize = 1 << 10;
 
-/// A frame that is being read.
+/// A reader of one lz4 frame.
 pub(super) struct Lz4<'a> {
     rest: &'a [u8],
     flags: u8,
     block_max: usize,
-    /// Bytes that the frame says it holds, less what has come out.
+    /// The bytes still expected, if the frame declares its content size.
     left: Option<u64>,
     content: XxHash32,
     block: Vec<u8>,
-    /// What of the block was not read.
+    /// The start of the unread part of `block`, which ends at `to`.
     from: usize,
     to: usize,
     is_over: bool,
 }
 
 impl<'a> Lz4<'a> {
-    /// Read a frame's head.
+    /// Parses and validates the frame header.
     pub fn open(frame: &'a [u8]) -> io::Result<Lz4<'a>> {
         let rest = frame.strip_prefix(&MAGIC).ok_or_else(bad)?;
         let (&[flags, size], mut fields) = rest.split_first_chunk().ok_or_else(bad)?;
@@ -117,7 +117,7 @@ impl<'a> Lz4<'a> {
                 self.block.resize(room, 0);
             }
             match decompress_into(block, &mut self.block[..room]) {
-                // Kafka's consumer takes a read of nothing for the end of the records.
+                // Kafka's consumer treats an empty read as the end of the records.
                 Ok(0) => return Err(bad()),
                 Ok(size) => {
                     self.to = size;
@@ -131,7 +131,7 @@ impl<'a> Lz4<'a> {
         }
     }
 
-    /// Nothing follows the last block but the checksum of all, if the flags say so.
+    /// Validates the end of the frame. Only the content checksum may follow the last block, if the flags announce it.
     fn end(&mut self) -> io::Result<()> {
         let sum = self.content.finish_32();
         let right = self.flags & CONTENT_CHECKSUM == 0 || self.number()? == sum;

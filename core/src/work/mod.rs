@@ -26,35 +26,35 @@ use crate::batch::{BatchHeader, Checked, Compression, RecordRules};
 use crate::ids::WorkId;
 use keys::{KeyMap, Run};
 
-/// What compressed bytes that make no sense are refused with.
+/// Returns the error for malformed compressed data.
 #[cfg(feature = "work")]
 fn bad() -> std::io::Error {
     std::io::ErrorKind::InvalidData.into()
 }
 
-/// Bytes that may come out of a compressed batch that is produced: more, and it is refused as too
-/// large, which makes Kafka's own client split it and go on. It bounds the time that a job takes.
+/// The most bytes that a produced batch may decompress to. It bounds the time of a job. A batch beyond it is refused as
+/// too large, which makes Kafka's own client split it and retry.
 pub const PLAIN_BATCH_MAX: u64 = 128 << 20;
-/// Decompressed bytes of a batch in the log that are read at most. What is appended today holds less
-/// ([`PLAIN_BATCH_MAX`]); batches of before that was so may hold more.
+/// The most bytes that are decompressed from a batch in the log. A batch that an older build appended may exceed
+/// [`PLAIN_BATCH_MAX`].
 pub const PLAIN_LOGGED_MAX: u64 = 1 << 30;
 
-/// A small batch is looked into as if it had so many bytes.
+/// The bytes added to a batch's size when its light limit is computed, so that tiny batches stay light.
 const LIGHT_BYTES: u64 = 64;
 
-/// What a job may cost. Nearly every batch is looked into as a light one; one that turns out to hold more is
-/// looked into again as a heavy one.
+/// The cost class of a job. Nearly every batch is processed by a light job. A batch that exceeds the light limit is
+/// processed again by a heavy job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Weight {
-    /// In proportion to what a client sent.
+    /// The cost is proportional to the bytes that the client sent.
     Light,
-    /// Seconds, for a few bytes that are packed a thousand to one: no driver lets light ones wait for it.
+    /// The job may take seconds, for a small batch that expands a thousandfold. No driver makes light jobs wait for it.
     Heavy,
 }
 
 impl Weight {
-    /// Bytes that may come out of a batch of this size, at most `most`: out of a light one `growth` times its
-    /// size ([`crate::limits::Limits::light_growth`]).
+    /// Returns the limit on the decompressed bytes of a batch of `size` bytes. It never exceeds `most`. A light job
+    /// allows about `growth` times the size ([`crate::limits::Limits::light_growth`]).
     pub fn plain_max(self, size: usize, growth: u64, most: u64) -> u64 {
         match self {
             Weight::Light => (size as u64 + LIGHT_BYTES).saturating_mul(growth).min(most),
@@ -63,138 +63,137 @@ impl Weight {
     }
 }
 
-/// One job, named so that its outcome can be matched.
+/// A CPU job.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct WorkJob {
-    /// The name of this job.
+    /// The id that matches the result to the job.
     pub id: WorkId,
-    /// What it may cost.
+    /// The cost class.
     pub weight: Weight,
-    /// What to do.
+    /// The computation to run.
     pub request: WorkRequest,
 }
 
-/// What there is to compute.
+/// The computation of a job.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum WorkRequest {
-    /// Look inside a batch for its first record, from offset `from` on, that is not older than
-    /// `timestamp` (ms), or for the youngest of them.
+    /// Searches a batch for the first record at or after `timestamp`, or for the record with the largest timestamp.
     FindTimestamp {
-        /// The batch's head.
+        /// The batch header.
         head: BatchHeader,
-        /// What follows the head: records, maybe compressed.
+        /// The records after the header, possibly compressed.
         records: Bytes,
-        /// Records below this offset are not meant.
+        /// The first offset to consider.
         from: i64,
-        /// Milliseconds.
+        /// The smallest timestamp that matches, in ms.
         timestamp: i64,
-        /// The youngest of those records instead, the first of them if several are.
+        /// Whether to return the match with the largest timestamp instead of the first match. The first wins a tie.
         youngest: bool,
-        /// Bytes that may come out of the compression, at most [`PLAIN_LOGGED_MAX`].
+        /// The limit on decompressed bytes, at most [`PLAIN_LOGGED_MAX`].
         plain_max: u64,
     },
-    /// Look at every record of a compressed batch that is produced, before it may enter the log.
+    /// Validates every record of a compressed batch from a producer, before the batch is appended.
     CheckBatch {
-        /// The batch's head.
+        /// The batch header.
         head: BatchHeader,
-        /// What follows the head: compressed records.
+        /// The compressed records after the header.
         records: Bytes,
-        /// The timestamps that they may have.
+        /// The rules for the records' timestamps and keys.
         bounds: RecordRules,
-        /// Bytes that may come out of the compression, at most [`PLAIN_BATCH_MAX`].
+        /// The limit on decompressed bytes, at most [`PLAIN_BATCH_MAX`].
         plain_max: u64,
     },
-    /// The same for a topic that wants another compression, and then write the batch anew in that.
+    /// Validates a batch as `CheckBatch` does, and then rewrites it with the topic's `compression.type`.
     Recompress {
         /// The whole batch.
         batch: Bytes,
-        /// What its records must be.
+        /// The rules for the records' timestamps and keys.
         bounds: RecordRules,
-        /// As before.
+        /// The limit on decompressed bytes, at most [`PLAIN_BATCH_MAX`].
         plain_max: u64,
-        /// How it is written.
+        /// The target codec and its level.
         compression: Compression,
     },
-    /// Find the keys of batches of a log.
+    /// Collects the keys of a log's batches for the key map of a compaction pass.
     IndexKeys {
         /// Whole, verified batches.
         batches: Vec<Bytes>,
-        /// How keys are hashed, and from where on they are wanted; without its leaves.
+        /// The key map without its leaves. It gives the hash secret and the offset at which to begin.
         map: KeyMap,
-        /// Entries at most.
+        /// The most entries to collect.
         room: usize,
     },
-    /// See [`keys::merge`].
+    /// Merges new entries into one leaf of the key map. See [`keys::merge`].
     MergeKeys {
-        /// A leaf, and what was found since it was made.
+        /// The leaf, and the runs collected since it was built.
         runs: Vec<Run>,
-        /// The first and the last entry that the leaf is for.
+        /// The inclusive range of entries that the leaf covers.
         span: (u128, u128),
-        /// Entries of a new leaf at most.
+        /// The most entries in a new leaf.
         leaf_max: usize,
     },
-    /// Write batches of a log anew, without the records that are replaced.
+    /// Rewrites a log's batches without their superseded records.
     Filter(Box<Filter>),
 }
 
 /// See [`WorkRequest::Filter`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Filter {
-    /// Whole, verified batches, and whether the head of each stays where none of its records does. Markers stay as
-    /// they are. Any other transactional batch must be committed, and comes back as a plain one.
+    /// Whole, verified batches, each with whether to keep its header if all its records are removed. Markers are copied
+    /// unchanged. Any other transactional batch must be committed, and loses its transactional flag.
     pub batches: Vec<(Bytes, bool)>,
-    /// What replaces records.
+    /// The last offset of each key. An earlier record with that key is superseded.
     pub map: KeyMap,
-    /// Tombstones go whose horizon is no later than this wall time, ms.
+    /// The wall time, in ms. A tombstone may be removed if its delete horizon is no later.
     pub now_ms: i64,
-    /// And only those below this offset.
+    /// The offset up to which all replicas have compacted. Only tombstones below it are removed.
     pub cleaned_by_all: i64,
-    /// The horizon of those that have none yet.
+    /// The delete horizon for tombstones that have none yet, in ms since 1970.
     pub horizon_ms: i64,
-    /// The levels of codecs; each batch keeps its own codec.
+    /// The compression levels. Each batch keeps its own codec.
     pub levels: Compression,
-    /// On only for M537.
+    /// Whether the planted bug `TombstoneDroppedInFirstPass` is on.
     pub drops_tombstones_at_once: bool,
 }
 
 /// The outcome of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WorkResult {
-    /// The record that was looked for.
+    /// The record that the search found.
     Record {
-        /// Its offset.
+        /// The record's offset.
         offset: i64,
-        /// Its timestamp, ms.
+        /// The record's timestamp, in ms.
         timestamp: i64,
     },
-    /// There is none.
+    /// No record matches the search.
     Nothing,
-    /// The records cannot be read, though the batch is as it was produced.
+    /// The records cannot be read, although the batch has not changed since it was produced.
     Unreadable,
-    /// The records of a batch are well formed, and this is what they say.
+    /// The records are well formed. The value summarises their timestamps and keys.
     Checked(Checked),
-    /// The same, and the batch as it is written anew.
+    /// As `Checked`, with the recompressed batch.
     Recompressed(Checked, Bytes),
-    /// The keys of batches.
+    /// The keys that `IndexKeys` collected.
     Keys {
-        /// Their entries.
+        /// The sorted entries for the key map.
         entries: Run,
-        /// The offset up to which all are there.
+        /// The offset below which all keys have been collected.
         end: i64,
-        /// That is not the end of the batches.
+        /// Whether the job stopped before the end of the batches, because the map can take no more.
         is_full: bool,
     },
-    /// The leaves in place of one.
+    /// The leaves that replace the merged leaf.
     Merged(Vec<Run>),
-    /// What stays of batches.
+    /// The output of `Filter`.
     Filtered {
-        /// Whole batches.
+        /// The batches that remain.
         batches: Vec<Bytes>,
-        /// When the first of their tombstones may go, ms since 1970.
+        /// The earliest delete horizon of their tombstones, in ms since 1970.
         horizon_ms: Option<i64>,
     },
-    /// They are not well formed: what is wrong, for people.
+    /// The records are malformed. The text is the error message.
     Malformed(&'static str),
-    /// More comes out of them than may.
+    /// The decompressed records exceed the job's limit.
     TooLarge,
 }

@@ -9,7 +9,7 @@ use super::keys::merge;
 use super::{WorkRequest, WorkResult};
 use crate::batch::*;
 
-/// Run a job.
+/// Runs a job.
 pub fn run(request: &WorkRequest) -> WorkResult {
     match request {
         WorkRequest::FindTimestamp {
@@ -50,7 +50,7 @@ pub fn run(request: &WorkRequest) -> WorkResult {
     }
 }
 
-/// The records stay as they are, to the byte; only what they are packed in changes.
+/// Validates a batch and compresses it with another codec. The decompressed records do not change by a byte.
 fn recompress(
     batch: &bytes::Bytes,
     rules: RecordRules,
@@ -75,7 +75,7 @@ fn recompress(
     ))
 }
 
-/// Reads no more than `left` bytes: the next one is an error.
+/// A reader that fails once it has produced more than `left` bytes.
 struct Bounded<R> {
     plain: R,
     left: u64,
@@ -90,7 +90,7 @@ impl<R: Read> Read for Bounded<R> {
     }
 }
 
-/// As Kafka's `FileRecords.searchForTimestamp`: the first such record, whatever follows it.
+/// Finds the first matching record, as Kafka's `FileRecords.searchForTimestamp` does, or with `youngest` the newest.
 fn find_timestamp(
     head: &BatchHeader,
     records: &[u8],
@@ -101,7 +101,7 @@ fn find_timestamp(
 ) -> io::Result<WorkResult> {
     let by_broker = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
     if by_broker && i64::from(head.record_count) == head.next_offset() - head.base_offset {
-        // All its records have the batch's time, and compaction has taken none.
+        // All records have the batch's timestamp, and compaction has removed none.
         let offset = head.base_offset.max(from);
         return Ok(match offset <= head.last_offset() {
             true if head.max_timestamp >= timestamp => WorkResult::Record {
@@ -137,7 +137,7 @@ fn find_timestamp(
     Ok(found)
 }
 
-/// The deltas of the next record: of its timestamp and of its offset. The rest of it is passed over.
+/// Returns the timestamp delta and the offset delta of the next record, and skips the rest of it.
 fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
     let length = u64::try_from(get_varint(plain)?).map_err(|_| io::ErrorKind::InvalidData)?;
     let mut record = plain.take(length);
@@ -158,7 +158,7 @@ mod tests {
     use crate::work::samples::KINDS;
     use bytes::Bytes;
 
-    /// A batch at offset 100 of records at 1000, 1005, 1003, 1010: head and plain records.
+    /// Returns the header and the uncompressed records of a batch at offset 100, timestamped 1000, 1005, 1003, 1010.
     fn batch() -> (BatchHeader, Vec<u8>) {
         let mut plain = Vec::new();
         for (index, late) in [0u8, 5, 3, 10].iter().enumerate() {
@@ -240,7 +240,7 @@ mod tests {
             let good = compress(&records);
             for cut in 0..good.len() {
                 let found = look(head, good[..cut].to_vec(), 0, 1011);
-                // What only ends the stream may be missing after the last record.
+                // The search succeeds if only the stream's trailer is cut off.
                 let ended = cut + 12 > good.len() && found == WorkResult::Nothing;
                 assert!(
                     found == WorkResult::Unreadable || ended,

@@ -34,7 +34,7 @@ fn zstd(plain: &[u8]) -> Vec<u8> {
     zstd::encode_all(plain, 3).expect("memory")
 }
 
-/// Attributes, and the codec that they name.
+/// Pairs of batch attributes and a compressor for their codec.
 pub(super) const KINDS: [(i16, fn(&[u8]) -> Vec<u8>); 6] = [
     (0, <[u8]>::to_vec),
     (1, gzip),
