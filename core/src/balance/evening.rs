@@ -1,7 +1,7 @@
 //! The steps that balance brokers: racks first, then the number of replicas, then bytes, then preferred leaders.
 //!
-//! No step undoes an earlier one. The first two move the fewest replicas that reach their aim, unless racks are in the
-//! way. Even bytes with the fewest moves is a bin packing problem, so that step takes the best exchange each time.
+//! No step undoes an earlier one. The first two move the fewest replicas possible, unless racks prevent that. Balancing
+//! bytes with the fewest moves is a bin packing problem, so that step greedily takes the best exchange.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,15 +11,15 @@ use crate::ids::NodeId;
 
 /// A move chooses among at most this many partitions, so that a plan's time is linear in its moves.
 const SAMPLE: usize = 256;
-/// Brokers are even in bytes if they differ by no more than this part of the larger.
+/// Two brokers are balanced in bytes if they differ by at most the larger load divided by this.
 const BYTES_TOLERANCE: u64 = 20;
-/// A smaller difference is never worth a move.
+/// The smallest difference in bytes that can justify a move.
 const BYTES_MIN: u64 = 1 << 20;
-/// An exchange must shift at least this part of the larger replica.
+/// An exchange must shift at least the size of the larger replica divided by this.
 const GAIN_MIN: u64 = 10;
 
 impl Planner {
-    /// Moves replicas until the brokers that are up hold as many as each other, and about as many bytes.
+    /// Moves replicas until the brokers that are up have equal replica counts and about equal bytes.
     pub fn balance_replicas(&mut self) {
         self.spread_over_racks();
         self.even_out(|it| it.replicas, |_| 1, Planner::move_one);
@@ -27,8 +27,8 @@ impl Planner {
         self.even_out(|it| it.bytes, tolerance, Planner::exchange);
     }
 
-    /// Reorders replicas until the brokers that are up are the preferred leader of as many partitions, in all and
-    /// of each topic. It copies nothing.
+    /// Reorders replica lists until the brokers that are up have equal numbers of preferred leaders, in total and for
+    /// each topic. No data is copied.
     pub fn balance_leaders(&mut self) {
         let up = self.up();
         let mut has_changed = true;
@@ -49,7 +49,7 @@ impl Planner {
             .collect()
     }
 
-    /// Takes steps between the two brokers that differ most, until no pair that differs by more than the tolerance has one.
+    /// Applies `step` to the two brokers that differ most, until it can improve no pair that exceeds the tolerance.
     fn even_out(
         &mut self,
         measure: fn(&Load) -> u64,
@@ -57,7 +57,7 @@ impl Planner {
         step: fn(&mut Planner, NodeId, NodeId) -> bool,
     ) {
         let up = self.up();
-        // A search that finds no step reads all of a broker's partitions, so it is repeated only once for each round.
+        // A failed search reads all of a broker's partitions, so a stuck pair is retried only once per round.
         let (mut stuck, mut has_stepped) = (BTreeSet::new(), false);
         while !self.is_full() {
             let pairs = up
@@ -79,7 +79,7 @@ impl Planner {
     /// Gives each partition a replica in every rack before any rack has two (KIP-36).
     fn spread_over_racks(&mut self) {
         let up = self.up();
-        // While racks are being set one broker at a time, every partition would move to the first.
+        // While racks are being configured one broker at a time, every partition would move to the first rack.
         if up.iter().any(|it| self.brokers[it].rack.is_none()) {
             return;
         }
@@ -98,7 +98,7 @@ impl Planner {
         }
     }
 
-    /// Whether this replica of a partition may move, and leave the partition spread over racks no worse.
+    /// Whether a partition's replica may move from `from` to `to` without worsening its spread over racks.
     fn may_move(&self, index: usize, from: NodeId, to: NodeId) -> bool {
         let partition = &self.partitions[index];
         let in_rack = |node| self.in_rack_of(node, &partition.replicas);
@@ -113,7 +113,7 @@ impl Planner {
         self.set(index, replicas.collect());
     }
 
-    /// Up to `size` of a broker's partitions that are `wanted`. Successive samples begin at scattered places.
+    /// Returns up to `size` of a broker's partitions that are `wanted`. Successive samples begin at scattered indexes.
     fn sample(
         &mut self,
         node: NodeId,
@@ -128,14 +128,14 @@ impl Planner {
         wanted.take(size).collect()
     }
 
-    /// How much more of this partition's topic `from` has than `to`.
+    /// Returns by how much the first broker of `pair` exceeds the second in `measure`, for this partition's topic.
     fn topic_surplus(&self, index: usize, pair: [NodeId; 2], measure: fn(&Load) -> u64) -> i64 {
         let topic = self.partitions[index].topic;
         let [from, to] = pair.map(|it| self.brokers[&it].by_topic.get(&topic).map_or(0, measure));
         from as i64 - to as i64
     }
 
-    /// Moves one replica, of the size that would also even out the bytes if all further moves between the two had it.
+    /// Moves one replica. Prefers the size that would also balance the two brokers' bytes if all their moves had it.
     fn move_one(&mut self, from: NodeId, to: NodeId) -> bool {
         let [more, less] = [from, to].map(|it| self.brokers[&it].load);
         let ideal = more.bytes.saturating_sub(less.bytes) / (more.replicas - less.replicas);
@@ -199,8 +199,8 @@ impl Planner {
         best.map(|index| self.prefer(index, to)).is_some()
     }
 
-    /// Hands over leaders of the topics that `from` leads too much of. Unless `from` also leads more in all, it takes as many
-    /// back, of topics that `to` leads more of. Returns whether anything has changed.
+    /// Moves preferred leaders to `to`, for each topic of which `from` leads too many partitions. Unless `from` also
+    /// leads more in total, it takes as many back, of topics that `to` leads more of. Returns whether anything changed.
     fn spread_leaders(&mut self, from: NodeId, to: NodeId) -> bool {
         let [offers, mut returns] = [(from, to), (to, from)].map(|(from, to)| {
             self.sample(from, usize::MAX, |planner, it| {

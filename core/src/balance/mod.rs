@@ -1,7 +1,7 @@
 //! Chooses which replicas to move, for `seedlog cluster reassign`, `seedlog cluster rebalance` and the controller.
 //!
 //! A [`Planner`] holds a model of the cluster, and each of its steps changes replica lists in that model. Every step is
-//! greedy, and none leaves a partition in fewer racks than it needs to. `evening.rs` has the steps that balance the load.
+//! greedy, and none needlessly leaves a partition in fewer racks. `evening.rs` has the steps that balance the load.
 
 mod evening;
 #[cfg(test)]
@@ -11,54 +11,54 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::NodeId;
 
-/// What a plan may do with a broker.
+/// A broker's role in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
-    /// It takes replicas and gives them up.
+    /// The broker may gain and lose replicas.
     Up,
-    /// It keeps its replicas, and takes no more.
+    /// The broker keeps its replicas, and gains none.
     Down,
-    /// It is to lose all its replicas.
+    /// The broker must lose all its replicas.
     Draining,
 }
 
 /// A broker of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
-    /// Its id.
+    /// The broker id.
     pub node: NodeId,
-    /// Its `broker.rack`.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
-    /// What a plan may do with it.
+    /// The broker's role in the plan.
     pub state: BrokerState,
 }
 
 /// A partition of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Any number that the partitions of one topic share.
+    /// An arbitrary number that identifies the topic.
     pub topic: usize,
-    /// The preferred leader is first. For a partition that is being reassigned, this is the target.
+    /// The replicas, with the preferred leader first. During a reassignment, this is the target list.
     pub replicas: Vec<NodeId>,
-    /// The size of one replica, or 0 if it is unknown.
+    /// The size of one replica in bytes, or 0 if it is unknown.
     pub bytes: u64,
-    /// All replicas are in sync, and no reassignment is under way. Only such a partition moves for balance.
+    /// Whether all replicas are in sync and no reassignment is in progress. Balancing moves only such partitions.
     pub is_settled: bool,
 }
 
-/// What a broker holds.
+/// The load of a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// The number of its replicas.
+    /// The number of replicas on the broker.
     pub replicas: u64,
-    /// The partitions whose preferred leader it is.
+    /// The number of partitions whose preferred leader is the broker.
     pub leaders: u64,
-    /// The size of its replicas.
+    /// The total size of the broker's replicas, in bytes.
     pub bytes: u64,
 }
 
 impl Load {
-    /// This load with one more replica, or one fewer.
+    /// Returns this load with one replica added or removed.
     fn counting(self, is_leader: bool, bytes: u64, adds: bool) -> Load {
         let change = |total: u64, by| if adds { total + by } else { total - by };
         Load {
@@ -90,20 +90,20 @@ impl Holder {
     }
 }
 
-/// A plan in the making. It names a partition by its index in the list that it was made with.
+/// Builds a reassignment plan. A partition is identified by its index in the list given to [`Planner::new`].
 #[derive(Clone, Debug)]
 pub struct Planner {
     brokers: BTreeMap<NodeId, Holder>,
     partitions: Vec<Partition>,
-    /// The first replica lists of the partitions that have changed.
+    /// The original replica lists of the partitions that the plan changes.
     originals: BTreeMap<usize, Vec<NodeId>>,
     changes_max: usize,
-    /// Where the next sample of a broker's partitions begins.
+    /// The partition index at which the next sample begins.
     cursor: usize,
 }
 
 impl Planner {
-    /// Begins a plan that changes at most `changes_max` partitions. A broker that only a partition names is draining.
+    /// Begins a plan that changes at most `changes_max` partitions. A replica's broker not in `brokers` is draining.
     pub fn new(brokers: Vec<Broker>, partitions: Vec<Partition>, changes_max: usize) -> Planner {
         let holders = brokers.into_iter();
         let mut planner = Planner {
@@ -119,13 +119,13 @@ impl Planner {
         planner
     }
 
-    /// The partitions that the plan changes, with their new replicas.
+    /// Returns the partitions that the plan changes, with their new replicas.
     pub fn changes(&self) -> impl Iterator<Item = (usize, &[NodeId])> {
         let each = self.originals.keys();
         each.map(|index| (*index, &self.partitions[*index].replicas[..]))
     }
 
-    /// What each broker holds once the plan is carried out.
+    /// Returns each broker's load after the plan is carried out.
     pub fn loads(&self) -> BTreeMap<NodeId, Load> {
         let each = self.brokers.iter();
         each.map(|(node, it)| (*node, it.load)).collect()
@@ -171,7 +171,7 @@ impl Planner {
         Some(picked)
     }
 
-    /// How many of these replicas are in the rack of `node`.
+    /// Counts the replicas that are in the rack of `node`.
     fn in_rack_of(&self, node: NodeId, replicas: &[NodeId]) -> usize {
         let rack = &self.brokers[&node].rack;
         let each = replicas.iter();
@@ -191,7 +191,7 @@ impl Planner {
         self.count(index, true);
     }
 
-    /// Adds a partition to the loads of its brokers, or takes it from them.
+    /// Adds a partition to the loads of its brokers, or subtracts it.
     fn count(&mut self, index: usize, adds: bool) {
         let partition = &self.partitions[index];
         for (nth, node) in partition.replicas.iter().enumerate() {

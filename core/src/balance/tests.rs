@@ -1,4 +1,4 @@
-//! Tests of the planner. A broker's rack is the tens of its id.
+//! Tests of the planner. A broker's rack is its id divided by ten.
 
 use proptest::prelude::*;
 
