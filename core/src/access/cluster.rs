@@ -1,4 +1,4 @@
-//! The rules of the APIs that need one right on the cluster, or none.
+//! The authorization rules of the APIs that need one right on the cluster, or none.
 
 use super::rights::{Guarded, Rights, Verdict};
 use crate::api::AclOperation::{Alter, AlterConfigs, Describe, DescribeConfigs};
@@ -6,7 +6,7 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::principal::Principal;
 
-/// States APIs that need one operation on the cluster, and whose responses hide nothing.
+/// Implements `Guarded` for APIs that need one operation on the cluster, and whose responses hide nothing.
 macro_rules! on_cluster {
     ($($operation:ident: $($request:ident),*;)*) => {$($(
         impl Guarded for $request {
@@ -30,7 +30,7 @@ on_cluster! {
     AlterConfigs: AlterClientQuotasRequest;
 }
 
-/// States APIs that need no right, each with its reason.
+/// Implements `Guarded` for APIs that need no right, each with its reason.
 macro_rules! open {
     ($($request:ident: $reason:literal;)*) => {$(
         #[doc = $reason]
@@ -51,7 +51,7 @@ open! {
     SaslAuthenticateRequest: "It is that login.";
 }
 
-/// Every client needs the brokers' addresses, which Metadata tells too.
+/// Needs no right: every client needs the brokers' addresses, and Metadata returns them too.
 impl Guarded for DescribeClusterRequest {
     type Kept = ();
 

@@ -1,16 +1,16 @@
-//! The rights on topics that one connection has been given, so that its next requests need not search the ACLs.
+//! A connection's cache of granted topic rights, so that its later requests need not search the ACLs.
 
 use crate::api::AclOperation;
 
-/// A connection remembers so many rights, of names so long. The ACLs are searched for any other.
+/// The most rights in the cache, and the longest topic name in it. Any other right is looked up in the ACLs each time.
 const RIGHTS_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 249;
 
-/// Denials are not kept, because the audit log needs their rule. The connection's principal must not change once it has
-/// been given a right.
+/// The cache holds no denials, because the audit log needs the rule that denied. The connection's principal must not
+/// change once a right is cached.
 #[derive(Clone, Debug, Default)]
 pub struct Granted {
-    /// The metadata offset at which the rights hold.
+    /// The metadata offset at which the rights are valid.
     offset: i64,
     rights: Vec<(AclOperation, Box<str>)>,
 }

@@ -1,4 +1,4 @@
-//! The rules of the APIs for groups and their offsets.
+//! The authorization rules of the group and offset APIs.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::error_code::ErrorCode;
 use crate::group::unfetched;
 use crate::ids::NodeId;
 
-/// States the APIs of a group's members, which need READ on the group and nothing else.
+/// Implements `Guarded` for the group membership APIs, which need only READ on the group.
 macro_rules! of_members {
     ($($request:ident),*) => {$(
         impl Guarded for $request {
@@ -54,7 +54,7 @@ impl Guarded for FindCoordinatorRequest {
         let resource = match self.key_type {
             0 => Group,
             1 => TransactionalId,
-            // There are no such coordinators.
+            // Other key types have no coordinator.
             _ => return Verdict::Run(Vec::new()),
         };
         Verdict::each(&mut self.keys, |key| {
@@ -102,7 +102,7 @@ impl Guarded for OffsetDeleteRequest {
         if let Err(error) = rights.require(Delete, Group, &self.group_id) {
             return Verdict::Refuse(error);
         }
-        // The coordinator is asked even without a topic, because an error of the group goes first.
+        // The request runs even if no topic remains, because a group error takes precedence.
         Verdict::Run(remove(&mut self.topics, |it| {
             let error = rights.require_on_name(Read, &it.name).err()?;
             let topic = TopicRef {
@@ -124,14 +124,14 @@ impl Guarded for OffsetDeleteRequest {
     }
 }
 
-/// What the check of an OffsetFetch leaves.
+/// The state that the check of an OffsetFetch passes to its filter.
 #[derive(Clone, Debug, Default)]
 pub struct Unfetched {
     /// The refusals of whole groups.
     groups: Vec<GroupOffsets>,
     /// The refusals of named topics, by group.
     topics: Vec<GroupOffsets>,
-    /// The groups whose offsets are all asked for.
+    /// The groups for which the client requests all offsets.
     listed: BTreeSet<String>,
 }
 
@@ -213,7 +213,7 @@ impl Guarded for DescribeGroupsRequest {
     }
 }
 
-/// Removes the names of hidden topics from a group's description. As in Kafka, an assigned one hides the whole group.
+/// Removes hidden topics from a group's description. As in Kafka, an assigned hidden topic hides the whole group.
 fn hide_topics(group: &mut DescribedConsumerGroup, rights: &Rights) {
     let assignments = group
         .members
@@ -235,7 +235,7 @@ fn hide_topics(group: &mut DescribedConsumerGroup, rights: &Rights) {
     }
     for member in &mut group.members {
         member.topic_names.retain(|it| rights.sees_topic(it));
-        // It may name a topic that the member has yet to give up.
+        // This text may name a topic that the member has yet to revoke.
         member.why.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! The one check of every request against the ACLs.
+//! Authorizes every request against the ACLs, in one place.
 //!
 //! Each API of [`with_apis!`](crate::with_apis) must implement [`Guarded`], or this module does not compile. Only
 //! [`check`] makes a [`Permitted`], and the gateway routes nothing else. Rights are checked before existence, so a
@@ -19,7 +19,7 @@ use rights::{Guarded, Verdict, REFUSED};
 use crate::api::{self, Request, Response};
 use crate::error_code::ErrorCode;
 
-/// A request without the parts that its client has no right to.
+/// A request without the parts that its client is not authorized for.
 #[derive(Debug)]
 pub struct Permitted(Request);
 
@@ -32,9 +32,9 @@ impl Permitted {
 /// The result of [`check`].
 #[derive(Debug)]
 pub enum Checked {
-    /// The request runs.
+    /// The request may run.
     Permitted(Permitted),
-    /// Nothing of it is left to run.
+    /// No part of the request may run, so this is its response.
     Answered(Response),
 }
 
@@ -42,7 +42,7 @@ pub enum Checked {
 #[derive(Clone, Debug, Default)]
 pub struct Filter(Option<Kept>);
 
-/// The response in which everything has this error.
+/// Builds the response that fails every part of the request with `error`.
 fn refusal(request: &Request, error: ErrorCode) -> Response {
     let response = match request.refusal(error, REFUSED) {
         Response::Nothing => crate::group::refusal(request, error),
@@ -53,7 +53,7 @@ fn refusal(request: &Request, error: ErrorCode) -> Response {
     response
 }
 
-/// Removes from a request what its client has no right to. The response must pass the [`Filter`].
+/// Removes the unauthorized parts of a request. The caller must apply the [`Filter`] to the response.
 pub fn check(mut request: Request, rights: &mut Rights) -> (Checked, Filter) {
     match dispatch_check(&mut request, rights) {
         Verdict::Run(kept) => (Checked::Permitted(Permitted(request)), Filter(Some(kept))),
@@ -65,8 +65,8 @@ pub fn check(mut request: Request, rights: &mut Rights) -> (Checked, Filter) {
     }
 }
 
-/// The controller's check of a request that a gateway has permitted, possibly by older ACLs. Returns the refusal of
-/// the whole request if its client now lacks any right.
+/// Authorizes a request again on the controller, because the gateway may have used older ACLs. Returns a refusal of the
+/// whole request if the client now lacks any right.
 pub fn check_again(request: &Request, rights: &mut Rights) -> Option<Response> {
     if !rights.authorizer().is_enforced() {
         return None;
@@ -76,8 +76,8 @@ pub fn check_again(request: &Request, rights: &mut Rights) -> Option<Response> {
 }
 
 impl Filter {
-    /// Adds the refusals of the parts that [`check`] has removed, and removes what the client must not see by `rights`,
-    /// which may have changed meanwhile.
+    /// Adds the errors for the parts that [`check`] has removed, and removes the data that the client must not see.
+    /// `rights` may have changed since the check.
     pub fn apply(self, response: &mut Response, rights: &Rights) {
         if let Some(kept) = self.0 {
             dispatch_filter(response, kept, rights);

@@ -1,4 +1,4 @@
-//! The rules of the APIs that read, write or query partitions.
+//! The authorization rules of the APIs that read, write or query partitions.
 
 use super::rights::{remove, Guarded, Rights, Verdict};
 use crate::api::AclOperation::{
@@ -7,7 +7,7 @@ use crate::api::AclOperation::{
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
-/// A topic's part of the response, in which each partition has this error.
+/// Builds a topic's part of the response, with `error` for each partition.
 fn refusal<T: PerTopic, R: PerTopic>(
     topic: &T,
     error: ErrorCode,
@@ -51,7 +51,7 @@ impl Guarded for ProduceRequest {
             Some(id) => rights.require(Write, AclResourceType::TransactionalId, id),
             None => Err(ErrorCode::TransactionalIdAuthorizationFailed),
         };
-        // As in Kafka, this refusal goes before those of topics. A missing id gets it also without ACLs.
+        // As in Kafka, this error takes precedence over topic errors. A missing id fails even without ACLs.
         if let Err(error) = of_transaction {
             return Verdict::Run(remove(&mut self.topics, |it| {
                 Some(refusal(it, error, failed))
@@ -115,7 +115,7 @@ impl Guarded for FetchRequest {
         ))
     }
 
-    /// A fetch may have been parked for long, so its client's rights are checked once more.
+    /// Authorizes the topics again, because the fetch may have been parked for a long time.
     fn filter(response: &mut FetchResponse, kept: Self::Kept, rights: &Rights) {
         let is_checked =
             rights.authorizer().is_enforcing() && !planted!(rights, ParkedFetchUnfiltered);

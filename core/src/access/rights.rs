@@ -1,4 +1,4 @@
-//! What an API's rule must provide, and the questions that it can ask about its client's rights.
+//! The trait for an API's authorization rule, and the queries that a rule can make about its client's rights.
 
 use std::fmt::Debug;
 
@@ -15,31 +15,31 @@ use crate::planted::Knobs;
 use crate::principal::Identity;
 use crate::turn::Turn;
 
-/// The text of every refusal. It must not depend on whether the resource exists.
+/// The error message of every refusal. It must not depend on whether the resource exists.
 pub const REFUSED: &str = "Authorization failed.";
-/// The most denials of one request that the audit log gets one by one, and the most bytes of a name in them.
+/// The most denials of one request that the audit log lists, and the most bytes of a resource name in each.
 const AUDITED_DENIALS: usize = 32;
 const AUDITED_NAME_BYTES: usize = 256;
 
-/// The rule of one API. No method has a default, so that nobody forgets one.
+/// The authorization rule of one API. No method has a default, so that none can be forgotten.
 pub trait Guarded: ApiRequest {
-    /// What `check` leaves for `filter`: mostly the refusals of the parts that it has removed.
+    /// The state that `check` passes to `filter`: usually the error responses for the removed parts.
     type Kept: Clone + Debug;
 
-    /// Removes the parts that the client has no right to.
+    /// Removes the parts that the client is not authorized for.
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept>;
 
-    /// Adds the refusals, after the other parts as in Kafka, and removes what the client must not see.
+    /// Appends the removed parts' errors after the other parts, as Kafka does, and hides what the client must not see.
     fn filter(response: &mut Self::Response, kept: Self::Kept, rights: &Rights);
 }
 
-/// How a checked request goes on.
+/// The outcome of [`Guarded::check`].
 pub enum Verdict<K> {
-    /// What is left of it runs.
+    /// The remaining parts of the request run.
     Run(K),
-    /// Nothing is left, so the filter completes an empty response.
+    /// No part remains, so the filter completes an empty response.
     Answer(K),
-    /// Everything gets this error.
+    /// The whole request fails with this error.
     Refuse(ErrorCode),
 }
 
@@ -61,7 +61,7 @@ impl Verdict<()> {
 }
 
 impl<R> Verdict<Vec<R>> {
-    /// Removes the items for which `refuse` gives a refusal. The request runs unless that leaves none.
+    /// Removes the items for which `refuse` returns a refusal. The request runs unless all its items were refused.
     pub fn each<T>(items: &mut Vec<T>, refuse: impl FnMut(&T) -> Option<R>) -> Verdict<Vec<R>> {
         let refused = remove(items, refuse);
         match items.is_empty() && !refused.is_empty() {
@@ -71,7 +71,7 @@ impl<R> Verdict<Vec<R>> {
     }
 }
 
-/// Removes the items for which `refuse` gives a refusal, and returns those.
+/// Removes the items for which `refuse` returns a refusal, and returns the refusals.
 pub fn remove<T, R>(items: &mut Vec<T>, mut refuse: impl FnMut(&T) -> Option<R>) -> Vec<R> {
     let mut refused = Vec::new();
     items.retain(|item| refuse(item).map(|it| refused.push(it)).is_none());
@@ -87,7 +87,7 @@ fn error_of(resource: AclResourceType) -> ErrorCode {
     }
 }
 
-/// The rights of one client at one metadata offset, and those that its request has lacked.
+/// The rights of one client at one metadata offset, and the denials of its current request.
 pub struct Rights<'a> {
     image: &'a Image,
     config: &'a Config,
@@ -100,7 +100,7 @@ pub struct Rights<'a> {
 }
 
 impl<'a> Rights<'a> {
-    /// The rights by this shard's committed metadata.
+    /// Returns the client's rights according to this shard's committed metadata.
     pub fn new(turn: &Turn<'a>, identity: &'a Identity) -> Rights<'a> {
         let rights = Rights::by(turn.image, turn.config, identity);
         Rights {
@@ -111,7 +111,7 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// The rights by the controller's metadata.
+    /// Returns the client's rights according to `image`, such as the controller's metadata.
     pub fn by(image: &'a Image, config: &'a Config, identity: &'a Identity) -> Rights<'a> {
         Rights {
             image,
@@ -125,7 +125,7 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// These rights, for a connection that remembers what it has been given.
+    /// Attaches the connection's cache of granted rights.
     pub fn remembering(mut self, granted: &'a mut Granted) -> Rights<'a> {
         if !self.authorizer.is_open() {
             granted.move_to(planted!(self, GrantOutlivesAcls => 0, else self.image.offset()));
@@ -134,7 +134,7 @@ impl<'a> Rights<'a> {
         self
     }
 
-    /// The event for the audit log, if the request has lacked a right.
+    /// Returns the event for the audit log, if the request was denied a right.
     pub fn into_audit(self, api: &'static str) -> Option<AuditEvent> {
         (!self.denials.is_empty()).then(|| AuditEvent::Denied {
             api,
@@ -164,17 +164,17 @@ impl<'a> Rights<'a> {
         &self.authorizer
     }
 
-    /// False if ACLs are enforced and the broker has no lease, so that it may have missed a revocation.
+    /// Whether the ACLs are known to be current. An enforcing broker without a lease may have missed a revocation.
     pub(super) fn is_current(&self) -> bool {
         self.is_current
     }
 
-    /// The error for the first right that the request has lacked.
+    /// Returns the error for the request's first denial.
     pub(super) fn first_error(&self) -> Option<ErrorCode> {
         self.denials.first().map(|it| error_of(it.resource_type))
     }
 
-    /// Asks for a right without which a part of the request fails. A missing one is audited, also in the mode `log`.
+    /// Checks a right that a part of the request needs. A denial is audited, even in the mode `log`.
     pub(super) fn require(
         &mut self,
         operation: AclOperation,
@@ -229,7 +229,7 @@ impl<'a> Rights<'a> {
         self.require(operation, AclResourceType::Topic, topic)
     }
 
-    /// Asks for a right on a topic that is given by name or by id. An unknown id fails here, because another shard may
+    /// Checks a right on a topic that is given by name or by id. An unknown id fails here, because another shard may
     /// know it already.
     pub(super) fn require_on_topic(
         &mut self,
@@ -250,7 +250,7 @@ impl<'a> Rights<'a> {
         }
     }
 
-    /// Whether the ACLs give a right on the cluster that replaces others, whatever the mode. Nothing is audited.
+    /// Whether the ACLs grant this cluster right, which can stand in for others. Ignores the mode, and audits nothing.
     pub(super) fn has_on_cluster(&self, operation: AclOperation) -> bool {
         let verdict = self
             .authorizer
@@ -258,13 +258,13 @@ impl<'a> Rights<'a> {
         verdict.is_ok()
     }
 
-    /// Whether a list may show this topic. Nothing is audited.
+    /// Whether the client may see this topic in a listing. Nothing is audited.
     pub(super) fn sees_topic(&self, name: &str) -> bool {
         self.authorizer
             .permits(AclOperation::Describe, AclResourceType::Topic, name)
     }
 
-    /// Clears the bits of a field of authorized operations (KIP-430) that the client lacks.
+    /// Clears the operations that the client lacks from an authorized operations field (KIP-430).
     pub(super) fn restrict(&self, operations: &mut i32, resource: AclResourceType, name: &str) {
         if *operations == OPERATIONS_OMITTED || !self.authorizer.is_enforced() {
             return;

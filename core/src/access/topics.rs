@@ -1,4 +1,4 @@
-//! The rules of the APIs that describe, create, change and delete topics, and of those for configs.
+//! The authorization rules of the APIs that describe, create, change and delete topics, and of the config APIs.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::image::fold_name;
 use crate::metadata::{decide_name, COLLIDES};
 
-/// What the check of a Metadata request leaves.
+/// The state that the check of a Metadata request passes to its filter.
 #[derive(Clone, Debug)]
 pub enum Described {
     /// The request lists all topics.
@@ -36,11 +36,11 @@ impl Guarded for MetadataRequest {
         let Some(topics) = &mut self.topics else {
             return Verdict::Run(Described::All);
         };
-        // A badly named request gets INVALID_REQUEST for every topic.
+        // A request with a null name or an id that its version does not allow gets INVALID_REQUEST for every topic.
         if rights.authorizer().is_open() || self.badly_named {
             return Verdict::Run(Described::Named(Vec::new()));
         }
-        // Names beside ids are ignored, and must stay so when the ids are removed.
+        // A request with ids ignores names. Drop them now, or they would count once the refused ids are removed.
         topics.retain(|it| !by_id || !it.id.is_zero());
         let mut refused = remove(topics, |topic| {
             let name = match by_id {
@@ -169,7 +169,7 @@ impl Guarded for CreateTopicsRequest {
     }
 }
 
-/// The refusal of one deletion, if the client lacks a right (`ControllerApis.deleteTopics`).
+/// Returns the refusal of one deletion, if the client lacks a right (`ControllerApis.deleteTopics`).
 fn refuse_deletion(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDeleted> {
     let image = rights.image();
     match (&topic.name, topic.id.is_zero()) {
@@ -183,7 +183,7 @@ fn refuse_deletion(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDe
                 None => topic.refused(ErrorCode::UnknownTopicOrPartition, "no such topic"),
             })
         }
-        // The controller checks an id that only it knows.
+        // If this broker does not know the id, the controller authorizes the deletion.
         (None, false) => {
             let name = image.topics().get(&topic.id)?.name();
             let error = rights.require_on_name(Delete, name).err()?;
@@ -192,7 +192,7 @@ fn refuse_deletion(rights: &mut Rights, topic: &TopicToDelete) -> Option<TopicDe
                 ..topic.refused(error, REFUSED)
             })
         }
-        // The controller refuses it without a look at the topics.
+        // The controller refuses an entry with both a name and an id, or neither, without looking up a topic.
         _ => None,
     }
 }
@@ -226,7 +226,7 @@ impl Guarded for CreatePartitionsRequest {
     }
 }
 
-/// The error for a resource on whose configs the client lacks `operation`.
+/// Returns the error if the client lacks `operation` on the resource's configs.
 fn config_error(
     rights: &mut Rights,
     operation: AclOperation,

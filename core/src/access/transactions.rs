@@ -1,4 +1,4 @@
-//! The rules of the APIs for transactions.
+//! The authorization rules of the transaction APIs.
 
 use super::rights::{Guarded, Rights, Verdict};
 use crate::api::AclOperation::{Alter, ClusterAction, Describe, Read, Write};
@@ -7,7 +7,7 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::is_internal;
 
-/// The partitions are added all or none, so one refused topic fails the others too.
+/// Partitions are added atomically, so one refused topic fails the others too.
 impl Guarded for AddPartitionsToTxnRequest {
     type Kept = Vec<TxnTopicAdded>;
 
@@ -35,7 +35,7 @@ impl Guarded for AddPartitionsToTxnRequest {
     }
 }
 
-/// Asks for the rights to commit a group's offsets in a transaction.
+/// Checks the rights to commit a group's offsets in a transaction.
 fn require_for_offsets(rights: &mut Rights, id: &str, group: &str) -> Result<(), ErrorCode> {
     rights.require(Write, TransactionalId, id)?;
     rights.require(Read, Group, group)
