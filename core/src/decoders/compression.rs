@@ -6,13 +6,13 @@ use super::Script;
 use crate::batch::{check_records, parse_bare_header, BatchHeader, RecordRules, HEADER_LEN};
 use crate::work::{plain, run, WorkRequest, WorkResult};
 
-/// Bytes that may come out.
+/// The limit on decompressed bytes.
 const PLAIN_MAX: u64 = 1 << 20;
-/// Attributes that name lz4.
+/// The batch attributes for lz4.
 const LZ4: i16 = 3;
 
-/// Every codec over the same bytes: no more comes out than may, and what checks a batch sees the records
-/// that a reader would.
+/// Decompresses the input with the codec that its first byte selects. The output must stay within the limit, and
+/// validation must see the same records as a reader.
 pub fn decompression(input: &[u8]) {
     let mut script = Script::new(input);
     let attributes = i16::from(script.byte() % 6);
@@ -36,7 +36,7 @@ pub fn decompression(input: &[u8]) {
     let seen = unpacked.and_then(|unpacked| check_records(&head, &unpacked, bounds).ok());
     match (&told, &seen) {
         (WorkResult::Checked(told), _) => assert_eq!(seen.as_ref(), Some(told), "one saw more"),
-        // An lz4 frame without its end is refused although all of it can be read.
+        // An lz4 frame without its end mark is refused, although all its records are readable.
         (_, Some(_)) => assert_eq!(attributes, LZ4, "{told:?} of good records"),
         _ => {}
     }
@@ -57,7 +57,7 @@ pub fn decompression(input: &[u8]) {
     }
 }
 
-/// The head of a batch of so many records, if there can be one.
+/// Builds the header of a batch of `count` records, or returns `None` if that header is invalid.
 fn head(attributes: i16, count: i32) -> Option<BatchHeader> {
     let built =
         crate::batch::build_batch(crate::batch::BatchSpec::plain(1000), &[(None, &b"x"[..])]);

@@ -11,7 +11,7 @@ use crate::format::frame::Frame;
 use crate::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 use crate::ids::{PartitionId, Uuid};
 
-/// One of the three, by the first byte.
+/// Runs one of the three targets below, chosen by the first byte.
 pub fn journal(input: &[u8]) {
     let Some((which, rest)) = input.split_first() else {
         return;
@@ -23,7 +23,7 @@ pub fn journal(input: &[u8]) {
     }
 }
 
-/// [`Frame::read`], frame after frame.
+/// Fuzzes [`Frame::read`] with consecutive frames.
 pub fn frames(input: &[u8]) {
     let mut reader = Reader::new(Bytes::copy_from_slice(input), 0, Form::Stored);
     let mut from = 0;
@@ -34,7 +34,7 @@ pub fn frames(input: &[u8]) {
     }
 }
 
-/// [`BlockHeader::decode`] of the input as it is, and with the magic and the checksum that make it one.
+/// Fuzzes [`BlockHeader::decode`] with the raw input, and again with a valid magic and checksum.
 pub fn block_headers(input: &[u8]) {
     let completed = input.get(..BLOCK_HEADER).map(|header| {
         let mut header = header.to_vec();
@@ -55,7 +55,7 @@ pub fn block_headers(input: &[u8]) {
     }
 }
 
-/// [`decode_entries`] of any number of rows, with checksums as they are or as they must be.
+/// Fuzzes [`decode_entries`] with any number of index entries, with raw or corrected checksums.
 pub fn rows(input: &[u8]) {
     let mut script = Script::new(input);
     let complete = script.byte() % 2 == 1;

@@ -14,8 +14,8 @@ fn log() -> Log {
     Log::empty(PartitionId::default(), Uuid([1; 16]), "topics/a-0".into())
 }
 
-/// Entries one after the other: each comes back, and the log that they make stands up to its invariants, is read,
-/// and judges and records batches.
+/// Decodes consecutive entries, and checks that each round-trips. The resulting log must keep its invariants, serve
+/// reads, and validate and record a producer's batch.
 pub fn manifest(input: &[u8]) {
     let mut script = Script::new(input);
     let asked = head(&mut script);
@@ -57,7 +57,7 @@ pub fn manifest(input: &[u8]) {
     replica.committed().locate_max_timestamp(&mut 0);
 }
 
-/// The head of a batch with a producer.
+/// Builds the header of a batch with a producer id.
 fn head(script: &mut Script) -> BatchHeader {
     let spec = BatchSpec {
         timestamp: 0,

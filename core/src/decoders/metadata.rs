@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::image::{decode_records, encode_records, Image};
 
-/// `decode_records`, and the image that the records fold to: it comes back from its own records.
+/// Fuzzes `decode_records`, and checks that the resulting image can be rebuilt from its own snapshot records.
 pub fn metadata(input: &[u8]) {
     let Some(records) = decode_records(Bytes::copy_from_slice(input)) else {
         return;

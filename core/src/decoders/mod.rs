@@ -25,17 +25,16 @@ pub use ring::{recovery, recovery_of};
 pub use sasl::sasl;
 pub use script::Script;
 
-/// A fuzz target: a name, a decoder or several that take the first byte to choose by, and what they may
-/// allocate at once.
+/// A fuzz target and its memory bound. A target with several decoders chooses one by the first byte of its input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name.
+    /// The target's name.
     pub name: &'static str,
-    /// The decoder.
+    /// The function that decodes one input.
     pub run: fn(&[u8]),
-    /// Bytes of memory that it may hold at most, whatever its input.
+    /// The fixed part of the bound on peak memory, in bytes.
     pub memory: usize,
-    /// The same for each byte of the input.
+    /// The additional bytes of memory allowed for each byte of input.
     pub memory_per_byte: usize,
 }
 

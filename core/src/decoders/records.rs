@@ -10,7 +10,7 @@ use crate::batch::{
 };
 use crate::codec::Malformed;
 
-/// A batch as it is, or with the length, the magic and the checksum that make it one; then its records.
+/// Parses the input as a batch, either raw or with a corrected length, magic and checksum. Then reads its records.
 pub fn records(input: &[u8]) {
     let mut script = Script::new(input);
     let (how, base, time) = (script.byte(), script.signed(), script.signed());
@@ -40,7 +40,7 @@ pub fn records(input: &[u8]) {
     }
 }
 
-/// A marker comes back from the batch that it builds, and only an abort has a range, which the batch index can hold.
+/// Checks that a marker round-trips, that only an abort has a range, and that the batch index can hold that range.
 fn marker(head: &BatchHeader, batch: &[u8]) {
     let (marker, aborted) = (
         Marker::parse(batch),
@@ -57,7 +57,7 @@ fn marker(head: &BatchHeader, batch: &[u8]) {
     }
 }
 
-/// What checks records and what reads them are of one mind, and nothing is read twice.
+/// Checks that the validator and the reader of records agree, and that the reader always advances.
 fn walk(head: &BatchHeader, records: &[u8], time: i64) {
     let bounds = RecordRules {
         keyed: false,
@@ -96,7 +96,7 @@ fn headers(record: RawRecord) -> Result<usize, Malformed> {
     Ok(count)
 }
 
-/// A verified batch is placed at any offset that a log can have.
+/// Checks that a verified batch stays valid at any base offset that a log can have.
 fn placed(batch: &Bytes, head: &BatchHeader, base: i64, stamp: Option<Stamp>) {
     let base = base & (i64::MAX >> 1);
     let (stands, front, rest) = place(batch, base, 3, stamp);

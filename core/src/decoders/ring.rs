@@ -22,15 +22,15 @@ const OWNER: Owner = Owner {
 const RING: u64 = 9;
 const BLOCKS_MAX: usize = 40;
 const FRAMES_MAX: u8 = 8;
-/// Pages of the largest image.
+/// The bound on the size of a generated journal file, in pages.
 const PAGES_MAX: u64 = 48;
 
-/// `scan_journal` over an image by this script, or over the bytes themselves.
+/// Fuzzes `scan_journal` with a journal file that the input generates as a script, or with the raw input.
 pub fn recovery(input: &[u8]) {
     recovery_of(input, |_| {});
 }
 
-/// The same; `seen` is told what was recovered.
+/// Runs [`recovery`], and passes the result of the scan to `seen`.
 pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
     let mut script = Script::new(input);
     let file = match script.byte() {
@@ -57,7 +57,7 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
     goes_on(&file, recovered.ring.clone(), frames);
 }
 
-/// Frames that a start takes make a log that stands up to its invariants.
+/// Checks that frames which recovery accepts build a log that keeps its invariants.
 fn replay(frames: &[(u64, Frame)]) {
     let mut log = Log::empty(partition(0), OWNER.cluster, String::new());
     let mut own = frames
@@ -71,7 +71,7 @@ fn replay(frames: &[(u64, Frame)]) {
     }
 }
 
-/// A block is written where the ring says that there is room: all frames are there once more, and its own.
+/// Appends a block where the ring has space, and checks that a new scan finds the old frames and the new one.
 fn goes_on(file: &Bytes, mut ring: crate::format::ring::Ring, mut frames: Vec<(u64, Frame)>) {
     let Some(page) = ring.find_space(1) else {
         return;
@@ -113,7 +113,7 @@ fn partition(index: u8) -> PartitionId {
     }
 }
 
-/// A ring's image.
+/// Generates a journal file.
 fn image(script: &mut Script) -> Bytes {
     let pages = FIRST_PAGE + 1 + script.number() % (PAGES_MAX - FIRST_PAGE);
     let mut file = vec![0; (pages * PAGE) as usize];
@@ -135,7 +135,7 @@ fn image(script: &mut Script) -> Bytes {
     file.into()
 }
 
-/// The next block, one that follows on the last or one that says what it likes, and where it ends.
+/// Writes a block that either continues the last one or has arbitrary fields. Returns its header and its end page.
 fn block(
     script: &mut Script,
     file: &mut [u8],
@@ -193,7 +193,7 @@ fn blank() -> BlockHeader {
     }
 }
 
-/// Fields of a block that do not follow from the one before it.
+/// Overwrites some of a block's header fields, or its page, with arbitrary values.
 fn bend(script: &mut Script, header: &mut BlockHeader, page: &mut u64) {
     let which = script.byte();
     let mut field = |bit: u8, value: &mut u64| {
@@ -215,7 +215,7 @@ fn bend(script: &mut Script, header: &mut BlockHeader, page: &mut u64) {
     header.previous = previous as u32;
 }
 
-/// The bytes of a frame.
+/// Generates the bytes of a frame.
 fn frame(script: &mut Script) -> Bytes {
     let (kind, partition) = (script.byte(), partition(script.byte()));
     let generation = u32::from(kind / 64);
@@ -260,7 +260,7 @@ fn frame(script: &mut Script) -> Bytes {
     .encode()
 }
 
-/// A batch that verifies, at any offset, mostly with its own seal.
+/// Generates a valid batch at an arbitrary offset, usually with the correct identity checksum.
 fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> JournalRecord {
     let spec = BatchSpec {
         timestamp: script.signed(),
@@ -270,7 +270,7 @@ fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> Journa
     };
     let (base, epoch) = (script.signed(), script.number() as i32);
     let built = build_batch(spec, &[(None, b"a"), (None, b"b")]);
-    // No broker places a batch where it would leave no offset after it.
+    // No broker appends a batch whose next offset would overflow.
     let base = base & i64::MAX;
     let base = base.min(i64::MAX - 2);
     let (head, front, rest) = place(&built, base, epoch, None);

@@ -4,7 +4,7 @@ use crate::sasl::messages::{Bearer, ClientFirst, Plain};
 use crate::sasl::{ClientLogin, Mechanism, SaslClient, ScramCredential, ScramHash, ScramServer};
 use crate::secret::Secret;
 
-/// Gives the bytes to every parser. Behind a line break, they continue the exchange that their first line begins.
+/// Gives the input to every parser. Then runs a SCRAM exchange, with the first line and the rest as its two messages.
 pub fn sasl(bytes: &[u8]) {
     let _ = (Plain::parse(bytes), Bearer::parse(bytes));
     let mut lines = bytes.splitn(2, |it| *it == b'\n');
