@@ -5,58 +5,58 @@ use crate::ids::{NodeId, ShardId, Uuid};
 use crate::limits::Limits;
 use crate::planted::Knobs;
 
-/// What a shard is told at boot. The same on every shard of a broker but for `shard`.
+/// A shard's config at boot. Only `shard` differs between the shards of a broker.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// This broker.
+    /// This broker's id.
     pub node: NodeId,
-    /// The nodes that found its cluster, if all of them are new; else whom it asks first for the voters of the metadata
-    /// quorum. In rising order. An empty list names only this node.
+    /// The initial voters, in ascending order. If all are new, they bootstrap the cluster. Otherwise this node asks
+    /// them first for the current voters of the metadata quorum. An empty list means only this node.
     pub voters: Vec<NodeId>,
-    /// Where other nodes reach this one. Only drivers read it.
+    /// The address at which other nodes reach this one. Only drivers read it.
     pub peer_address: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// It may hold replicas of topics (`process.roles`).
+    /// Whether this node may host replicas of topics (`process.roles`).
     pub is_broker: bool,
-    /// The cluster's id, from the data folder's stamp.
+    /// The cluster id, from the data directory's stamp.
     pub cluster_id: Uuid,
-    /// This data folder's id, from its stamp.
+    /// The data directory's id, from its stamp.
     pub directory_id: Uuid,
-    /// This shard.
+    /// This shard's id.
     pub shard: ShardId,
-    /// Shards that are wanted. May be another number at each start.
+    /// The configured number of shards. It may change at each start.
     pub shards: u16,
-    /// Shards that run for partitions: see [`crate::shard::shards_to_run`]. A driver boots `0..=running`: the last one
-    /// is the metadata quorum's, and gets no client.
+    /// The number of partition shards that run: see [`crate::shard::shards_to_run`]. A driver boots `0..=running`. The
+    /// last shard runs the metadata quorum, and has no clients.
     pub running: u16,
-    /// The address to tell clients, if not the one they connected to. A broker with peers needs one.
+    /// The address advertised to clients. `None` means the one they connected to. A broker with peers needs one.
     pub advertised: Option<(String, u16)>,
-    /// Topics spring into being when named (`auto.create.topics.enable`).
+    /// Whether a request for an unknown topic may create it (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
     /// `num.partitions`.
     pub default_partitions: u32,
-    /// What else an operator may set.
+    /// The operator's other settings.
     pub settings: Settings,
-    /// The data folder, as administrators are told of it.
+    /// The path of the data directory, as the admin APIs report it.
     pub data_dir: String,
-    /// What clients may make this shard hold: its part of the broker's bounds.
+    /// This shard's share of the broker's bounds on the resources that clients can use.
     pub limits: Limits,
-    /// First size of the journal ring in bytes; a multiple of 4096.
+    /// The initial size of the journal ring in bytes, a multiple of 4096.
     pub journal_initial_bytes: u64,
-    /// Largest size of the journal ring in bytes.
+    /// The largest size of the journal ring, in bytes.
     pub journal_max_bytes: u64,
     /// Planted bugs for the simulator; all off in a real broker.
     pub knobs: Knobs,
 }
 
-/// The largest journal is at least so many times as large as the largest batch.
+/// The minimum ratio of the journal's largest size to the largest batch.
 const JOURNAL_PER_BATCH: u64 = 8;
 
 /// Checks that the config `name` allows no batch that a journal of `journal_max_bytes` cannot hold.
 ///
 /// # Errors
-/// A text that names the flag and the size that would do.
+/// A message that names the flag to raise, and a sufficient size.
 pub fn check_batch_size(name: &str, bytes: u64, journal_max_bytes: u64) -> Result<(), String> {
     let most = journal_max_bytes / JOURNAL_PER_BATCH;
     let needed = bytes.saturating_mul(JOURNAL_PER_BATCH).div_ceil(1 << 20);
@@ -70,13 +70,12 @@ pub fn check_batch_size(name: &str, bytes: u64, journal_max_bytes: u64) -> Resul
 }
 
 impl Config {
-    /// Bytes of a batch that the journal ring, once it has grown to its largest, has room for beside
-    /// what it keeps back. A topic cannot ask for more (`max.message.bytes`).
+    /// Returns the largest batch size that the full-grown journal holds beside its reserve. Bounds `max.message.bytes`.
     pub fn batch_bytes_max(&self) -> u64 {
         self.journal_max_bytes / JOURNAL_PER_BATCH
     }
 
-    /// The largest batch that a follower takes. Compaction can make a batch grow.
+    /// Returns the size of the largest batch that a follower accepts. Compaction can make a batch grow.
     pub(crate) fn replicated_batch_bytes_max(&self) -> u64 {
         2 * self.batch_bytes_max()
     }
@@ -86,7 +85,7 @@ impl Config {
         self.voters.is_empty()
     }
 
-    /// [`Config::voters`], or this node if that list is empty.
+    /// Returns [`Config::voters`], or this node if that list is empty.
     pub(crate) fn initial_voters(&self) -> &[NodeId] {
         match &self.voters[..] {
             [] => std::slice::from_ref(&self.node),
@@ -94,22 +93,22 @@ impl Config {
         }
     }
 
-    /// The shard of the metadata quorum.
+    /// Returns the shard that runs the metadata quorum.
     pub fn quorum(&self) -> ShardId {
         ShardId(self.running)
     }
 
-    /// This is that shard.
+    /// Whether this shard runs the metadata quorum.
     pub fn is_quorum(&self) -> bool {
         self.shard == self.quorum()
     }
 
-    /// This shard does not run only to hand its partitions over.
+    /// Whether this shard stays in service. Any other shard runs only to hand its partitions over.
     pub fn is_wanted(&self) -> bool {
         self.shard.0 < self.shards || self.is_quorum()
     }
 
-    /// What this shard's files in `journal/`, and its thread, are called.
+    /// Returns the name of this shard's thread and of its files in `journal/`.
     pub fn shard_name(&self) -> String {
         match self.is_quorum() {
             true => "metadata".into(),
@@ -117,7 +116,7 @@ impl Config {
         }
     }
 
-    /// Bytes of metadata that topics take at most.
+    /// Returns the bound on the metadata of topics, configs, users and ACLs, in bytes.
     pub fn topic_bytes_max(&self) -> u64 {
         self.journal_max_bytes / 16
     }
@@ -126,7 +125,7 @@ impl Config {
         &self.knobs
     }
 
-    /// A broker of one shard, for unit tests.
+    /// Returns the config of a broker with one shard, for unit tests.
     #[cfg(test)]
     pub(crate) fn of_tests() -> Config {
         Config {

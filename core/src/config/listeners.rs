@@ -2,33 +2,34 @@
 
 use crate::sasl::Mechanism;
 
-/// The name of the listener that a broker without named listeners has.
+/// The name of a broker's only listener, if no named listeners are configured.
 pub const DEFAULT_LISTENER: &str = "default";
 /// The feature level from which the metadata holds the brokers' listeners.
 pub const LISTENERS_SINCE: i16 = 4;
 
 /// An address at which a broker accepts clients.
 ///
-/// A client learns the addresses that all brokers advertise under the name of the listener that it asked. A broker's
-/// first listener is the one in [`super::Config::advertised`].
+/// A client learns the addresses that the brokers advertise for the listener that it connected to. A broker's first
+/// listener is the one in [`super::Config::advertised`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientListener {
-    /// The same on all brokers.
+    /// The listener's name, which is the same on all brokers.
     pub name: String,
-    /// The host and port that it is bound to (Kafka's `listeners`).
+    /// The host and port that the listener binds (Kafka's `listeners`).
     pub bound: (String, u16),
-    /// The host and port that clients are told (`advertised.listeners`).
+    /// The host and port that are advertised to clients (`advertised.listeners`).
     pub advertised: (String, u16),
-    /// Whether the driver speaks TLS on it. The core only describes that.
+    /// Whether the driver uses TLS on this listener. The core only reports it.
     pub has_tls: bool,
-    /// A client must log in with one of these. If there is none, it needs no login.
+    /// The SASL mechanisms that a client may log in with. An empty list means that no login is needed.
     pub mechanisms: Vec<Mechanism>,
-    /// It serves the HTTP API. The core checks its logins, and tells no Kafka client of it. Such listeners come last.
+    /// Whether this listener serves the HTTP API. The core checks its logins, and hides it from Kafka clients. Such
+    /// listeners come last in the list.
     pub is_http: bool,
 }
 
 impl ClientListener {
-    /// Kafka's `security.protocol` for its clients.
+    /// Returns the `security.protocol` that this listener's clients must use.
     pub fn protocol(&self) -> &'static str {
         match (self.has_tls, self.mechanisms.is_empty()) {
             (false, true) => "PLAINTEXT",

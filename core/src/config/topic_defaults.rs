@@ -22,7 +22,7 @@ pub struct TopicDefaults {
 }
 
 impl TopicDefaults {
-    /// Nothing is set.
+    /// The defaults with nothing set.
     pub const NONE: TopicDefaults = TopicDefaults {
         retention_ms: None,
         retention_minutes: None,
@@ -48,10 +48,10 @@ impl TopicDefaults {
         ("default.replication.factor", "-1", "Replicas of a topic that names no number; -1 for one on each broker, up to 3."),
     ];
 
-    /// These defaults with one setting changed.
+    /// Returns these defaults with one setting changed.
     ///
     /// # Errors
-    /// A text for the operator, if the name is unknown or the value is invalid.
+    /// A message for the operator, if the name is unknown or the value is invalid.
     pub fn with(mut self, name: &str, value: &str) -> Result<TopicDefaults, String> {
         let within = |range| integer(name, value, range).map(Some);
         let positive = |max| positive_or_minus_one(name, value, max).map(Some);
@@ -75,7 +75,7 @@ impl TopicDefaults {
         Ok(self)
     }
 
-    /// The values that belong in the metadata, sorted by the names that they have there.
+    /// Returns the values to write into the metadata, sorted by their config names there.
     pub fn cluster_configs(&self) -> Vec<(&'static str, String)> {
         let in_ms = |time: Option<i64>, unit: i64| time.map(|it| (it * unit).max(-1));
         let retention_ms = self
@@ -96,12 +96,12 @@ impl TopicDefaults {
             .collect()
     }
 
-    /// `default.replication.factor`, unless the number of brokers decides.
+    /// Returns `default.replication.factor`, or `None` if the number of brokers decides.
     pub fn replication_factor(&self) -> Option<usize> {
         usize::try_from(self.replication_factor?).ok()
     }
 
-    /// `message.max.bytes`, if it is set.
+    /// Returns `message.max.bytes`, if it is set.
     pub fn message_max_bytes(&self) -> Option<u64> {
         self.message_max_bytes.map(i64::unsigned_abs)
     }
