@@ -5,7 +5,7 @@ use seedlog_core::api::{ProduceResponse, Response};
 use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
 
-/// A whole request: its length, header version 1 without a client id, and this body.
+/// Builds a request frame: its length, header version 1 without a client id, and this body.
 fn frame(key: i16, version: i16, correlation: i32, body: &[u8]) -> Vec<u8> {
     let mut frame = (10 + body.len() as i32).to_be_bytes().to_vec();
     frame.extend(key.to_be_bytes());
@@ -20,7 +20,7 @@ fn api_versions(correlation: i32) -> Vec<u8> {
     frame(18, 0, correlation, &[])
 }
 
-/// Produce v3: no transaction, acks -1, no time, no topics.
+/// Builds a Produce v3 with no transactional id, acks -1, timeout 0 and no topics.
 fn produce(correlation: i32) -> Vec<u8> {
     let body = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0];
     frame(0, 3, correlation, &body)
@@ -30,7 +30,7 @@ fn connection() -> Connection {
     Connection::new("h".into(), 9, Limits::DEFAULT)
 }
 
-/// Correlation ids of the answers that are out.
+/// Returns the correlation ids of the responses that the connection has written.
 fn answered(server: &mut Connection) -> Vec<i32> {
     let bytes = server.take_output().concat();
     let mut rest = &bytes[..];
@@ -52,7 +52,7 @@ fn requests_come_out_one_by_one_however_they_arrive() {
         let mut server = connection();
         for bytes in stream.chunks(piece) {
             server.arrived(bytes).expect("requests");
-            // As the node reads on only when nothing waits, or as the simulator does, at once.
+            // Even sizes decode before the next read, like the node. Odd sizes deliver all first, like the simulator.
             while piece % 2 == 0 && server.has_frame() {
                 server.decode().expect("a request");
             }
@@ -99,7 +99,7 @@ fn only_some_produces_of_a_connection_wait_for_their_answers() {
     }
     assert_eq!(calls.len() as i32, most);
     assert!(server.has_frame(), "more are there");
-    // An answer that waits for an earlier one is held here, and makes no room; an unwanted one makes none.
+    // A response that waits for an earlier one is held here, and frees no slot. A duplicate frees none either.
     for (replies, room, out) in [
         (&[3, 3][..], 0, &[][..]),
         (&[0], 1, &[0]),
@@ -157,7 +157,7 @@ fn few_hellos_wait_behind_other_calls() {
     }
     assert!((10..20).contains(&heard), "{heard}");
     assert!(server.has_frame());
-    // They are heard once the call is answered.
+    // The remaining ApiVersions requests are decoded once the Produce has its response.
     let topics = Vec::new();
     server.reply(
         call,

@@ -17,8 +17,8 @@ fn kept_inputs_whole_and_damaged_are_decoded_or_refused() {
 
 #[test]
 fn records_of_a_fetch_that_are_null_or_empty_are_no_piece() {
-    // Version 4: throttle time, a topic "a", partition 0 without error, offsets, no aborted
-    // transactions, then records of the length -1 or 0.
+    // The response has version 4: throttle time, a topic "a", partition 0 without error, offsets, no aborted
+    // transactions, and then records of length -1 or 0.
     use seedlog_core::api::{FetchRequest, Request, Response};
     for length in [-1i32, 0] {
         let mut client = seedlog_net::client::Connection::new("");

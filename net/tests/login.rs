@@ -1,4 +1,4 @@
-//! What a connection takes before its login, bare tokens, pauses and client ids.
+//! Tests what a connection accepts before its login, and bare SASL tokens, pauses and client ids.
 
 use bytes::Bytes;
 use seedlog_core::api::*;
@@ -16,7 +16,7 @@ fn frame(key: i16, version: i16) -> Bytes {
     client.request(&Request::empty(key).expect("an API")).1
 }
 
-/// The next request that the connection lets a driver decode.
+/// Decodes the next request, if the connection allows that now.
 fn next(server: &mut server::Connection) -> Option<server::DecodedRequest> {
     while server.waiting().is_some() {
         if let Some(request) = server.decode().expect("well formed") {

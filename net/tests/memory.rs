@@ -12,16 +12,15 @@ use crate::field::broker;
 use crate::meter::{measure, Counts};
 use shapes::{shapes, Form, Shape};
 
-/// The most that a frame of these sizes may make the decoder allocate, its own bytes included: at once,
-/// and one after the other. The elements are bounded by `max.request.elements`, so a larger frame costs
-/// no more but its own bytes.
+/// Frame sizes, each with the most bytes that decoding may allocate at its peak and in total, including the frame.
+/// `max.request.elements` bounds the elements, so a larger frame costs only its own additional bytes.
 const SIZES: [(usize, i64, i64); 2] = [
     (256 << 10, 12 << 20, 24 << 20),
     (4 << 20, 32 << 20, 64 << 20),
 ];
 
-/// A frame of about `size` bytes with so many elements in the shape's array, filled up with zeroes
-/// behind the request, which are passed over.
+/// Builds a frame of about `size` bytes with `count` elements in the shape's array. It is padded with zeroes after the
+/// request, which the decoder ignores.
 fn frame(api: &Api, version: i16, shape: &Shape, count: usize, size: usize) -> Vec<u8> {
     let form = Form::of(api, version);
     let mut body = [&api.key.to_be_bytes()[..], &version.to_be_bytes(), &[0; 4]].concat();
@@ -37,13 +36,13 @@ fn frame(api: &Api, version: i16, shape: &Shape, count: usize, size: usize) -> V
     [&(body.len() as i32).to_be_bytes()[..], &body].concat()
 }
 
-/// Every API's every array, at every version, with as many elements as are allowed and fit, and with
-/// as many as fit.
+/// Calls `each` with two frames for every array of every API and version. One has as many elements as fit within the
+/// element limit, and the other as many as fit into `size` bytes.
 fn hostile(size: usize, mut each: impl FnMut(&'static Api, i16, &Shape, Vec<u8>, bool)) {
     for api in &APIS {
         let allowed = Limits::DEFAULT.items_in(api.key) as usize;
         for version in api.min..=api.max {
-            // Of large frames the versions where the form changes are enough.
+            // For large frames, the versions at which the encoding changes are enough.
             let turns = [api.min, api.flexible - 1, api.flexible, 13, api.max];
             if size > 1 << 20 && !turns.contains(&version) {
                 continue;
@@ -51,7 +50,7 @@ fn hostile(size: usize, mut each: impl FnMut(&'static Api, i16, &Shape, Vec<u8>,
             for shape in shapes(api, version) {
                 let fit =
                     (size - shape.before.len() - shape.after.len() - 32) / shape.element.len();
-                // Those that hold the array are elements too.
+                // The elements that enclose the array count towards the limit too.
                 let most = (allowed - 4) / shape.items;
                 let counts = [(fit.min(most), true), (fit, fit <= most)];
                 for (count, is_good) in counts {
@@ -91,7 +90,7 @@ fn a_request_takes_no_more_memory_than_it_is_charged_with() {
     }
 }
 
-/// As the issue says: frames of 4 MiB may make the broker grow by 64 MiB.
+/// The most bytes by which a frame of 4 MiB may make the broker grow.
 const GROWTH: i64 = 64 << 20;
 
 #[test]
@@ -114,14 +113,14 @@ fn a_broker_grows_by_no_more_than_is_stated_while_it_answers() {
 
 #[test]
 fn small_requests_take_no_more_memory_than_they_are_charged_with() {
-    // ApiVersions v0 without a client id, as many as one read brings.
+    // The stream has as many ApiVersions v0 requests, without a client id, as one read delivers.
     let one = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
     let stream = one.repeat((256 << 10) / one.len());
     let mut server = Connection::new("h".into(), 9, Limits::DEFAULT);
     let (told, counts) = measure(|| server.arrived(&stream));
     assert_eq!(told, Ok(()));
     let held = server.buffered_bytes() as i64;
-    // What a connection has anyway is not charged.
+    // A connection's fixed overhead is not charged.
     assert!(counts.live <= held + (4 << 10), "{counts:?} for {held}");
     assert!(counts.peak <= held + (4 << 10), "{counts:?} for {held}");
 }

@@ -53,7 +53,7 @@ fn one_of_each_kind() -> [Datagram; 7] {
     .map(datagram)
 }
 
-/// A frame whose head is right, whatever is in it.
+/// Builds a frame with a valid header around any body.
 fn sealed(body: &[u8]) -> Bytes {
     let (len, crc) = (body.len() as u32 + 6, crc32c::crc32c(body));
     [

@@ -16,7 +16,7 @@ fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::default())
 }
 
-/// The plain request of an API as the core gets it.
+/// Returns the `PLAIN` request of an API, decoded as the core gets it.
 fn request(api: &Api, version: i16) -> Request {
     let mut server = server();
     server.receive(frame(api, version)).expect("understood");
@@ -50,7 +50,7 @@ fn each_api_is_answered_by_the_core_or_by_the_connection() {
     }
 }
 
-/// No other codec knows of these fields.
+/// The other codec lacks these fields, so the oracle tests cannot check them.
 #[test]
 fn the_core_is_told_what_a_version_implies_and_sees_one_shape() {
     for (api, v) in versions(&CORE_APIS) {
@@ -67,7 +67,7 @@ fn the_core_is_told_what_a_version_implies_and_sees_one_shape() {
     }
 }
 
-/// Kafka's default is 0, which the oracle takes too.
+/// Kafka's default timeout is 0, and the other codec uses it too.
 #[test]
 fn a_lookup_that_cannot_name_a_time_has_no_deadline() {
     for version in 1..=9 {
@@ -120,7 +120,7 @@ fn answers_leave_in_the_order_of_the_calls() {
     );
 }
 
-/// What librdkafka 2.16.1 sends to ask for every topic: Metadata v13 with three bytes left over.
+/// librdkafka 2.16.1 requests all topics with this Metadata v13, which has three trailing bytes.
 #[test]
 fn bytes_after_a_request_are_ignored() {
     let mut frame = vec![0, 0, 0, 25, 0, 3, 0, 13, 0, 0, 0, 3, 0, 7];
@@ -164,7 +164,7 @@ fn what_is_not_served_closes_and_unknown_api_versions_are_told() {
     );
 }
 
-/// A frame cut at a byte, its length told rightly, or with one bit of it turned.
+/// Returns the frame truncated at a byte, with a matching length prefix, or with one bit flipped.
 fn damaged(frame: &[u8], at: usize, bit: Option<u8>) -> Bytes {
     let mut bytes = frame.to_vec();
     match bit {
@@ -178,7 +178,7 @@ fn damaged(frame: &[u8], at: usize, bit: Option<u8>) -> Bytes {
     bytes.into()
 }
 
-/// A request of the table's key and version, with this body.
+/// Builds a request with this key, version and body.
 fn with_body(key: i16, version: i16, body: &[u8]) -> Bytes {
     let mut frame = BytesMut::new();
     frame.put_i32(body.len() as i32 + 10);
@@ -215,7 +215,7 @@ proptest! {
     fn no_key_and_version_make_the_server_panic(key in any::<i16>(), version in any::<i16>(), body in prop::collection::vec(any::<u8>(), 0..50)) {
         let read = server().receive(with_body(key, version, &body));
         let known = table::find(key).is_some_and(|api| (api.min..=api.max).contains(&version));
-        // An ApiVersions of a version to come is answered.
+        // ApiVersions gets a response even at an unknown version.
         prop_assert!(known || key == table::API_VERSIONS || read.is_err());
     }
 

@@ -47,7 +47,7 @@ fn odd_configs_are_judged_as_kafka_does() {
         ),
         (&[("max.compaction.lag.ms", Some("1"))], 0),
         (&[("min.compaction.lag.ms", Some("9223372036854775807"))], 0),
-        // Of a key that is named twice the last counts, but none may be null.
+        // The last value of a duplicate key wins, but none may be null.
         (
             &[("retention.ms", Some("1")), ("retention.ms", Some("2"))],
             0,
@@ -83,7 +83,7 @@ fn a_bad_topic_fails_alone_and_a_doubled_one_once() {
     let outcome = broker.create(conn, &[d, New::of("d", 2), e, d]);
     assert_eq!(outcome, told(&[("d", 42), ("e", 0)]));
     assert_eq!(broker.metadata(conn, Some(&["d"]), false)[0].error, 3);
-    // A name that is bad, or taken, is doubled all the same.
+    // The error for a duplicate name takes precedence over those for an invalid or existing name.
     let bad = New::of("a b", 1);
     let outcome = broker.create(conn, &[bad, bad, a, a]);
     assert_eq!(outcome, told(&[("a b", 42), ("a", 42)]));
@@ -98,7 +98,7 @@ fn a_bad_topic_fails_alone_and_a_doubled_one_once() {
 
 #[test]
 fn an_error_text_quotes_no_more_of_a_request_than_an_answer_can_bear() {
-    // The longest text of a request, in an answer that has the same 16 bits for a text and more to say.
+    // These are the longest strings of a request. An error message has the same 16-bit length, and adds its own words.
     let (long, wide) = ("x".repeat(32_767), "\u{4e16}".repeat(10_922));
     let mut broker = Broker::start(2);
     let conn = broker.connect();
@@ -159,7 +159,7 @@ fn counts_are_judged_as_kafka_does() {
     assert_eq!(outcome, told(&[("n", 36)]));
 }
 
-/// The code of a CreateTopics v4 of `n` with these brokers for its one partition, and a config.
+/// Returns the error code of a CreateTopics v4 for `n`, with these brokers for its one partition, and a config.
 fn assigned(broker: &mut Broker, conn: u64, brokers: &[i32], config: (&str, &str)) -> i16 {
     let out = Out::request(19, 4).i32(1).str(Some("n")).i32(-1).i16(-1);
     let out = out.i32(1).i32(0).list(brokers, |out, node| out.i32(*node));
@@ -172,7 +172,7 @@ fn assigned(broker: &mut Broker, conn: u64, brokers: &[i32], config: (&str, &str
 
 #[test]
 fn configs_are_judged_before_counts_and_a_null_before_both() {
-    // The order of `ReplicationControlManager.createTopics`.
+    // The checks run in the order of `ReplicationControlManager.createTopics`.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     let bad = [("retention.ms", Some("abc"))];
@@ -195,14 +195,14 @@ fn configs_are_judged_before_counts_and_a_null_before_both() {
         let outcome = assigned(&mut broker, conn, brokers, ("retention.ms", value));
         assert_eq!(outcome, code, "{brokers:?} {value}");
     }
-    // The name goes before all of it.
+    // The name is validated first.
     let topic = New::of("a b", 0).with(&bad);
     assert_eq!(broker.create(conn, &[topic]), told(&[("a b", 17)]));
 }
 
 #[test]
 fn doubled_topics_are_not_counted_among_the_partitions_of_a_request() {
-    // `ControllerApis.createTopics` takes them out; 10,000 are the most.
+    // `ControllerApis.createTopics` removes duplicates before it applies the limit of 10,000 partitions.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     let (d, e) = (New::of("d", 6_000), New::of("e", 2));
@@ -249,7 +249,7 @@ const NONE: [u8; 16] = [0; 16];
 
 #[test]
 fn a_topic_that_a_deletion_names_twice_stays() {
-    // As Kafka 4.3 answered, which gives the refusals in another order.
+    // Kafka 4.3 returns the same errors, but in another order.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -267,7 +267,7 @@ fn a_topic_that_a_deletion_names_twice_stays() {
     assert_eq!(broker.delete_refs(conn, &refs), [(some("b"), NONE, 42)]);
     let refs = [(None, c), (None, c)];
     assert_eq!(broker.delete_refs(conn, &refs), [(None, c, 42)]);
-    // The doubled id is in the way of the name, but a doubled name is in nobody's way.
+    // A duplicate id also blocks the deletion by name, but a duplicate name does not block the deletion by id.
     let refs = [(None, c), (Some("d"), NONE), (None, c), (Some("c"), NONE)];
     let outcome = broker.delete_refs(conn, &refs);
     assert_eq!(
@@ -277,7 +277,7 @@ fn a_topic_that_a_deletion_names_twice_stays() {
     let refs = [(Some("e"), NONE), (Some("e"), NONE), (None, e)];
     let outcome = broker.delete_refs(conn, &refs);
     assert_eq!(outcome, [(some("e"), NONE, 42), (some("e"), e, 0)]);
-    // Neither or both of name and id: refused, each time, and in nobody's way.
+    // An entry with both a name and an id, or neither, is refused each time, and blocks no other entry.
     let refs = [(None, NONE), (None, NONE)];
     assert_eq!(
         broker.delete_refs(conn, &refs),
@@ -312,7 +312,7 @@ fn a_topic_that_a_deletion_names_twice_stays() {
 
 #[test]
 fn topics_are_there_at_once_and_gone_at_once() {
-    // Stricter than Kafka, which sometimes answers 3 or 6 at first.
+    // This is stricter than Kafka, which may return UNKNOWN_TOPIC_OR_PARTITION or NOT_LEADER_OR_FOLLOWER at first.
     let mut broker = Broker::start(3);
     let conn = broker.connect();
     for _ in 0..30 {

@@ -4,12 +4,12 @@ use std::io::{Read, Write};
 
 use super::frames::Out;
 
-/// The broker's wall clock at its start, ms.
+/// The broker's wall clock at its start, in ms.
 pub const NOW: i64 = 1_700_000_000_000;
-/// Bytes before the records.
+/// The size of a batch header, in bytes.
 pub const HEAD: usize = 61;
 
-/// A record to be sent. Headers by name and value.
+/// A record to produce. Its headers are pairs of name and value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     pub time: i64,
@@ -18,7 +18,7 @@ pub struct Record {
     pub headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-/// A record of this time without a key: `x`.
+/// Returns a record with this timestamp, no key, and the value `x`.
 pub fn at(time: i64) -> Record {
     Record {
         time,
@@ -39,7 +39,7 @@ fn nullable(out: Out, bytes: Option<&[u8]>) -> Out {
     }
 }
 
-/// The records one after the other, as they stand in a batch of this base time.
+/// Encodes the records, uncompressed, for a batch with this base timestamp.
 pub fn plain(base: i64, records: &[Record]) -> Vec<u8> {
     let mut all = Out::default();
     for (index, record) in records.iter().enumerate() {
@@ -73,7 +73,7 @@ pub fn zstd(bytes: &[u8]) -> Vec<u8> {
     zstd::encode_all(bytes, 3).expect("memory")
 }
 
-/// What the head of a batch says.
+/// The fields of a batch header.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Head {
     pub attributes: i16,
@@ -95,7 +95,7 @@ impl Default for Head {
     }
 }
 
-/// A batch with this head and these bytes of records, its CRC right.
+/// Builds a batch from this header and these encoded records, with a valid CRC.
 pub fn batch(head: Head, records: &[u8]) -> Vec<u8> {
     let checked = Out::default()
         .i16(head.attributes)
@@ -113,7 +113,7 @@ pub fn batch(head: Head, records: &[u8]) -> Vec<u8> {
     front.i32(crc as i32).raw(&checked.0).0
 }
 
-/// An uncompressed batch of these records, as a producer makes it.
+/// Builds an uncompressed batch of these records, as a producer does.
 pub fn of(records: &[Record]) -> Vec<u8> {
     let base_time = records[0].time;
     let times = records.iter().map(|record| record.time);
@@ -126,13 +126,13 @@ pub fn of(records: &[Record]) -> Vec<u8> {
     batch(head, &plain(base_time, records))
 }
 
-/// One record with a value of so many zeroes.
+/// Builds a batch of one record whose value has `size` bytes.
 pub fn sized(size: usize) -> Vec<u8> {
     let value = Some(vec![b'0'; size]);
     of(&[Record { value, ..at(NOW) }])
 }
 
-/// So many records of a producer from this sequence on, epoch 0.
+/// Builds a batch of `count` records from producer `id`, with epoch 0 and this base sequence.
 pub fn sequenced(id: i64, sequence: i32, count: i32) -> Vec<u8> {
     let records = vec![at(NOW); count as usize];
     let head = Head {
@@ -143,7 +143,7 @@ pub fn sequenced(id: i64, sequence: i32, count: i32) -> Vec<u8> {
     batch(head, &plain(NOW, &records))
 }
 
-/// CRC-32C, bit by bit.
+/// Computes CRC-32C bit by bit.
 fn crc32c(bytes: &[u8]) -> u32 {
     let turned = |crc: u32| match crc & 1 {
         1 => (crc >> 1) ^ 0x82f6_3b78,
@@ -153,7 +153,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0, step)
 }
 
-/// A batch that came back: its first offset, its head, and its records, still compressed.
+/// A fetched batch: its base offset, its header, and its records, still compressed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stored {
     pub base: i64,
@@ -161,7 +161,7 @@ pub struct Stored {
     pub records: Vec<u8>,
 }
 
-/// The batches in fetched bytes, which hold nothing else; each one's CRC holds.
+/// Parses fetched bytes, which must hold only whole batches with valid CRCs.
 pub fn stored(bytes: &[u8]) -> Vec<Stored> {
     let mut out = Vec::new();
     let mut rest = bytes;
@@ -207,6 +207,6 @@ fn int(bytes: &[u8], at: usize, len: usize) -> i64 {
 
 #[test]
 fn the_checksum_is_crc_32c() {
-    // The check value of the algorithm's catalogue.
+    // This is the standard check value of CRC-32C.
     assert_eq!(crc32c(b"123456789"), 0xe306_9283);
 }

@@ -14,28 +14,28 @@ use super::batches::NOW;
 use super::driver::{self, Driver};
 use super::frames::{In, Out, CORRELATION};
 
-/// What goes wrong with a journal's writes from now on.
+/// A fault for journal writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing.
+    /// Writes succeed.
     None,
-    /// They are not there.
+    /// Writes fail, and store nothing.
     Lost,
-    /// They are there, and durable, but the device says that they failed.
+    /// Writes are durable, but the device reports that they failed.
     DoneAllTheSame,
-    /// They are not answered.
+    /// Writes do not complete.
     Stalled,
 }
 
 /// A client's side of a connection.
 struct Socket {
     server: Connection,
-    /// What has come out and was not taken by the test.
+    /// The response bytes that the test has not read yet.
     out: Vec<u8>,
     closed: bool,
 }
 
-/// The broker. Its connection `n` belongs to shard `n` modulo the shards.
+/// The test broker. Connection `n` belongs to shard `n` modulo the number of shards.
 pub struct Broker {
     driver: Driver,
     shards: u16,
@@ -119,12 +119,12 @@ impl Broker {
         self.run();
     }
 
-    /// The broker's wall clock, ms.
+    /// Returns the broker's wall clock, in ms.
     pub fn wall_ms(&self) -> i64 {
         self.driver.now.wall_ms
     }
 
-    /// A new connection.
+    /// Opens a connection.
     pub fn connect(&mut self) -> u64 {
         self.next_conn += 1;
         let id = self.next_conn;
@@ -143,7 +143,7 @@ impl Broker {
         id
     }
 
-    /// Bytes of the client arrive, and all is done that can be done at this time.
+    /// Delivers bytes from the client, and runs the broker without advancing the clock.
     pub fn send(&mut self, conn: u64, bytes: &[u8]) {
         let shard = self.driver.shard_of(conn);
         let Some(socket) = self.sockets.get_mut(&conn).filter(|socket| !socket.closed) else {
@@ -174,7 +174,7 @@ impl Broker {
         self.sockets[&conn].closed
     }
 
-    /// The next whole answer on the connection, without its length; `None` if there is none yet.
+    /// Returns the connection's next complete response, without its length prefix, or `None` if there is none yet.
     pub fn answer(&mut self, conn: u64) -> Option<Vec<u8>> {
         let out = &mut self.sockets.get_mut(&conn)?.out;
         let size = i32::from_be_bytes(out.get(..4)?.try_into().expect("four bytes"));
@@ -183,13 +183,13 @@ impl Broker {
         Some(frame)
     }
 
-    /// Send a request and wait for its answer: what follows the correlation id.
+    /// Sends a request and waits for its response. Returns the bytes after the correlation id.
     pub fn ask(&mut self, conn: u64, request: &Out) -> In {
         self.send(conn, &request.frame());
         self.wait(conn)
     }
 
-    /// Wait for the next answer on the connection: what follows the correlation id.
+    /// Waits for the connection's next response. Returns the bytes after the correlation id.
     pub fn wait(&mut self, conn: u64) -> In {
         for _ in 0..100 {
             if let Some(answer) = self.answer(conn) {
@@ -203,13 +203,13 @@ impl Broker {
         panic!("no answer");
     }
 
-    /// Nothing has come out of the connection that was not taken, and it goes on.
+    /// Whether the connection is open and has no unread response bytes.
     pub fn waits(&self, conn: u64) -> bool {
         let socket = &self.sockets[&conn];
         socket.out.is_empty() && !socket.closed
     }
 
-    /// The connection has been closed, and nothing came out of it that was not taken.
+    /// Whether the connection is closed and has no unread response bytes.
     pub fn closed_without_a_byte(&self, conn: u64) -> bool {
         let socket = &self.sockets[&conn];
         socket.out.is_empty() && socket.closed

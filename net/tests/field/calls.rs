@@ -10,12 +10,12 @@ pub struct Produced {
     pub base: i64,
     pub time: i64,
     pub log_start: i64,
-    /// Records that are named, each with a text.
+    /// The indexes of the records in `record_errors`. Each must have a message.
     pub named: Vec<i32>,
     pub message: bool,
 }
 
-/// Produce to one partition, at a version from 3 to 8.
+/// Builds a Produce for one partition, at a version from 3 to 8.
 pub fn produce(version: i16, acks: i16, (topic, index): (&str, i32), records: &[u8]) -> Out {
     let out = Out::request(0, version).str(None).i16(acks).i32(5_000);
     out.list(&[topic], |out, topic| {
@@ -25,7 +25,7 @@ pub fn produce(version: i16, acks: i16, (topic, index): (&str, i32), records: &[
     })
 }
 
-/// Read the answer to [`produce`].
+/// Parses the response to [`produce`].
 pub fn produced(version: i16, (topic, index): (&str, i32), mut answer: In) -> Produced {
     assert_eq!((answer.i32(), answer.str()), (1, Some(topic.to_string())));
     assert_eq!((answer.i32(), answer.i32()), (1, index));
@@ -52,7 +52,7 @@ pub fn produced(version: i16, (topic, index): (&str, i32), mut answer: In) -> Pr
     }
 }
 
-/// Produce to partition 0 of the topic with this id, at version 13, and read the outcome's error.
+/// Produces to partition 0 of the topic with this id, at version 13. Returns the error code.
 pub fn produce_by_id(broker: &mut Broker, conn: u64, id: [u8; 16], records: &[u8]) -> i16 {
     let out = Out::flexible(0, 13).compact(None).i16(-1).i32(5_000);
     let out = out.compact_list(&[id], |out, id| {
@@ -68,13 +68,13 @@ pub fn produce_by_id(broker: &mut Broker, conn: u64, id: [u8; 16], records: &[u8
     answer.i16()
 }
 
-/// What one partition of a Fetch is asked for.
+/// One partition of a Fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
     pub index: i32,
     pub epoch: i32,
     pub offset: i64,
-    /// Epoch of the last record that the reader has.
+    /// The epoch of the last record that the client has fetched.
     pub last_epoch: i32,
     pub max_bytes: i32,
 }
@@ -91,7 +91,7 @@ impl Wanted {
     }
 }
 
-/// A topic as Fetch names it: by id from version 13 on.
+/// A topic of a Fetch request, which uses the id from version 13 on.
 #[derive(Clone, Copy, Debug)]
 pub struct Topic<'a> {
     pub name: &'a str,
@@ -102,7 +102,7 @@ pub fn named(name: &str) -> Topic<'_> {
     Topic { name, id: [0; 16] }
 }
 
-/// How long a Fetch waits, and for and up to how many bytes.
+/// The `max_wait_ms`, `min_bytes` and `max_bytes` of a Fetch.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
     pub wait_ms: i32,
@@ -110,14 +110,14 @@ pub struct Patience {
     pub max_bytes: i32,
 }
 
-/// Three seconds for one byte.
+/// Waits up to three seconds for one byte.
 pub const PATIENT: Patience = Patience {
     wait_ms: 3_000,
     min_bytes: 1,
     max_bytes: 50 << 20,
 };
 
-/// Fetch without a session, at any version from 4 on.
+/// Builds a Fetch without a session, at any version from 4 on.
 pub fn fetch(version: i16, patience: Patience, topics: &[(Topic, &[Wanted])]) -> Out {
     let flexible = version >= 12;
     let list_len = |out: Out, len: usize| match flexible {
@@ -177,18 +177,18 @@ pub struct Fetched {
     pub error: i16,
     pub high_watermark: i64,
     pub last_stable: i64,
-    /// -1 where the version does not say.
+    /// The log start offset, or -1 if the version lacks the field.
     pub log_start: i64,
-    /// The list of aborted transactions is there, and empty; else it is null.
+    /// Whether the list of aborted transactions is empty rather than null.
     pub lists_aborted: bool,
     pub records: Vec<u8>,
-    /// Where the reader's log and this one part: epoch and offset.
+    /// The epoch and end offset at which the client's log diverges from the leader's.
     pub diverging: Option<(i32, i64)>,
-    /// Who leads, and its epoch.
+    /// The current leader's id and epoch.
     pub leader: Option<(i32, i32)>,
 }
 
-/// Read the answer to [`fetch`]: the topics as they are named, with their partitions.
+/// Parses the response to [`fetch`]. Returns each topic's name or id, with its partitions.
 pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched>)> {
     let flexible = version >= 12;
     answer.tags(flexible);
@@ -214,7 +214,7 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
             if version >= 11 {
                 assert_eq!(answer.i32(), -1, "no other replica to read from");
             }
-            // Never null: librdkafka refuses the whole answer then.
+            // The records are never null, because librdkafka would refuse the whole response.
             let len = answer.count(flexible);
             let records = answer.take(len);
             let tags = if flexible {
@@ -249,7 +249,7 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
         answer.tags(flexible);
         (name, parts)
     });
-    // Where a leader is named it is told how to reach it.
+    // A response that names a leader also has its endpoint.
     let tags = if flexible {
         answer.tagged()
     } else {
@@ -260,13 +260,13 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
     topics
 }
 
-/// The partitions of an answer to a [`fetch`] of one topic.
+/// Returns the partitions of the response to a [`fetch`] of one topic.
 pub fn fetched(version: i16, answer: In) -> Vec<Fetched> {
     let topics = fetched_topics(version, answer);
     topics.into_iter().flat_map(|(_, parts)| parts).collect()
 }
 
-/// ListOffsets of one topic: partitions and times.
+/// Builds a ListOffsets for one topic, from pairs of partition and timestamp.
 pub fn list_offsets(version: i16, topic: &str, asked: &[(i32, i64)]) -> Out {
     let flexible = version >= 6;
     let tags = |out: Out| if flexible { out.u8(0) } else { out };
@@ -294,10 +294,10 @@ pub fn list_offsets(version: i16, topic: &str, asked: &[(i32, i64)]) -> Out {
     tags(out)
 }
 
-/// Partition, error, time and offset, and the leader epoch where the version says it (else -1).
+/// The partition, error, timestamp, offset and leader epoch. The epoch is -1 if the version lacks it.
 pub type Listed = (i32, i16, i64, i64, i32);
 
-/// Read the answer to [`list_offsets`].
+/// Parses the response to [`list_offsets`].
 pub fn listed(version: i16, topic: &str, mut answer: In) -> Vec<Listed> {
     let flexible = version >= 6;
     answer.tags(flexible);
@@ -320,19 +320,19 @@ pub fn listed(version: i16, topic: &str, mut answer: In) -> Vec<Listed> {
 }
 
 impl Broker {
-    /// Produce at version 8 with acks -1 to the partition.
+    /// Produces to the partition at version 8, with acks -1.
     pub fn produce(&mut self, conn: u64, at: (&str, i32), records: &[u8]) -> Produced {
         let answer = self.ask(conn, &produce(8, -1, at, records));
         produced(8, at, answer)
     }
 
-    /// Error and base offset of such a Produce.
+    /// Produces as `produce` does, and returns the error and the base offset.
     pub fn append(&mut self, conn: u64, at: (&str, i32), records: &[u8]) -> (i16, i64) {
         let told = self.produce(conn, at, records);
         (told.error, told.base)
     }
 
-    /// Fetch the partition from an offset, at once.
+    /// Fetches the partition from an offset, without waiting.
     pub fn fetch(&mut self, conn: u64, (topic, index): (&str, i32), offset: i64) -> Fetched {
         let patience = Patience {
             wait_ms: 0,
@@ -343,7 +343,7 @@ impl Broker {
         fetched(11, answer).remove(0)
     }
 
-    /// Time and offset that ListOffsets v7 finds in partition 0.
+    /// Returns the timestamp and the offset that ListOffsets v7 finds in partition 0.
     pub fn found(&mut self, conn: u64, topic: &str, time: i64) -> (i64, i64) {
         let answer = self.ask(conn, &list_offsets(7, topic, &[(0, time)]));
         let (_, error, time, offset, _) = listed(7, topic, answer)[0];
@@ -351,7 +351,7 @@ impl Broker {
         (time, offset)
     }
 
-    /// DeleteRecords v1: error and low watermark.
+    /// Sends DeleteRecords v1. Returns the error and the low watermark.
     pub fn trim(&mut self, conn: u64, (topic, index): (&str, i32), offset: i64) -> (i16, i64) {
         let out = Out::request(21, 1).list(&[topic], |out, topic| {
             let out = out.str(Some(topic));

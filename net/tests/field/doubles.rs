@@ -36,13 +36,13 @@ fn a_produce_that_names_a_partition_twice_appends_the_last_records_once() {
         .map(|at| broker.fetch(conn, at, 0).high_watermark)
         .to_vec();
     assert_eq!(ends, [6, 4, 0, 1]);
-    // So a producer's sequence that stands there twice does not fail.
+    // Only the last batch for a partition counts, so the sequence gap between these two is no error.
     let (first, second) = (sequenced(7, 0, 1), sequenced(7, 5, 2));
     let topics: [(&str, &[(i32, &[u8])]); 1] = [("a", &[(2, &first), (2, &second)])];
     let answer = broker.ask(conn, &produce_all(-1, None, &topics));
     assert_eq!(produced_all(answer), rows(&[("a", &[(2, 0)])]));
     assert_eq!(broker.append(conn, ("a", 2), &sequenced(7, 7, 1)), (0, 2));
-    // Nobody waits for an answer: the records are the same, and nothing is wrong.
+    // With acks=0 the same records are appended, and the connection stays open.
     let request = produce_all(0, None, &[("b", &[(0, &one), (0, &two)])]);
     broker.send(conn, &request.frame());
     assert!(broker.waits(conn));
@@ -85,7 +85,7 @@ fn a_fetch_that_names_a_partition_twice_reads_it_once() {
                     .collect()
             })
             .collect();
-        // `a` stands there again after `b`, as in Kafka, whose clients build such requests.
+        // `a` appears again after `b`, as in Kafka, whose clients build such requests.
         let wanted = [
             vec![(1, vec![]), (0, vec![2])],
             vec![(0, vec![0, 1, 2])],

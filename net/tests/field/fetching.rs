@@ -14,7 +14,7 @@ use super::calls::{fetch, fetched, fetched_topics, named, Patience, Topic, Wante
 use super::frames::In;
 use super::topics::{told, New};
 
-/// A broker with topic `a` of so many partitions, and a connection.
+/// Starts a broker with a topic `a` of `partitions` partitions, and connects.
 fn with_topic(shards: u16, partitions: i32) -> (Broker, u64) {
     let mut broker = Broker::start(shards);
     let conn = broker.connect();
@@ -62,7 +62,7 @@ fn max_bytes_holds_for_the_whole_request_in_its_order() {
     }
 }
 
-/// Send a Fetch and tell whether it was answered at once.
+/// Sends a Fetch, and returns whether the response came at once.
 fn at_once(
     broker: &mut Broker,
     conn: u64,
@@ -107,7 +107,7 @@ fn a_fetch_that_cannot_get_better_is_answered_at_once() {
         let topics = [(named("no"), &[Wanted::from(0, 0)][..])];
         assert!(at_once(&mut broker, conn, PATIENT, &topics), "unknown only");
         assert_eq!(fetched(11, broker.wait(conn))[0].error, 3);
-        // `KafkaApis.handleFetchRequest` reads only partitions that it knows: while they have nothing, it waits.
+        // `KafkaApis.handleFetchRequest` reads only known partitions, so the fetch waits while those have no records.
         for topics in [
             [
                 (named("a"), &[end][..]),
@@ -154,7 +154,7 @@ fn a_fetch_waits_until_there_is_enough_and_no_longer() {
         let parts = fetched(11, broker.wait(conn));
         let full = parts.iter().filter(|part| !part.records.is_empty());
         assert_eq!(full.map(|part| part.index).collect::<Vec<_>>(), [5]);
-        // More is asked for than is there, or than a partition may give: all of the time, then data.
+        // `min_bytes` exceeds the available bytes, or the partition's limit. Data comes only after the full wait.
         let small = Wanted {
             max_bytes: 10,
             ..all[5]
@@ -198,7 +198,7 @@ fn a_deleted_topic_ends_the_wait_for_its_records() {
     }
 }
 
-/// A broker whose topic `a` has a record in its first partition, and a topic that it does not have.
+/// Starts a broker whose topic `a` has a record in partition 0. Also returns `a` and a topic that does not exist.
 fn with_a_record() -> (Broker, u64, [Topic<'static>; 2]) {
     let (mut broker, conn) = with_topic(2, 3);
     let [id] = broker.ids(conn, ["a"]);
@@ -213,7 +213,7 @@ fn with_a_record() -> (Broker, u64, [Topic<'static>; 2]) {
 
 #[test]
 fn where_no_records_are_their_length_is_0_and_never_null() {
-    // librdkafka refuses the whole answer otherwise.
+    // librdkafka refuses the whole response otherwise.
     let (mut broker, conn, [known, unknown]) = with_a_record();
     let patience = Patience {
         wait_ms: 0,
@@ -232,7 +232,7 @@ fn where_no_records_are_their_length_is_0_and_never_null() {
         let topics = fetched_topics(version, answer);
         let parts: Vec<_> = topics.iter().flat_map(|(_, parts)| parts).collect();
         assert!(parts.iter().all(|part| part.records.is_empty()));
-        // An id that nobody has is another error than a name that nobody has.
+        // An unknown topic id has another error than an unknown name.
         let no_topic = if version >= 13 { 100 } else { 3 };
         let errors: Vec<i16> = parts.iter().map(|part| part.error).collect();
         assert_eq!(errors, [0, 0, 1, 3, no_topic], "version {version}");
@@ -255,7 +255,7 @@ fn where_no_records_are_their_length_is_0_and_never_null() {
 
 #[test]
 fn the_last_bytes_of_an_answer_are_where_kafka_has_them() {
-    // The whole of an answer at the end of the log, by hand.
+    // The test spells out every byte of a response at the end of the log.
     let (mut broker, conn) = with_topic(1, 1);
     let patience = Patience {
         wait_ms: 0,
@@ -271,7 +271,7 @@ fn the_last_bytes_of_an_answer_are_where_kafka_has_them() {
         &[0, 0, 0, 1, 0, 1, b'a'],
         &[0, 0, 0, 1, 0, 0, 0, 0, 0, 0],
         &[0; 24],
-        // Null for aborted transactions, and no other replica to read from.
+        // The aborted transactions are null, and there is no preferred read replica.
         &[0xff; 8],
         &[0, 0, 0, 0],
     ];
@@ -280,8 +280,8 @@ fn the_last_bytes_of_an_answer_are_where_kafka_has_them() {
 
 #[test]
 fn aborted_transactions_are_null_or_none_as_kafka_has_them() {
-    // Null where uncommitted records were read and where reading failed, a list where committed ones were
-    // read and where nobody looked: no such topic.
+    // The list is null for `read_uncommitted` and for a failed read. It is empty for `read_committed`, and for an
+    // unknown topic or partition.
     let (mut broker, conn, [known, unknown]) = with_a_record();
     let wanted = [Wanted::from(0, 0), Wanted::from(0, 1), Wanted::from(1, 9)];
     for version in 4..=18 {
@@ -303,7 +303,7 @@ fn aborted_transactions_are_null_or_none_as_kafka_has_them() {
                     ..PATIENT
                 };
                 let mut request = fetch(version, patience, &[(topic, &[wanted])]);
-                // Key, version, correlation, client, no tags, replica, three numbers, and it.
+                // The isolation level follows the header, the replica id (up to v14), and three 32-bit fields.
                 let at = 23 + if version >= 12 { 1 } else { 0 } + if version <= 14 { 4 } else { 0 };
                 assert_eq!(request.0[at], 0);
                 request.0[at] = isolation;
@@ -317,7 +317,7 @@ fn aborted_transactions_are_null_or_none_as_kafka_has_them() {
 
 #[test]
 fn a_reader_that_went_another_way_is_told_where_at_once() {
-    // As Kafka 4.3 answered: two records of one epoch, another of a later one.
+    // The responses are those of Kafka 4.3. The log has two records of one epoch, and one of a later epoch.
     for shards in [1, 2] {
         let (mut broker, conn) = with_topic(shards, 1);
         broker.append(conn, ("a", 0), &sized(10));
@@ -359,7 +359,7 @@ fn a_reader_that_went_another_way_is_told_where_at_once() {
                 assert_eq!(marks, if error == 0 { (3, 3, 0) } else { (-1, -1, -1) });
             }
         }
-        // At the end of the log nothing is told, so it waits.
+        // At the end of the log there is no divergence to report, so the fetch waits.
         let wanted = Wanted {
             last_epoch: new,
             ..Wanted::from(0, 3)
@@ -374,8 +374,7 @@ fn a_reader_that_went_another_way_is_told_where_at_once() {
 
 #[test]
 fn who_asks_of_an_old_epoch_is_told_who_leads() {
-    // The bytes behind the topic's id, as Kafka 4.3 answered them in its second life, but for its node,
-    // epoch and port.
+    // The expected bytes after the topic id are those of a restarted Kafka 4.3, except for the node, epoch and port.
     let (mut broker, conn) = with_topic(2, 1);
     let [id] = broker.ids(conn, ["a"]);
     let old = broker.metadata(conn, Some(&["a"]), false)[0].epoch;
@@ -417,7 +416,7 @@ fn who_asks_of_an_old_epoch_is_told_who_leads() {
             answer.end();
         }
     }
-    // A follower is told the same: there is none.
+    // A fetch with a replica id gets the same response, because no such follower exists.
     let mut request = fetch(
         16,
         PATIENT,
@@ -434,7 +433,7 @@ fn who_asks_of_an_old_epoch_is_told_who_leads() {
 
 #[test]
 fn more_than_an_answer_may_hold_is_not_waited_for() {
-    // `KafkaApis.handleFetchRequest`: the least is no more than the most.
+    // As in `KafkaApis.handleFetchRequest`, `min_bytes` is capped at `max_bytes`.
     for shards in [1, 2] {
         let (mut broker, conn) = with_topic(shards, 1);
         broker.append(conn, ("a", 0), &sized(130));
@@ -449,7 +448,7 @@ fn more_than_an_answer_may_hold_is_not_waited_for() {
             let parts = fetched(11, broker.wait(conn));
             assert_eq!(parts[0].records.len(), 200, "one batch is always given");
         }
-        // Less than that is waited for.
+        // The fetch still waits while fewer than `max_bytes` are available.
         let patience = Patience {
             min_bytes: 1_000,
             max_bytes: 400,
@@ -464,7 +463,7 @@ fn more_than_an_answer_may_hold_is_not_waited_for() {
 
 #[test]
 fn every_negative_epoch_of_a_fetch_is_none() {
-    // `FetchRequest.optionalEpoch`; ListOffsets and OffsetForLeaderEpoch know -1 alone.
+    // As in `FetchRequest.optionalEpoch`. In ListOffsets and OffsetForLeaderEpoch, only -1 means no epoch.
     let (mut broker, conn) = with_topic(1, 1);
     broker.append(conn, ("a", 0), &sized(10));
     for epoch in [-1, -2, i32::MIN] {
@@ -510,7 +509,7 @@ fn old_consumers_are_told_of_another_leader_where_a_disk_fails() {
     }
 }
 
-/// `DelayedFetch.scala` counts what could be read, also what the answer has no more room for.
+/// `DelayedFetch.scala` counts all readable bytes, including those that do not fit into the response.
 #[test]
 fn a_batch_that_does_not_fit_counts_towards_the_least() {
     for shards in [1, 2] {
@@ -531,7 +530,7 @@ fn a_batch_that_does_not_fit_counts_towards_the_least() {
         assert_eq!(fetched(11, broker.wait(conn))[0].records.len(), 400);
         assert!(at_once(&mut broker, conn, patience, &topics));
         broker.wait(conn);
-        // What the client takes of one partition is less than it waits for: of that there is no more.
+        // A partition counts only up to its own limit, which is below `min_bytes` here, so the fetch waits.
         let one = Wanted {
             max_bytes: 300,
             ..Wanted::from(0, 0)

@@ -6,18 +6,18 @@
 pub struct Out(pub Vec<u8>);
 
 impl Out {
-    /// A request of the key and version whose header ends in the client id: `t`.
+    /// Begins a request with this key and version. Its header ends with the client id `t`.
     pub fn request(key: i16, version: i16) -> Out {
         let out = Out::default().i16(key).i16(version);
         out.i32(CORRELATION).str(Some("t"))
     }
 
-    /// The same at a flexible version: the header has tagged fields, here none.
+    /// Begins a request of a flexible version, whose header also has an empty list of tagged fields.
     pub fn flexible(key: i16, version: i16) -> Out {
         Out::request(key, version).u8(0)
     }
 
-    /// The frame: four bytes of length, and what was written.
+    /// Returns the request behind its 4-byte length.
     pub fn frame(&self) -> Vec<u8> {
         let mut frame = (self.0.len() as i32).to_be_bytes().to_vec();
         frame.extend_from_slice(&self.0);
@@ -45,7 +45,7 @@ impl Out {
         self.raw(&value.to_be_bytes())
     }
 
-    /// A string with two bytes of length, or null.
+    /// Writes a nullable string with a 2-byte length.
     pub fn str(self, text: Option<&str>) -> Out {
         match text {
             None => self.i16(-1),
@@ -53,7 +53,7 @@ impl Out {
         }
     }
 
-    /// Unsigned, seven bits a byte, the lowest first.
+    /// Writes an unsigned varint: seven bits a byte, the lowest first.
     pub fn varint(self, value: u64) -> Out {
         match value < 0x80 {
             true => self.u8(value as u8),
@@ -61,7 +61,7 @@ impl Out {
         }
     }
 
-    /// A string with its length plus one as a varint, or null.
+    /// Writes a nullable compact string, whose length plus one is a varint.
     pub fn compact(self, text: Option<&str>) -> Out {
         match text {
             None => self.u8(0),
@@ -69,13 +69,13 @@ impl Out {
         }
     }
 
-    /// An array with four bytes of count.
+    /// Writes an array with a 4-byte count.
     pub fn list<T>(self, items: &[T], write: impl Fn(Out, &T) -> Out) -> Out {
         let out = self.i32(items.len() as i32);
         items.iter().fold(out, write)
     }
 
-    /// An array with its count plus one as a varint; its elements end in no tagged fields.
+    /// Writes a compact array, whose count plus one is a varint. Each element ends with empty tagged fields.
     pub fn compact_list<T>(self, items: &[T], write: impl Fn(Out, &T) -> Out) -> Out {
         let out = self.varint(items.len() as u64 + 1);
         items.iter().fold(out, |out, item| write(out, item).u8(0))
@@ -85,7 +85,7 @@ impl Out {
 /// The correlation id of every request that [`Out::request`] begins.
 pub const CORRELATION: i32 = 0x5ee_d106;
 
-/// An answer that is being read. Every byte must be read: [`In::end`].
+/// A response that is being read. [`In::end`] checks that every byte was read.
 pub struct In {
     bytes: Vec<u8>,
     at: usize,
@@ -155,7 +155,7 @@ impl In {
         self.number()
     }
 
-    /// Tagged fields: tag and bytes of each.
+    /// Reads tagged fields, and returns the tag and the bytes of each.
     pub fn tagged(&mut self) -> Vec<(u64, Vec<u8>)> {
         let count = self.varint();
         let mut field = |_| {
@@ -165,14 +165,14 @@ impl In {
         (0..count).map(&mut field).collect()
     }
 
-    /// No tagged fields, where the version has any.
+    /// Reads the tagged fields of a flexible version, which must be empty.
     pub fn tags(&mut self, flexible: bool) {
         if flexible {
             assert_eq!(self.u8(), 0, "no tagged fields");
         }
     }
 
-    /// A string of either form.
+    /// Reads a string, which is compact if `flexible`.
     pub fn string(&mut self, flexible: bool) -> Option<String> {
         match flexible {
             true => self.compact(),
@@ -180,7 +180,7 @@ impl In {
         }
     }
 
-    /// The count of an array of either form; never null.
+    /// Reads the count of an array that must not be null.
     pub fn count(&mut self, flexible: bool) -> usize {
         let count = match flexible {
             true => self.varint().checked_sub(1),
@@ -189,7 +189,7 @@ impl In {
         count.expect("no array of an answer is null") as usize
     }
 
-    /// An array of either form.
+    /// Reads an array, which is compact if `flexible`.
     pub fn list<T>(&mut self, flexible: bool, mut read: impl FnMut(&mut In) -> T) -> Vec<T> {
         let count = self.count(flexible);
         (0..count).map(|_| read(self)).collect()

@@ -8,7 +8,7 @@ use seedlog_net::server::Connection;
 use super::broker::Broker;
 use super::frames::{In, Out, CORRELATION};
 
-/// The head of a request, whatever the key: client id null.
+/// Builds a request header for any key, with a null client id.
 fn head(key: i16, version: i16) -> Out {
     Out::default()
         .i16(key)
@@ -17,7 +17,7 @@ fn head(key: i16, version: i16) -> Out {
         .i16(-1)
 }
 
-/// The connection still answers ApiVersions v0.
+/// Asserts that the connection still responds to ApiVersions v0.
 fn goes_on(broker: &mut Broker, conn: u64) {
     let mut answer = broker.ask(conn, &Out::request(18, 0));
     assert_eq!(answer.i16(), 0);
@@ -69,7 +69,7 @@ fn sasl_is_refused_with_a_word_and_the_connection_goes_on() {
     goes_on(&mut broker, conn);
 }
 
-/// The body of ApiVersions v3 and v4.
+/// Builds the body of ApiVersions v3 and v4.
 fn greeting(name: &str, version: &str) -> Out {
     let out = Out::default().compact(Some(name)).compact(Some(version));
     out.u8(0)
@@ -77,7 +77,7 @@ fn greeting(name: &str, version: &str) -> Out {
 
 #[test]
 fn an_api_versions_of_the_future_is_told_what_there_is() {
-    // An answer in version 0 with exactly one key.
+    // The response has version 0 and exactly one key.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     for version in [5, 99, i16::MAX, -1] {
@@ -97,7 +97,7 @@ fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
         let mut ask = |name: &str, software: &str| {
             let request = Out::flexible(18, version).raw(&greeting(name, software).0);
             let mut answer = broker.ask(conn, &request);
-            // The header of an ApiVersions answer never has tagged fields.
+            // The header of an ApiVersions response never has tagged fields.
             let error = answer.i16();
             let keys = answer.list(true, |answer| {
                 let row = (answer.i16(), answer.i16(), answer.i16());
@@ -105,7 +105,7 @@ fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
                 row
             });
             assert_eq!(answer.i32(), 0, "no throttling");
-            // Features: what is finalized and since when, and from version 4 on what is supported.
+            // The tags hold the finalized features and their epoch, and from version 4 on the supported features.
             let tags = Vec::from_iter(answer.tagged().into_iter().map(|(tag, _)| tag));
             match (error, version) {
                 (0, 3) => assert_eq!(tags, [1, 2]),
@@ -129,7 +129,7 @@ fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
 
 #[test]
 fn what_follows_and_what_is_not_known_is_passed_over() {
-    // Client ids, tagged fields, and bytes behind the body.
+    // The cases vary the client id, the tagged fields, and the bytes after the body.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     let body = greeting("a", "1").0;
@@ -179,7 +179,7 @@ fn what_is_no_request_closes_the_connection_without_a_byte() {
     ] {
         bad.push(head(key, version).raw(&[0; 20]).frame());
     }
-    // A body that ends too soon, or says more than there is.
+    // These bodies are truncated, or declare more than they hold.
     bad.push(head(3, 4).frame());
     bad.push(head(3, 4).i32(5).frame());
     bad.push(head(3, 4).i32(1).i16(100).raw(b"short").frame());
@@ -189,7 +189,7 @@ fn what_is_no_request_closes_the_connection_without_a_byte() {
         let conn = broker.connect();
         broker.send(conn, &bytes);
         assert!(broker.closed_without_a_byte(conn), "{bytes:02x?}");
-        // In any pieces.
+        // The result is the same if the bytes arrive one by one.
         let conn = broker.connect();
         bytes.iter().for_each(|byte| broker.send(conn, &[*byte]));
         assert!(broker.closed_without_a_byte(conn), "{bytes:02x?}");
@@ -200,7 +200,7 @@ fn what_is_no_request_closes_the_connection_without_a_byte() {
 
 #[test]
 fn an_ipv6_address_is_told_as_it_is() {
-    // Clients put the brackets themselves.
+    // Clients add the brackets themselves.
     let local = ("::1".to_string(), 9092);
     let advertised = ("2001:db8::5".to_string(), 19092);
     for (version, named) in [(4, None), (7, None), (7, Some(&advertised))] {

@@ -23,7 +23,7 @@ fn start() -> (Broker, u64) {
 
 #[test]
 fn no_client_writes_to_an_internal_topic() {
-    // `ReplicaManager.appendRecordsToLocalLog`, behind what is seen before it.
+    // As in `ReplicaManager.appendRecordsToLocalLog`. The errors of earlier checks take precedence.
     let (mut broker, conn) = start();
     let good = of(&[at(NOW)]);
     for name in INTERNAL {
@@ -42,7 +42,7 @@ fn no_client_writes_to_an_internal_topic() {
         broker.send(silent, &produce(8, 0, (name, 0), &good).frame());
         assert!(broker.closed_without_a_byte(silent));
     }
-    // Other names that begin like them are like any other.
+    // A topic whose name only resembles an internal one is an ordinary topic.
     broker.topic(conn, New::of("__consumer_offset", 1));
     let told = broker.append(conn, ("__consumer_offset", 0), &good);
     assert_eq!(told, (0, 0));
@@ -69,7 +69,7 @@ fn no_client_deletes_records_of_an_internal_topic() {
     }
 }
 
-/// Error and id of a topic in Metadata v12, which must call it internal.
+/// Returns the error and the id of a topic in Metadata v12, which must mark it as internal.
 fn internal_row(broker: &mut Broker, conn: u64, name: &str) -> (i16, [u8; 16]) {
     let out = Out::flexible(3, 12).varint(2).raw(&[0; 16]);
     let out = out.compact(Some(name)).u8(0).u8(0).u8(0).u8(0);

@@ -11,13 +11,13 @@ fn start() -> (Broker, u64) {
     (broker, conn)
 }
 
-/// A Fetch v11 up to its topics.
+/// Builds a Fetch v11 up to its topics.
 fn fetch() -> Out {
     let out = Out::request(1, 11).i32(-1).i32(0).i32(1).i32(1_000);
     out.u8(0).i32(0).i32(-1)
 }
 
-/// A CreateTopics v4 of `b` up to its assignments.
+/// Builds a CreateTopics v4 of `b` up to its assignments.
 fn create() -> Out {
     let out = Out::request(19, 4).i32(1).str(Some("b"));
     out.i32(1).i16(1)
@@ -83,7 +83,7 @@ fn an_array_that_may_not_be_null_closes_the_connection() {
     }
 }
 
-/// How many topics a Metadata v1 tells of, and name and error of the first.
+/// Returns the number of topics in a Metadata v1 response, and the error and name of the first.
 fn topics(mut answer: In) -> (usize, Option<(i16, Option<String>)>) {
     assert_eq!((answer.i32(), answer.i32()), (1, 0));
     assert_eq!(
@@ -103,21 +103,21 @@ fn a_negative_length_is_null_where_null_may_be() {
         let answer = broker.ask(conn, &Out::request(3, 1).i32(count));
         assert_eq!(topics(answer).0, 1, "all topics: {count}");
     }
-    // Lengths with more than 32 bits are cut to them: -2, and -1.
+    // Varint lengths are truncated to 32 bits, so these mean -2 and -1.
     for count in [&b"\xff\xff\xff\xff\x0f"[..], b"\x80\x80\x80\x80\x10"] {
         let request = Out::flexible(3, 12).raw(count).u8(0).u8(0).u8(0);
         let mut answer = broker.ask(conn, &request);
         answer.tags(true);
         assert_eq!((answer.i32(), answer.count(true)), (0, 1));
     }
-    // Tagged fields: none.
+    // As counts of tagged fields, these mean none.
     for count in [&b"\xff\xff\xff\xff\x0f"[..], b"\x80\x80\x80\x80\x70"] {
         let request = Out::flexible(3, 12).u8(1).u8(0).u8(0).raw(count);
         broker.ask(conn, &request);
         let request = Out::request(3, 12).raw(count).u8(1).u8(0).u8(0).u8(0);
         broker.ask(conn, &request);
     }
-    // A client id.
+    // A client id of length -2 is accepted.
     let head = Out::default().i16(3).i16(1).i32(super::frames::CORRELATION);
     let answer = broker.ask(conn, &head.i16(-2).i32(0));
     assert_eq!(topics(answer), (0, None));
@@ -151,7 +151,7 @@ fn what_is_not_utf_8_is_replaced() {
     let answer = broker.ask(conn, &named(b"a\xff\xfe"));
     let mended = Some("a\u{fffd}\u{fffd}".to_string());
     assert_eq!(topics(answer), (1, Some((17, mended))));
-    // The longest that can be told back; Kafka fails at one byte more, too.
+    // This is the longest name that fits into the response after replacement. Kafka also fails at one byte more.
     let answer = broker.ask(conn, &named(&[0xff; 10_922]));
     assert_eq!(topics(answer).1.map(|(error, _)| error), Some(17));
     for name in [vec![0xff; 10_923], vec![0xff; 32_767]] {
@@ -159,7 +159,7 @@ fn what_is_not_utf_8_is_replaced() {
         broker.send(conn, &named(&name).frame());
         assert!(broker.closed_without_a_byte(conn));
     }
-    // Nor is a compact string longer.
+    // A compact string is also limited to 32,767 bytes.
     let conn = broker.connect();
     let id = Out::flexible(3, 12).u8(2).raw(&[0; 16]);
     let long = "n".repeat(32_768);

@@ -10,7 +10,7 @@ use super::topics::New;
 
 const NONE: [u8; 16] = [0; 16];
 
-/// A broker with topics `a` and `b` of three partitions, and a connection.
+/// Starts a broker with topics `a` and `b` of three partitions, and connects.
 pub fn start() -> (Broker, u64) {
     let mut broker = Broker::start(2);
     let conn = broker.connect();
@@ -19,7 +19,7 @@ pub fn start() -> (Broker, u64) {
     (broker, conn)
 }
 
-/// Topics and partitions, each with an error, as an answer gives them.
+/// The topics of a response, each with its partitions and their errors.
 pub type Rows = Vec<(String, Vec<(i32, i16)>)>;
 
 pub fn rows(wanted: &[(&str, &[(i32, i16)])]) -> Rows {
@@ -29,7 +29,7 @@ pub fn rows(wanted: &[(&str, &[(i32, i16)])]) -> Rows {
         .collect()
 }
 
-/// A Produce v8 of these topics, partitions and records.
+/// Builds a Produce v8 of these topics, partitions and records.
 pub fn produce_all(
     acks: i16,
     transactional: Option<&str>,
@@ -43,7 +43,7 @@ pub fn produce_all(
     })
 }
 
-/// Read the answer to [`produce_all`].
+/// Parses the response to [`produce_all`].
 pub fn produced_all(mut answer: In) -> Rows {
     let topics = answer.list(false, |answer| {
         let name = answer.str().expect("a name");
@@ -61,13 +61,13 @@ pub fn produced_all(mut answer: In) -> Rows {
     topics
 }
 
-/// A Fetch v11 up to its topics.
+/// Builds a Fetch v11 up to its topics.
 fn fetch_head(replica: i32, isolation: u8, (session, epoch): (i32, i32)) -> Out {
     let out = Out::request(1, 11).i32(replica).i32(500).i32(1);
     out.i32(1 << 20).u8(isolation).i32(session).i32(epoch)
 }
 
-/// The rest of a Fetch v11: topics and partitions, from the start of each.
+/// Completes a Fetch v11 with these topics and partitions, each read from its start.
 fn fetch_rest(out: Out, topics: &[(&str, &[i32])]) -> Out {
     let out = out.list(topics, |out, (name, parts)| {
         out.str(Some(name)).list(parts, |out, index| {
@@ -77,13 +77,13 @@ fn fetch_rest(out: Out, topics: &[(&str, &[i32])]) -> Out {
     out.i32(0).str(Some(""))
 }
 
-/// Read the answer to a Fetch v11 that brings no records: its error, and its rows. `committed` if it asked
-/// for what is committed.
+/// Parses a Fetch v11 response without records. Returns its error and its partitions. `committed` says whether the
+/// request was `read_committed`.
 fn fetched_nothing(answer: In, committed: bool) -> (i16, Rows) {
     fetched_nothing_in(answer, committed, false)
 }
 
-/// The same where a session is granted, or none.
+/// Parses as `fetched_nothing` does. `granted` says whether the response must have a session id.
 fn fetched_nothing_in(mut answer: In, committed: bool, granted: bool) -> (i16, Rows) {
     assert_eq!(answer.i32(), 0, "no throttling");
     let error = answer.i16();
@@ -93,7 +93,7 @@ fn fetched_nothing_in(mut answer: In, committed: bool, granted: bool) -> (i16, R
         let parts = answer.list(false, |answer| {
             let told = (answer.i32(), answer.i16());
             answer.take(24);
-            // Aborted transactions: none where committed records are read and where nobody looked.
+            // The aborted transactions are empty for `read_committed` and for a partition that was not read, else null.
             let listed = [3, 42].contains(&told.1) || (told.1 == 0 && committed);
             let aborted = if listed { 0 } else { -1 };
             let rest = (answer.i32(), answer.i32(), answer.i32());
@@ -118,7 +118,7 @@ fn who_calls_itself_a_follower_follows_nothing_here() {
         let answer = broker.wait(conn);
         assert_eq!(fetched_nothing(answer, false), (0, wanted), "{replica}");
     }
-    // Those that ask to debug, and what is no broker, read like a consumer.
+    // The debugging replica id (-2), and other ids that no broker can have, read like a consumer.
     for replica in [-2, -3] {
         let request = fetch_rest(fetch_head(replica, 0, (0, -1)), &[("a", &[0])]);
         let answer = broker.ask(conn, &request);
@@ -129,7 +129,7 @@ fn who_calls_itself_a_follower_follows_nothing_here() {
     }
 }
 
-/// Fetch from v15 on of a topic by its id, with this in the tagged fields of the request.
+/// Builds a Fetch of v15 or later for a topic id, with these tagged fields.
 fn fetch_with_tags(version: i16, id: [u8; 16], tags: &Out) -> Out {
     let wanted = [Wanted::from(0, 0)];
     let topic = Topic { name: "a", id };
@@ -162,7 +162,7 @@ fn who_calls_itself_a_follower_in_a_tagged_field_follows_nothing_here_either() {
                 assert_eq!(part.leader.is_some(), code != 0 && version >= 16);
             }
         }
-        // It is cut off.
+        // The replica state is truncated.
         let conn = broker.connect();
         let short = Out::default().u8(1).u8(1).u8(4).i32(0);
         broker.send(conn, &fetch_with_tags(version, id, &short).frame());
@@ -172,7 +172,7 @@ fn who_calls_itself_a_follower_in_a_tagged_field_follows_nothing_here_either() {
 
 #[test]
 fn an_isolation_level_that_nobody_knows_is_refused() {
-    // Kafka 4.3 answers -1 in the same places.
+    // Kafka 4.3 returns UNKNOWN_SERVER_ERROR in the same fields.
     let (mut broker, conn) = start();
     let topics: [(&str, &[i32]); 2] = [("a", &[0, 7]), ("no", &[0])];
     for level in [2, 0xff] {
@@ -238,7 +238,7 @@ fn the_id_of_no_topic_is_an_unknown_id() {
         assert_eq!(told.len(), 1);
         assert_eq!((&told[0].0[..], told[0].1[0].error), (&NONE[..], 100));
     }
-    // An empty name is an unknown name.
+    // An empty name is an unknown topic.
     let answer = broker.ask(
         conn,
         &fetch(12, PATIENT, &[(named(""), &[Wanted::from(0, 0)])]),
@@ -274,7 +274,7 @@ fn one_transactional_batch_without_an_id_refuses_the_whole_produce() {
     let silent = broker.connect();
     broker.send(silent, &produce_all(0, None, &topics).frame());
     assert!(broker.closed_without_a_byte(silent));
-    // The bit of an older format means nothing: the format is what is refused.
+    // The transactional bit means nothing in an older format, so the error is for the format.
     let mut old = bad.clone();
     old[16] = 1;
     let old: [(&str, &[(i32, &[u8])]); 1] = [("a", &[(0, &old), (1, &good)])];
@@ -311,7 +311,7 @@ fn acknowledgements_that_kafka_does_not_have_are_refused_where_there_is_a_partit
         let wanted = rows(&[("a", &[(0, 21), (7, 3), (-1, 3)]), ("no", &[(0, 3)])]);
         assert_eq!(produced_all(answer), wanted, "{acks}");
     }
-    // Bytes that are not one batch are seen before (`ProduceRequest.validateRecords`), a CRC is not.
+    // Malformed framing (`ProduceRequest.validateRecords`) is reported before invalid acks, but a bad CRC is not.
     let (mut old, mut strange, mut broken) = (good.clone(), good.clone(), good.clone());
     (old[16], strange[16]) = (1, 3);
     *broken.last_mut().expect("bytes") ^= 1;
@@ -345,7 +345,7 @@ fn a_producer_that_asks_for_an_id_says_all_or_nothing_of_its_own() {
         assert_eq!(ask(None, id, epoch), (42, -1, -1), "{id} {epoch}");
     }
     assert_eq!(ask(Some(""), -1, -1), (42, -1, -1));
-    // Nobody has looked for a transaction coordinator, so there is none.
+    // No client has sent FindCoordinator for a transaction yet, so there is no coordinator.
     assert_eq!(ask(Some("t"), -1, -1), (16, -1, -1));
     let mut last = -1;
     for (id, epoch) in [(-1, -1), (5, 0), (i64::MIN, i16::MIN)] {
@@ -397,7 +397,7 @@ fn only_groups_and_transactions_are_asked_for_a_coordinator() {
     }
 }
 
-/// Metadata v10 or v11 that may create topics: error, name and id of each.
+/// Sends Metadata v10 or v11 with auto-creation. Returns the error, name and id of each topic.
 fn describe(
     broker: &mut Broker,
     conn: u64,
@@ -468,7 +468,7 @@ fn metadata_10_and_11_have_ids_and_null_names_and_take_neither() {
         assert_eq!(told[0], (0, "a".to_string(), id));
         assert_eq!(told[1], (17, String::new(), NONE));
     }
-    // Later versions know both; an empty name is told as such.
+    // Later versions allow both ids and null names, and return an empty name as empty.
     let refs = [(Some(""), NONE), (Some("a"), NONE)];
     let wanted = [
         (17, Some(String::new()), NONE),
@@ -496,7 +496,7 @@ fn where_metadata_is_asked_for_an_id_only_ids_count() {
         let told = broker.metadata_refs(conn, refs);
         assert_eq!(told.iter().collect::<Vec<_>>(), wanted, "{refs:?}");
     }
-    // Nor is a topic created for a name beside them.
+    // A name in a request with ids creates no topic either.
     let out = Out::flexible(3, 12);
     let topics = [(Some("new"), NONE), (None, a)];
     let out = out.compact_list(&topics, |out, (name, id)| out.raw(id).compact(*name));
@@ -534,7 +534,7 @@ fn an_empty_name_is_deleted_like_one_that_no_topic_has() {
     ];
     let told = broker.delete_refs(conn, &refs);
     assert_eq!(told[..2], [(some(""), NONE, 3), (None, NONE, 42)]);
-    // Kafka tells the empty name of the third back; nobody is helped by it.
+    // Kafka echoes the empty name of the third entry, which helps no client.
     assert_eq!(
         told[2..],
         [(None, a, 42), (some("b"), b, 0), (some("no"), NONE, 3)]
@@ -542,7 +542,7 @@ fn an_empty_name_is_deleted_like_one_that_no_topic_has() {
     assert_eq!(broker.ids(conn, ["a"]), [a]);
 }
 
-/// DeleteTopics up to v5 ends in how long the client waits; names are compact from v4 on.
+/// Ends a DeleteTopics request up to v5, whose last field is the timeout. Names are compact from v4 on.
 fn out_of_time(version: i16, plain: Out) -> Out {
     match version {
         4.. => {

@@ -8,7 +8,7 @@ use super::topics::New;
 
 const A: (&str, i32) = ("a", 0);
 
-/// OffsetForLeaderEpoch v3 for partition 0 of `a`: error, epoch, end.
+/// Sends OffsetForLeaderEpoch v3 for partition 0 of `a`. Returns the error, the epoch and the end offset.
 fn epoch_end(broker: &mut Broker, conn: u64, current: i32, asked: i32) -> (i16, i32, i64) {
     let out = Out::request(23, 3).i32(-1).i32(1).str(Some("a"));
     let out = out.i32(1).i32(0).i32(current).i32(asked);
@@ -36,7 +36,7 @@ fn an_epoch_below_the_oldest_ends_where_that_begins() {
     );
     let seven: Vec<Record> = (0..7).map(|_| at(NOW)).collect();
     assert_eq!(broker.append(conn, A, &of(&seven)), (0, 0));
-    // Two starts: between the first epoch and this one lies one without a record.
+    // Two restarts leave an epoch without records between the first epoch and the current one.
     broker.kill();
     broker.kill();
     let conn = broker.connect();
@@ -123,7 +123,7 @@ fn a_partition_that_is_asked_twice_is_refused_once() {
         assert_eq!(told.len(), 2);
         assert_eq!(told[0], (0, 42, -1, -1, -1));
         assert_eq!((told[1].0, told[1].1, told[1].3), (1, 0, 0));
-        // Also where nobody has such a partition.
+        // The same holds for a partition that does not exist.
         let answer = broker.ask(conn, &list_offsets(version, "a", &[(9, -1), (9, -1)]));
         assert_eq!(listed(version, "a", answer), [(9, 42, -1, -1, -1)]);
     }
@@ -156,11 +156,11 @@ fn a_lookup_by_time_finds_the_first_record_that_is_young_enough() {
     ] {
         assert_eq!(broker.found(conn, "a", asked), found, "{asked}");
     }
-    // The log begins inside the last batch now; the maximum is still kept.
+    // The log now starts inside the last batch, before the record with the max timestamp.
     assert_eq!(broker.trim(conn, A, 4), (0, 4));
     assert_eq!(broker.found(conn, "a", 300), (600, 5));
     assert_eq!(broker.found(conn, "a", -3), (600, 5));
-    // It is not any more: the youngest that is kept. Kafka goes on to answer the other.
+    // That record is now deleted, so the newest remaining one is returned. Kafka still returns the deleted one.
     assert_eq!(broker.trim(conn, A, 6), (0, 6));
     assert_eq!(broker.found(conn, "a", -3), (20, 6));
 }

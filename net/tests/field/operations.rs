@@ -4,14 +4,14 @@ use super::broker::Broker;
 use super::frames::Out;
 use super::topics::{New, Ref};
 
-/// What Kafka 4.3 says where it was not asked.
+/// The value that Kafka 4.3 returns if the operations were not requested.
 const NOT_ASKED: i32 = i32::MIN;
-/// What it says without an authorizer: of topics, and of the cluster.
+/// The values that Kafka 4.3 returns without an authorizer, for a topic and for the cluster.
 const OF_TOPICS: i32 = 3_576;
 const OF_CLUSTER: i32 = 8_096;
 
-/// Metadata of these topics that creates none, asking for what may be done with the cluster and with the
-/// topics: the error and the operations of each topic, and those of the cluster where the version has them.
+/// Sends Metadata without auto-creation, and optionally requests the authorized operations. Returns the error and the
+/// operations of each topic, and the cluster's operations if the version has them.
 fn asked(
     broker: &mut Broker,
     (conn, version): (u64, i16),
@@ -88,7 +88,7 @@ fn who_asks_what_it_may_do_is_told() {
             assert_eq!(cluster, (version <= 10).then_some(of_cluster));
         }
     }
-    // Of an id that nobody has nothing is said, nor where ids mean nothing yet.
+    // No operations are returned for an unknown id, or for an id in a version that does not support ids.
     for (version, name, error) in [(12, None, 100), (13, None, 100), (10, Some("a"), 42)] {
         let stranger = [(name, [7; 16])];
         let told = asked(&mut broker, (conn, version), &stranger, (true, true));

@@ -6,7 +6,7 @@ use super::calls::{produce, produced};
 use super::frames::Out;
 use super::topics::{told, New};
 
-/// A broker with topic `a`, and a connection.
+/// Starts a broker with topic `a`, and connects.
 fn with_topic(configs: &[(&str, Option<&str>)]) -> (Broker, u64) {
     let mut broker = Broker::start(2);
     let conn = broker.connect();
@@ -16,7 +16,7 @@ fn with_topic(configs: &[(&str, Option<&str>)]) -> (Broker, u64) {
 
 const A: (&str, i32) = ("a", 0);
 
-/// A new producer's id: InitProducerId v1.
+/// Gets a new producer id with InitProducerId v1.
 fn producer_id(broker: &mut Broker, conn: u64) -> i64 {
     let mut answer = broker.ask(conn, &Out::request(22, 1).str(None).i32(60_000));
     assert_eq!((answer.i32(), answer.i16()), (0, 0));
@@ -34,10 +34,10 @@ fn a_producer_that_is_not_known_may_begin_anywhere() {
         let told = broker.append(conn, A, &sequenced(id, sequence, 1));
         assert_eq!(told, wanted, "{sequence}");
     }
-    // An id that was never given out.
+    // This producer id was never allocated.
     let unknown = sequenced(id + 500_000, 0, 1);
     assert_eq!(broker.append(conn, A, &unknown), (0, 3));
-    // What DeleteRecords leaves: everything but the records.
+    // DeleteRecords removes the records, but keeps the producer state.
     assert_eq!(broker.trim(conn, A, -1), (0, 4));
     assert_eq!(broker.append(conn, A, &sequenced(id, 57, 1)), (0, 2));
     assert_eq!(broker.append(conn, A, &sequenced(id, 59, 1)), (45, -1));
@@ -57,7 +57,7 @@ fn a_batch_that_is_too_large_takes_no_sequence() {
 
 #[test]
 fn a_batch_that_no_segment_would_hold_takes_no_sequence() {
-    // As Kafka 4.3 answered: 18, no log start; a time that is refused goes before it, 10 does too.
+    // As Kafka 4.3: RECORD_LIST_TOO_LARGE without a log start. INVALID_TIMESTAMP and MESSAGE_TOO_LARGE come first.
     let (mut broker, conn) = with_topic(&[
         ("segment.bytes", Some("1048576")),
         ("max.message.bytes", Some("1500000")),
@@ -75,15 +75,15 @@ fn a_batch_that_no_segment_would_hold_takes_no_sequence() {
     assert_eq!(broker.append(conn, A, &of_size(limit + 1, late)), (32, -1));
     assert_eq!(broker.append(conn, A, &of_size(1_500_001, NOW)), (10, -1));
     assert_eq!(broker.append(conn, A, &of_size(limit, NOW)), (0, 0));
-    // Thirty thousand records of a producer, 9 bytes each at least.
+    // The batch exceeds the segment size: it has 120,000 records of about 9 bytes each.
     assert_eq!(broker.append(conn, A, &sequenced(7, 0, 120_000)), (18, -1));
     assert_eq!(broker.append(conn, A, &sequenced(7, 0, 1)), (0, 1));
 }
 
 #[test]
 fn a_repeat_is_told_when_its_first_sending_was_appended() {
-    // As Kafka 4.3 answered, however long ago that was. On a topic of the producers' times it told theirs,
-    // a quirk not worth copying: -1 is right there.
+    // As Kafka 4.3, however long ago the append was. With CreateTime, Kafka returns the producer's timestamp, which is
+    // a quirk not worth copying: -1 is correct there.
     for (by, broker_time) in [("LogAppendTime", true), ("CreateTime", false)] {
         let segment_ms = ("segment.ms", Some("1000"));
         let (mut broker, conn) = with_topic(&[("message.timestamp.type", Some(by)), segment_ms]);
@@ -102,7 +102,7 @@ fn a_repeat_is_told_when_its_first_sending_was_appended() {
         for _ in 0..20 {
             assert_eq!(send(&mut broker, 0), first, "{by}");
             assert_eq!(send(&mut broker, 2), second, "{by}");
-            // They go into a segment meanwhile.
+            // Meanwhile the batches move into a segment.
             broker.pass(1_000);
         }
     }
@@ -149,7 +149,7 @@ fn a_produce_that_nobody_waits_for_closes_its_connection_if_it_fails() {
     }
     let sent = produce(8, 0, A, &good).i32(0).frame();
     broker.send(conn, &[&sent[..], &versions].concat());
-    // The next bytes are the next answer, of ApiVersions v0: no error, an array of six-byte rows.
+    // The Produce has no response, so the next one is for ApiVersions v0: no error, and six bytes for each API.
     let mut answer = broker.wait(conn);
     assert_eq!(answer.i16(), 0);
     let rows = answer.list(false, |answer| answer.take(6));
@@ -161,7 +161,7 @@ fn a_produce_that_nobody_waits_for_closes_its_connection_if_it_fails() {
 
 #[test]
 fn a_write_that_may_be_durable_is_never_refused_for_good() {
-    // -1, 87 and the like would make a producer send the batch again under a new sequence.
+    // An error such as UNKNOWN_SERVER_ERROR or INVALID_RECORD would make a producer resend under a new sequence.
     for (fault, acks) in [
         (Fault::Lost, -1),
         (Fault::Lost, 1),
@@ -176,7 +176,7 @@ fn a_write_that_may_be_durable_is_never_refused_for_good() {
         broker.send(conn, &request.frame());
         broker.pass(60_000);
         match broker.answer(conn) {
-            // What is retried under the same sequence: REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR.
+            // A producer retries REQUEST_TIMED_OUT and KAFKA_STORAGE_ERROR with the same sequence.
             Some(answer) => {
                 let mut answer = super::frames::In::new(answer);
                 answer.i32();
@@ -187,7 +187,7 @@ fn a_write_that_may_be_durable_is_never_refused_for_good() {
         }
         broker.kill();
         let conn = broker.connect();
-        // The producer sends it again, and again, and goes on: it is there once.
+        // The producer retries twice and continues. The log has the batch once.
         assert_eq!(broker.append(conn, A, &sequenced(7, 1, 2)), (0, 1));
         assert_eq!(broker.append(conn, A, &sequenced(7, 1, 2)), (0, 1));
         assert_eq!(broker.append(conn, A, &sequenced(7, 3, 1)), (0, 3));
@@ -197,7 +197,7 @@ fn a_write_that_may_be_durable_is_never_refused_for_good() {
 
 #[test]
 fn a_write_that_takes_too_long_timed_out_and_may_come_about() {
-    // The disk that answers late.
+    // In this case the disk completes the write late.
     let (mut broker, conn) = with_topic(&[]);
     broker.set_fault(Fault::Stalled);
     broker.send(conn, &produce(8, -1, A, &sequenced(7, 0, 1)).frame());

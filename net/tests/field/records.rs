@@ -9,7 +9,7 @@ use super::topics::New;
 
 const A: (&str, i32) = ("a", 0);
 
-/// A broker with topic `a`, and a connection.
+/// Starts a broker with topic `a`, and connects.
 fn with_topic(configs: &[(&str, Option<&str>)]) -> (Broker, u64) {
     let mut broker = Broker::start(2);
     let conn = broker.connect();
@@ -21,7 +21,7 @@ fn times(times: &[i64]) -> Vec<Record> {
     times.iter().map(|time| at(*time)).collect()
 }
 
-/// So many records in gzip.
+/// Builds a gzip batch of these records.
 fn packed(head: Head, records: &[Record]) -> Vec<u8> {
     let head = Head {
         attributes: head.attributes | 1,
@@ -31,7 +31,7 @@ fn packed(head: Head, records: &[Record]) -> Vec<u8> {
     batch(head, &gzip(&plain(head.base_time, records)))
 }
 
-/// Base time and largest time, as a head says them.
+/// Returns a header with this base timestamp and max timestamp.
 fn says(base_time: i64, max_time: i64) -> Head {
     Head {
         base_time,
@@ -42,7 +42,7 @@ fn says(base_time: i64, max_time: i64) -> Head {
 
 #[test]
 fn the_records_say_how_young_a_batch_is() {
-    // Every codec: core/tests/produce.rs.
+    // `core/tests/produce.rs` covers every codec.
     let records = times(&[60, 70, 80]);
     let open = Head {
         count: 3,
@@ -65,7 +65,7 @@ fn the_records_say_how_young_a_batch_is() {
     }
 }
 
-/// A record whose one header has no name.
+/// Encodes a record whose only header has a null name.
 fn null_name() -> Vec<u8> {
     let header = ("n".to_string(), None);
     let headers = vec![header];
@@ -77,14 +77,14 @@ fn null_name() -> Vec<u8> {
     record
 }
 
-/// The same bytes with another magic.
+/// Returns the same bytes with another magic.
 fn of_format(magic: u8, sent: &[u8]) -> Vec<u8> {
     let mut bytes = sent.to_vec();
     bytes[16] = magic;
     bytes
 }
 
-/// A message as it was before Kafka 0.11, with these attributes; its CRC is not looked at.
+/// Builds a message in the format before Kafka 0.11, with these attributes. The broker does not check its CRC.
 fn message(magic: u8, attributes: u8) -> Vec<u8> {
     let body = super::frames::Out::default().u8(magic).u8(attributes);
     let body = if magic == 1 { body.i64(NOW) } else { body };
@@ -95,7 +95,7 @@ fn message(magic: u8, attributes: u8) -> Vec<u8> {
 
 #[test]
 fn what_no_consumer_could_read_is_refused() {
-    // Kafka says -1 for the first four: 87 is better.
+    // Kafka returns UNKNOWN_SERVER_ERROR for the first four. INVALID_RECORD is more precise.
     let (mut broker, conn) = with_topic(&[]);
     let one = plain(NOW, &[at(NOW)]);
     let with = |attributes, count| Head {
@@ -119,7 +119,7 @@ fn what_no_consumer_could_read_is_refused() {
         (8, batch(with(1, 3), &two), 87),
         (8, batch(with(1, 1), &gzip(&null_name())), 87),
         (3, packed_zstd.clone(), 76),
-        // Of an older format these bytes are no attributes, whatever they say.
+        // In an older format these bytes are not the attributes, so they do not mean zstd.
         (3, of_format(0, &packed_zstd), 87),
         (3, of_format(1, &packed_zstd), 87),
         (8, of_format(1, &packed_zstd), 87),
@@ -152,14 +152,14 @@ fn what_no_consumer_could_read_is_refused() {
         assert_eq!((told.error, told.base), (error, -1), "{sent:02x?}");
     }
     assert_eq!(broker.fetch(conn, A, 0).high_watermark, 0);
-    // Attributes that nobody knows, and an id that is none, are taken (Kafka 4.3).
+    // Unknown attribute bits are accepted, as in Kafka 4.3.
     for attributes in [0x40, 0x80, 0x4000] {
         let sent = batch(with(attributes, 1), &one);
         assert_eq!(broker.append(conn, A, &sent).0, 0, "{attributes}");
     }
 }
 
-/// One record of these parts; each number in so many bytes, and a value of so many.
+/// Encodes a record whose varint number `at` is padded to `bytes` bytes, and whose value has `size` bytes.
 fn wide(at: usize, bytes: usize, size: usize) -> Vec<u8> {
     let number = |index: usize, value: i64| {
         let mut out = super::frames::Out::default().varint((value as u64) << 1).0;
@@ -191,8 +191,8 @@ fn wide(at: usize, bytes: usize, size: usize) -> Vec<u8> {
 
 #[test]
 fn a_number_of_32_bits_takes_five_bytes_at_most() {
-    // As Kafka 4.3: a reader of its kind refuses the sixth byte, also of a number that needs one. A
-    // record's time, which is number 1, has 64 bits, and ten bytes.
+    // As in Kafka 4.3, a sixth byte is refused, even if the value would fit into one byte. The timestamp delta, which
+    // is varint number 1, has 64 bits and may take ten bytes.
     let (mut broker, conn) = with_topic(&[]);
     for size in [3, 300_000] {
         for at in 0..=7 {
@@ -219,7 +219,7 @@ fn a_number_of_32_bits_takes_five_bytes_at_most() {
 
 #[test]
 fn a_batch_of_a_producer_says_all_of_it() {
-    // As Kafka 4.3 answered: an epoch may begin anywhere, and goes on from 0 once it was raised.
+    // As in Kafka 4.3, a new producer may begin at any epoch. After an epoch bump, sequences restart at 0.
     let (mut broker, conn) = with_topic(&[]);
     let one = plain(NOW, &[at(NOW)]);
     let of = |producer| {
@@ -232,7 +232,7 @@ fn a_batch_of_a_producer_says_all_of_it() {
     for (producer, error) in [
         ((-1, -1, 3), 0),
         ((-2, -1, -1), 0),
-        // An id without an epoch: Kafka takes it, and remembers it under epoch -1.
+        // Kafka accepts a producer id without an epoch, and stores it with epoch -1.
         ((6, -1, 0), 87),
         ((5, 0, -1), 87),
         ((77, 5, 0), 0),
@@ -265,7 +265,7 @@ fn the_brokers_time_is_told_in_the_answer_and_in_the_log() {
     ] {
         assert_eq!(broker.found(conn, "a", asked), found, "{asked}");
     }
-    // A producer that sets the flag where times are the producers': it is cleared.
+    // If a producer sets the LogAppendTime flag on a CreateTime topic, the broker clears it.
     let (mut broker, conn) = with_topic(&[]);
     for (offset, sent) in [
         packed(
@@ -298,7 +298,7 @@ fn the_brokers_time_is_told_in_the_answer_and_in_the_log() {
 
 #[test]
 fn a_producer_does_not_say_that_times_are_the_brokers() {
-    // `LogValidator.validateTimestamp`: all records are named, those without a time too.
+    // As in `LogValidator.validateTimestamp`, the error lists all records, including those without a timestamp.
     let (mut broker, conn) = with_topic(&[("message.timestamp.type", Some("LogAppendTime"))]);
     for base in 0..2 {
         assert_eq!(broker.append(conn, A, &of(&[at(NOW)])), (0, base));
@@ -319,7 +319,7 @@ fn a_producer_does_not_say_that_times_are_the_brokers() {
         assert_eq!((told.error, told.base, told.log_start), (32, -1, 1));
         assert_eq!((told.named, told.message), (vec![0, 1, 2], true));
     }
-    // What is no record is told before.
+    // The error for malformed records takes precedence.
     for sent in [
         batch(marked(8), &records[1..]),
         batch(marked(9), &gzip(&records[1..])),
@@ -331,7 +331,7 @@ fn a_producer_does_not_say_that_times_are_the_brokers() {
 
 #[test]
 fn records_of_an_impossible_time_are_named() {
-    // In gzip: core/tests/produce.rs.
+    // `core/tests/produce.rs` covers gzip.
     const HOUR: i64 = 3_600_000;
     let (mut broker, conn) = with_topic(&[]);
     let now = broker.wall_ms();
@@ -362,7 +362,7 @@ fn records_of_an_impossible_time_are_named() {
 
 #[test]
 fn times_that_lie_far_apart_come_back_exactly() {
-    // More than 2^31 ms lie between them.
+    // The timestamps differ by more than 2^31 ms.
     let (mut broker, conn) = with_topic(&[]);
     let now = broker.wall_ms();
     let open = Head {
@@ -386,7 +386,7 @@ fn times_that_lie_far_apart_come_back_exactly() {
 
 #[test]
 fn null_empty_and_absent_come_back_as_they_were() {
-    // Order and doubles of headers too.
+    // The order of record headers and their duplicates are preserved too.
     let (mut broker, conn) = with_topic(&[]);
     let some = |text: &str| Some(text.as_bytes().to_vec());
     let headers = vec![
@@ -417,7 +417,7 @@ fn null_empty_and_absent_come_back_as_they_were() {
         let base = 5 * round as i64;
         assert_eq!(broker.append(conn, A, sent), (0, base));
         let kept = broker.fetch(conn, A, base).records;
-        // Base offset and leader epoch are the broker's; all else is the producer's.
+        // The broker sets the base offset and the leader epoch. All other bytes are the producer's.
         assert_eq!(kept[..8], base.to_be_bytes());
         assert_eq!(kept[8..12], sent[8..12]);
         assert_eq!(kept[16..], sent[16..]);
@@ -449,7 +449,7 @@ fn zstd_is_for_producers_that_may_and_for_every_consumer() {
 
 #[test]
 fn a_batch_may_be_the_last_that_a_producer_can_number() {
-    // Sequences go on from 2^31 - 1 to 0 (KAFKA-7692).
+    // Sequences wrap from 2^31 - 1 to 0 (KAFKA-7692).
     let (mut broker, conn) = with_topic(&[]);
     let last = i32::MAX;
     assert_eq!(broker.append(conn, A, &sequenced(7, last - 1, 1)), (0, 0));

@@ -6,7 +6,7 @@ use super::topics::New;
 
 const A: (&str, i32) = ("a", 0);
 
-/// Log start and end of a topic of these configs, a minute after three records of this age.
+/// Returns the log start and end of a topic with these configs, a minute after it got three records of this age.
 fn after_a_minute(configs: &[(&str, Option<&str>)], age_ms: i64) -> (i64, i64) {
     let mut broker = Broker::start(2);
     let conn = broker.connect();
@@ -36,15 +36,15 @@ fn a_quiet_topic_expires_and_its_offsets_go_on() {
     let ahead = -10 * 24 * HOUR;
     assert_eq!(after_a_minute(&[retention, by_broker], ahead), (3, 3));
     assert_eq!(after_a_minute(&[], HOUR), (0, 3));
-    // Without a policy nothing is removed (Kafka 4.3 takes the empty list).
+    // Without a cleanup policy nothing is removed. Kafka 4.3 accepts the empty list.
     let kept = [retention, ("cleanup.policy", Some(""))];
     assert_eq!(after_a_minute(&kept, HOUR), (0, 3));
 }
 
 #[test]
 fn a_head_that_lies_about_its_youngest_record_keeps_and_removes_nothing() {
-    // Whatever the head says, the records count, and they no longer than since they came. (Kafka
-    // removes records that were old when they came at its next check; here they are kept `retention.ms`.)
+    // The header's max timestamp is ignored, and these records expire `retention.ms` after their append. Kafka differs
+    // for records that are already old when they arrive: it removes them at its next check.
     const HOUR: i64 = 3_600_000;
     let configs = [
         ("retention.ms", Some("30000")),

@@ -27,7 +27,7 @@ impl<'a> New<'a> {
     }
 }
 
-/// Name and error of each topic of an answer.
+/// The name and error of each topic of a response.
 pub type Told = Vec<(String, i16)>;
 
 pub fn told(rows: &[(&str, i16)]) -> Told {
@@ -36,10 +36,10 @@ pub fn told(rows: &[(&str, i16)]) -> Told {
         .collect()
 }
 
-/// How DeleteTopics v6 names a topic: name, id.
+/// A topic of a DeleteTopics v6 request: its name and id.
 pub type Ref<'a> = (Option<&'a str>, [u8; 16]);
 
-/// What Metadata says of a topic: error, name, id, partitions.
+/// A topic of a Metadata response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Described {
     pub error: i16,
@@ -51,7 +51,7 @@ pub struct Described {
 }
 
 impl Broker {
-    /// CreateTopics at version 2, 3 or 4.
+    /// Sends CreateTopics at version 2, 3 or 4.
     pub fn create_at(&mut self, version: i16, conn: u64, topics: &[New], validate: bool) -> Told {
         let out = Out::request(19, version).list(topics, |out, topic| {
             let out = out.str(Some(topic.name)).i32(topic.partitions);
@@ -63,7 +63,7 @@ impl Broker {
         self.told_of_topics(conn, &out.i32(5_000).u8(validate.into()))
     }
 
-    /// Names and errors, each error with a text.
+    /// Sends the request, and returns each topic's name and error. Every error must have a message.
     fn told_of_topics(&mut self, conn: u64, asked: &Out) -> Told {
         let mut answer = self.ask(conn, asked);
         assert_eq!(answer.i32(), 0, "no throttling");
@@ -76,17 +76,17 @@ impl Broker {
         topics
     }
 
-    /// CreateTopics v4.
+    /// Sends CreateTopics v4.
     pub fn create(&mut self, conn: u64, topics: &[New]) -> Told {
         self.create_at(4, conn, topics, false)
     }
 
-    /// A topic that must come into being.
+    /// Creates a topic, and asserts success.
     pub fn topic(&mut self, conn: u64, topic: New) {
         assert_eq!(self.create(conn, &[topic]), told(&[(topic.name, 0)]));
     }
 
-    /// DeleteTopics v1.
+    /// Sends DeleteTopics v1.
     pub fn delete(&mut self, conn: u64, names: &[&str]) -> Told {
         let out = Out::request(20, 1).list(names, |out, name| out.str(Some(name)));
         let mut answer = self.ask(conn, &out.i32(5_000));
@@ -98,7 +98,7 @@ impl Broker {
         topics
     }
 
-    /// DeleteTopics v6: name, id, error of each.
+    /// Sends DeleteTopics v6. Returns the name, id and error of each topic.
     pub fn delete_refs(
         &mut self,
         conn: u64,
@@ -120,7 +120,7 @@ impl Broker {
         topics
     }
 
-    /// CreatePartitions v1: names and new totals.
+    /// Sends CreatePartitions v1, with the name and the new partition count of each topic.
     pub fn grow(&mut self, conn: u64, topics: &[(&str, i32)], validate: bool) -> Told {
         let out = Out::request(37, 1).list(topics, |out, (name, total)| {
             out.str(Some(name)).i32(*total).i32(-1)
@@ -128,7 +128,7 @@ impl Broker {
         self.told_of_topics(conn, &out.i32(5_000).u8(validate.into()))
     }
 
-    /// Metadata v7, which creates nothing unless told to; `None` asks for all topics.
+    /// Sends Metadata v7, which creates topics only if `create` is set. `None` requests all topics.
     pub fn metadata(&mut self, conn: u64, names: Option<&[&str]>, create: bool) -> Vec<Described> {
         let out = Out::request(3, 7);
         let out = match names {
@@ -169,7 +169,7 @@ impl Broker {
         topics
     }
 
-    /// Metadata v12 of topics by name and id: error, name and id of each.
+    /// Sends Metadata v12 for topics by name and id. Returns the error, name and id of each.
     pub fn metadata_refs(
         &mut self,
         conn: u64,
@@ -207,7 +207,7 @@ impl Broker {
         topics
     }
 
-    /// The ids of topics that exist.
+    /// Returns the ids of these topics, which must exist.
     pub fn ids<const N: usize>(&mut self, conn: u64, names: [&str; N]) -> [[u8; 16]; N] {
         let refs = names.map(|name| (Some(name), [0; 16]));
         let told = self.metadata_refs(conn, &refs);

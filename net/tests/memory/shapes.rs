@@ -3,18 +3,17 @@
 use seedlog_core::api::table::Api;
 use seedlog_core::codec::{Field, Type};
 
-/// A request's bytes around one of its arrays, and the smallest element of that. `nested` elements have
-/// one element in an array of their own.
+/// The bytes of a request before and after one of its arrays, and the smallest element of that array.
 pub struct Shape {
     pub what: &'static str,
     pub before: Vec<u8>,
     pub element: Vec<u8>,
-    /// Elements of arrays in one element, itself counted.
+    /// The number of array elements in one element, including itself.
     pub items: usize,
     pub after: Vec<u8>,
 }
 
-/// How a version writes.
+/// The encoding of one version.
 #[derive(Clone, Copy)]
 pub struct Form {
     version: i16,
@@ -40,12 +39,12 @@ impl Form {
         out
     }
 
-    /// An empty string.
+    /// Encodes an empty string.
     fn text(self) -> Vec<u8> {
         vec![u8::from(self.flexible); if self.flexible { 1 } else { 2 }]
     }
 
-    /// Null where a string may be.
+    /// Encodes a null string.
     fn null(self) -> Vec<u8> {
         match self.flexible {
             true => vec![0],
@@ -53,7 +52,7 @@ impl Form {
         }
     }
 
-    /// Null where records or an array may be.
+    /// Encodes null records or a null array.
     fn no_bytes(self) -> Vec<u8> {
         match self.flexible {
             true => vec![0],
@@ -65,12 +64,12 @@ impl Form {
         vec![0; usize::from(self.flexible)]
     }
 
-    /// Zeroes, so many from a version on.
+    /// Returns `bytes` zeroes from `version` on, and nothing in earlier versions.
     fn since(self, version: i16, bytes: usize) -> Vec<u8> {
         vec![0; if self.version >= version { bytes } else { 0 }]
     }
 
-    /// A topic by name, or by id from a version on.
+    /// Encodes a topic by name, or by id from version `by_id` on.
     fn topic(self, by_id: i16) -> Vec<u8> {
         match self.version >= by_id {
             true => vec![7; 16],
@@ -89,7 +88,7 @@ fn shape(what: &'static str, before: &[&[u8]], element: &[&[u8]], after: &[&[u8]
     }
 }
 
-/// A list of topics, each with a list of partitions: empty, one of many, and many of one.
+/// Returns three shapes: many empty topics, one topic of many partitions, and many topics of one partition.
 fn topics(form: Form, head: &[u8], name: &[u8], part: &[u8], foot: &[u8]) -> Vec<Shape> {
     let (none, one, tags) = (form.count(0), form.count(1), form.tags());
     let part = [part, &tags].concat();
@@ -108,7 +107,7 @@ fn topics(form: Form, head: &[u8], name: &[u8], part: &[u8], foot: &[u8]) -> Vec
     ]
 }
 
-/// The arrays of a request of this API: by hand, or else from its description.
+/// Returns the shapes of this API's request: listed here, or else derived from its schema.
 pub fn shapes(api: &Api, version: i16) -> Vec<Shape> {
     let form = Form::of(api, version);
     let (text, tags) = (form.text(), form.tags());
@@ -157,7 +156,7 @@ fn in_line(form: Form, fields: &[Field]) -> Vec<&Field> {
     there.collect()
 }
 
-/// The smallest value of a type whose arrays have so many elements each, and how many those are in all.
+/// Encodes the smallest value of a type whose arrays have `each` elements. Also returns the total number of elements.
 fn smallest(form: Form, of: &Type, each: usize) -> (Vec<u8>, usize) {
     match of {
         Type::Bool => (vec![0], 0),
@@ -182,7 +181,7 @@ fn smallest(form: Form, of: &Type, each: usize) -> (Vec<u8>, usize) {
     }
 }
 
-/// Every array in a value of this type: of the smallest elements, and of those with one in each of their own.
+/// Returns shapes for every array in a type: with the smallest elements, and with one element in each nested array.
 fn described(form: Form, what: &'static str, of: &Type) -> Vec<Shape> {
     let within = |before: &[u8], inner: Shape, after: &[u8]| Shape {
         before: [before, &inner.before].concat(),

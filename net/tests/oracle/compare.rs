@@ -7,18 +7,18 @@ use seedlog_core::codec::{Field, Source, Type, OWN_TAG};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-/// Fields whose default is not Kafka's, where a version lacks them: Kafka's, and ours.
+/// The fields whose default differs from Kafka's in versions that lack them: the name, Kafka's default, and ours.
 const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
-    // ListOffsets: a client that cannot name a time has no deadline, rather than one that is over at once.
+    // ListOffsets: a client that cannot send a timeout has no deadline, rather than one that expires at once.
     ("timeout_ms", "0", "-1"),
-    // FindCoordinator: nothing went wrong that anybody has put into words.
+    // FindCoordinator: a missing error message is null, not empty.
     ("error_message", "\"\"", "None"),
 ];
 
-/// Fields of Kafka 4.3 that the crate, which is made from 4.1, does not have.
+/// The fields of Kafka 4.3 that the other codec, which is generated from 4.1, lacks.
 const NEWER_FIELDS: [&str; 2] = ["is_cordoned", "transaction_version"];
 
-/// The other codec can have this field.
+/// Whether the other codec can have this field.
 fn is_theirs(field: &Field) -> bool {
     match field.source {
         Source::Version => false,
@@ -27,7 +27,7 @@ fn is_theirs(field: &Field) -> bool {
     }
 }
 
-/// What a reader must find in an unused field, so that it means nothing.
+/// Returns the values that an unused field may have, which a reader treats as unset.
 fn neutral(name: &str) -> &'static [&'static str] {
     match name {
         "replica_id" | "replica_epoch" | "log_start_offset" | "preferred_read_replica" => &["-1"],
@@ -36,7 +36,7 @@ fn neutral(name: &str) -> &'static [&'static str] {
     }
 }
 
-/// A printed value: a text, or values inside it. `Some` and other wrappers are left out.
+/// A parsed `{:#?}` value: a text, or nested values. `Some` and other wrappers are left out.
 #[derive(Clone, Debug, Default)]
 pub struct Tree {
     name: String,
@@ -49,7 +49,7 @@ impl Tree {
         Tree::next(&mut format!("{value:#?}").lines()).expect("a value")
     }
 
-    /// `None` at a closing bracket.
+    /// Parses the next value. Returns `None` at a closing bracket.
     fn next(lines: &mut std::str::Lines) -> Option<Tree> {
         let line = lines.next()?.trim().trim_end_matches(',');
         if line.starts_with([')', ']', '}']) {
@@ -76,16 +76,16 @@ impl Tree {
     }
 }
 
-/// How two messages are compared.
+/// The options for comparing two messages.
 #[derive(Clone, Copy)]
 pub struct Comparison {
     pub version: i16,
-    /// The other codec has read what ours wrote: unused fields count too.
+    /// Whether the other codec read bytes that ours wrote. Unused fields are then compared too.
     pub written_by_us: bool,
 }
 
 impl Comparison {
-    /// How many values were compared, or the first that differs.
+    /// Returns the number of values compared, or the first difference.
     pub fn of(&self, of: &Type, ours: &Tree, theirs: &Tree) -> Result<usize, String> {
         let same = |ours: &str, theirs: &str| match ours == theirs {
             true => Ok(1),
@@ -121,7 +121,7 @@ impl Comparison {
                     &Uuid(id.or(Err("no id"))?.to_be_bytes()).to_base64(),
                 )
             }
-            // Records in pieces: a reader makes one at most.
+            // Our records are a list of chunks, and decoding yields at most one.
             Type::Bytes if ours.text.starts_with('[') => same(
                 ours.inside.first().map_or("b\"\"", |it| &it.text),
                 &theirs.text,
@@ -146,7 +146,7 @@ impl Comparison {
         }
         let float;
         let theirs = match theirs.text.parse::<f64>() {
-            // A quota's value is a double, of which we keep the bits.
+            // A quota's value is a double, which our codec keeps as raw bits.
             Ok(value) if field.name == "value" && field.of == Type::Int(8) => {
                 float = Tree::of(&value.to_bits());
                 // Every NaN prints alike.
@@ -164,7 +164,7 @@ impl Comparison {
         if !is_in && OTHER_DEFAULTS.contains(&(field.name, &theirs.text, &ours.text)) {
             return Ok(0);
         }
-        // For a tagged struct that is left out, Kafka has one in which everything is -1.
+        // Kafka represents an absent tagged struct as one whose fields are all -1.
         let is_tagged = matches!(
             (field.source, field.of),
             (Source::Tag(_), Type::Nullable(Type::Struct(_)))

@@ -4,19 +4,19 @@ use bytes::{BufMut, Bytes};
 use seedlog_core::api::table::Api;
 use seedlog_core::codec::{Field, Type};
 
-/// The case of a message that a broker would take: small positive numbers, short names, one element in each
-/// array, every stated tag and no null. All other cases have anything that the format allows.
+/// The case that generates a message which a broker would accept: small positive numbers, short names, one element in
+/// each array, every declared tag and no null. The other cases generate anything that the format allows.
 pub const PLAIN: u64 = 0;
-/// The same without an error.
+/// As [`PLAIN`], but without error codes.
 pub const FAULTLESS: u64 = u64::MAX;
 
-/// Each API at each of its versions.
+/// Returns each API with each of its versions.
 pub fn versions(apis: &[Api]) -> impl Iterator<Item = (&Api, i16)> {
     apis.iter()
         .flat_map(|api| (api.min..=api.max).map(move |version| (api, version)))
 }
 
-/// The body of a message.
+/// Generates the body of a message.
 pub fn body(of: Type, version: i16, flexible: bool, case: u64) -> Bytes {
     let mut generator = Generator {
         version,
@@ -29,7 +29,7 @@ pub fn body(of: Type, version: i16, flexible: bool, case: u64) -> Bytes {
     generator.out.into()
 }
 
-/// These pieces behind their length.
+/// Concatenates the pieces behind a length prefix.
 pub fn framed(pieces: &[&[u8]]) -> Bytes {
     let all = pieces.concat();
     [&(all.len() as i32).to_be_bytes()[..], &all]
@@ -37,7 +37,7 @@ pub fn framed(pieces: &[&[u8]]) -> Bytes {
         .into()
 }
 
-/// The frame of a plain request with correlation id 0 and no client id.
+/// Generates the frame of a [`PLAIN`] request with correlation id 0 and no client id.
 pub fn request(api: &Api, version: i16) -> Bytes {
     let flexible = version >= api.flexible;
     let rest = &[0, 0, 0, 0, 0xff, 0xff, 0][..6 + usize::from(flexible)];
@@ -45,12 +45,12 @@ pub fn request(api: &Api, version: i16) -> Bytes {
     framed(&[&api.key.to_be_bytes(), &version.to_be_bytes(), rest, &body])
 }
 
-/// The frame of a plain response to it.
+/// Generates the frame of a [`PLAIN`] response to that request.
 pub fn response(api: &Api, version: i16) -> Bytes {
     response_in(api, version, PLAIN)
 }
 
-/// The same in another case.
+/// Generates the frame of a response for this case.
 pub fn response_in(api: &Api, version: i16, case: u64) -> Bytes {
     let flexible = version >= api.flexible;
     let header = &[0; 5][..4 + usize::from(flexible && api.tagged_response_header)];
@@ -72,7 +72,7 @@ impl Generator {
         mix(mix(mix(self.case << 32 | self.draws))).rotate_left(32)
     }
 
-    /// The first one in the plain case.
+    /// Picks one of `all`: the first for [`PLAIN`] and [`FAULTLESS`], and otherwise a random one.
     fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         match self.case {
             PLAIN | FAULTLESS => all[0],
@@ -98,7 +98,7 @@ impl Generator {
 
     fn number(&mut self, bytes: usize) {
         let (any, lowest) = (self.draw() as i64, -1 << (8 * bytes - 1));
-        // Neighbours differ in the plain case too, so that two that are swapped show.
+        // Adjacent fields differ even in the plain case, so that swapped fields are detected.
         let number = self.one_of(&[self.draws as i64, any, any, 0, -1, lowest, !lowest]);
         self.out.put_int(number, bytes);
     }
@@ -117,7 +117,7 @@ impl Generator {
             }
             Type::Uuid => (0..2).for_each(|_| self.number(8)),
             Type::Text | Type::Bytes => {
-                // 70 times two bytes need a compact length of two bytes.
+                // 70 two-byte characters need a compact length of two bytes.
                 let (sign, times) = self.one_of(&[("a", 1), ("", 0), ("é", 1), ("é", 70)]);
                 let text = format!("{sign}{}", self.draw() % 100).repeat(times);
                 self.length(of, text.len() as i64);

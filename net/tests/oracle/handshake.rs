@@ -8,7 +8,7 @@ use seedlog_core::image::{ControllerRecord, Image, LevelRecord, Record};
 
 use super::{answer_body, generated, read_theirs, server, their_frame};
 
-/// The answer; it is asked for twice, to see that the connection goes on.
+/// Returns the response. The request is sent twice, to check that the connection stays usable.
 fn ask<R: Request>(version: i16, request: &R) -> R::Response {
     let (mut server, mut body) = (server(), BytesMut::new());
     request.encode(&mut body, version).expect("a request");
@@ -124,7 +124,7 @@ fn clients_with_names_unfit_for_metrics_are_refused() {
     }
 }
 
-/// The other tests take their versions from the table, and shrink with it.
+/// The other tests take their versions from the API table, so they would not notice a version removed from it.
 #[test]
 fn a_version_that_was_served_once_is_still_served() {
     let told = ask(0, &named("oracle", "1")).api_keys;

@@ -25,15 +25,15 @@ use seedlog_net::{client, server};
 use compare::{Comparison, Tree};
 use generated::{body, framed, versions, FAULTLESS, PLAIN};
 
-/// Messages per API, direction and version.
+/// The number of messages for each API, direction and version.
 const CASES: u64 = 48;
 
 fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::DEFAULT)
 }
 
-/// Messages and versions that the crate, which is made from Kafka 4.1, cannot read, and the version in which it reads
-/// the same fields if there is one. The others are written out by hand in `newer.rs`.
+/// The messages and versions that the crate, which is generated from Kafka 4.1, cannot read. Each has an older version
+/// with the same fields, if one exists. `newer.rs` tests the others with literal bytes.
 const NEWER: [(&str, i16, Option<i16>); 8] = [
     ("ListOffsetsRequest", 11, Some(10)),
     ("ListOffsetsResponse", 11, Some(10)),
@@ -45,7 +45,7 @@ const NEWER: [(&str, i16, Option<i16>); 8] = [
     ("WriteTxnMarkersResponse", 2, Some(1)),
 ];
 
-/// The version in which the crate reads this one of its message.
+/// Returns the version in which the crate can read this version of the message `M`.
 fn their_version<M>(version: i16) -> Option<i16> {
     let name = std::any::type_name::<M>().rsplit("::").next();
     let newer = NEWER
@@ -69,7 +69,7 @@ fn read_ours<M: Wire>(bytes: Bytes, version: i16, form: Form) -> M {
     message
 }
 
-/// One generated message in both codecs, and again once `write` has written ours. Returns the values compared.
+/// Compares a generated message in both codecs, and again after `write` has encoded ours. Returns the values compared.
 fn compare<Ours: Wire + Debug, Theirs: Decodable + Debug>(
     (api, version): (&Api, i16),
     case: u64,
@@ -92,7 +92,7 @@ fn compare<Ours: Wire + Debug, Theirs: Decodable + Debug>(
     sum.map_err(|why| format!("v{version}, case {case}: {why}"))
 }
 
-/// [`compare`] for all versions and cases.
+/// Runs [`compare`] for all versions and cases.
 fn agree<Ours: Wire + Debug, Theirs: Decodable + Debug>(api: Api) -> Result<(), String> {
     let mut compared = 0;
     for (api, version) in versions(&[api]) {
@@ -102,7 +102,7 @@ fn agree<Ours: Wire + Debug, Theirs: Decodable + Debug>(api: Api) -> Result<(), 
             compared += compare::<Ours, Theirs>((api, version), case, write)?;
         }
     }
-    // Of a message of which nothing is kept there is only its layout to agree on.
+    // If our codec keeps no field of a message, only the layout can be compared.
     let is_unused =
         matches!(Ours::TYPE, Type::Struct(all) if all.iter().all(|it| it.path.is_empty()));
     assert!(
@@ -112,7 +112,7 @@ fn agree<Ours: Wire + Debug, Theirs: Decodable + Debug>(api: Api) -> Result<(), 
     Ok(())
 }
 
-/// The frame of a request under the crate's header, which has a client id and a tag that nobody knows.
+/// Builds a request frame with the crate's header, which has a client id and an unknown tag.
 fn their_frame<R: protocol::Request>(version: i16, body: &[u8]) -> Bytes {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
@@ -127,7 +127,7 @@ fn their_frame<R: protocol::Request>(version: i16, body: &[u8]) -> Bytes {
     framed(&[&bytes, body])
 }
 
-/// The body of a server's answer to [`their_frame`].
+/// Returns the body of the server's response to [`their_frame`].
 fn answer_body<R: protocol::Request>(server: &mut server::Connection, version: i16) -> Bytes {
     let mut frame = Bytes::from(server.take_output().concat());
     assert_eq!(frame.get_i32() as usize, frame.len());
@@ -136,8 +136,8 @@ fn answer_body<R: protocol::Request>(server: &mut server::Connection, version: i
     frame
 }
 
-/// A plain request through our server and then our client, and this response the other way, as through a proxy.
-/// Returns both bodies as they come out.
+/// Relays a plain request through our server and then our client, as a proxy would, and this response back. Returns
+/// both relayed bodies.
 fn relayed<R: protocol::Request>(api: &Api, version: i16, response: Bytes) -> (Bytes, Bytes) {
     let (mut server, mut client) = (server(), client::Connection::new("тест"));
     let asked = body(api.request, version, version >= api.flexible, PLAIN);
@@ -172,7 +172,7 @@ where
     agree::<Ours, Theirs>(Ours::API)?;
     agree::<Ours::Response, Theirs::Response>(Ours::API)?;
     for (api, version) in versions(&CORE_APIS).filter(|(api, _)| api.key == Theirs::KEY) {
-        // A group that has an error loses its partitions on the way, which has a test of its own.
+        // Relaying drops the partitions of a group that has an error. Another test covers that.
         let case = match api.name {
             "OffsetFetch" => FAULTLESS,
             _ => PLAIN,
@@ -220,7 +220,7 @@ fn only_in_version_1_the_error_of_a_group_comes_with_its_partitions() {
     }
 }
 
-/// What the comparison says of a wrong statement of one of the crate's messages.
+/// Returns the error that the comparison reports for a deliberately wrong schema of one of the crate's messages.
 macro_rules! verdict {
     ($api:ident, $theirs:ident { $($lines:tt)* }) => {{
         schema!(struct Doctored { $($lines)* });
@@ -286,7 +286,7 @@ fn a_value_that_is_written_wrongly_is_seen_however_deep_it_stands() {
     }
 }
 
-/// Kafka has no such message, so the generator is the only other side.
+/// Kafka has no such message, so only the generator can check the codec.
 #[test]
 fn a_pull_is_written_as_it_was_read() {
     let bytes = body(peer::Pull::TYPE, 0, true, PLAIN);

@@ -11,7 +11,7 @@ use super::read_ours;
 
 const ID: &[u8; 16] = b"0123456789abcdef";
 
-/// The message in these pieces, which is written as it was read.
+/// Decodes the message in these pieces, and asserts that it encodes to the same bytes.
 fn both_ways<M: Wire + Debug>(version: i16, pieces: &[&[u8]]) -> M {
     let bytes = Bytes::from(pieces.concat());
     let message: M = read_ours(bytes.clone(), version, Form::Flexible);
