@@ -3,7 +3,7 @@
 use super::journal_space::{create, created};
 use super::*;
 
-/// A client takes TOPIC_ALREADY_EXISTS as proof that the topic exists, but a power cut could still undo the creation.
+/// A client treats TOPIC_ALREADY_EXISTS as proof that the topic exists, but a power cut could still undo the creation.
 #[test]
 fn a_topic_is_not_reported_to_exist_before_its_creation_is_durable() {
     assert_finds(Bug::RefusalBeforeCommit, || {

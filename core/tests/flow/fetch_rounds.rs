@@ -1,4 +1,4 @@
-//! Tests one round of a fetch: how much the shards read, when it is enough, and what may change while they read.
+//! Tests one round of a fetch: how much the shards read, when the fetch completes, and changes during the reads.
 
 use seedlog_core::contract::{PartitionResult, ShardMessage, ShardResponse};
 

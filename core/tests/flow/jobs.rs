@@ -7,10 +7,10 @@ use seedlog_core::work::Weight;
 
 use super::*;
 
-/// Jobs of each kind that run at once: the others have not begun.
+/// The number of light jobs of each kind that run at once. Further ones are queued.
 const BEGUN: usize = 8;
 
-/// A compressed batch that holds far more than it weighs.
+/// Returns a compressed batch that expands enough to need a heavy job.
 fn packed() -> Bytes {
     pack(&batch(5_000))
 }
@@ -42,7 +42,7 @@ fn lookup_in(topic: &str) -> Request {
     })
 }
 
-/// The errors told, and offsets.
+/// Returns the error and the offset of the response's first partition.
 fn told(response: &Response) -> (ErrorCode, i64) {
     match response {
         Response::Produce(response) => {
@@ -58,12 +58,12 @@ fn told(response: &Response) -> (ErrorCode, i64) {
 }
 
 impl World {
-    /// Nobody does jobs from now on.
+    /// Holds back all jobs from now on.
     fn rest(&mut self) {
         self.held_jobs = Some(Vec::new());
     }
 
-    /// Light jobs are done, and what comes of them, and heavy ones kept.
+    /// Runs light jobs until none is left, and keeps holding the heavy ones.
     fn work_lightly(&mut self) {
         loop {
             let jobs = self.held_jobs.replace(Vec::new()).unwrap_or_default();
@@ -81,7 +81,7 @@ impl World {
         }
     }
 
-    /// Those that were kept are done, and all that come.
+    /// Runs the held jobs, and stops holding new ones.
     fn work(&mut self) {
         for (shard, job) in self.held_jobs.take().into_iter().flatten() {
             self.run_job(shard, &job);
@@ -124,7 +124,7 @@ fn who_is_gone_before_its_batches_had_their_turn_gets_no_heavy_job() {
     }
     let hangup = Input::Hangup { conn: ConnId(1) };
     world.inputs.push_back((0, hangup));
-    // All of it in one turn.
+    // The shard gets the requests and the hangup in one turn.
     let mut out = Effects::default();
     for (shard, input) in std::mem::take(&mut world.inputs) {
         world.shards[shard].handle(world.now, input, &mut out);
@@ -136,7 +136,7 @@ fn who_is_gone_before_its_batches_had_their_turn_gets_no_heavy_job() {
     assert_eq!((world.jobs, world.held()), (3, 0), "light ones alone");
 }
 
-/// Nobody waits for an answer to these: their client may be gone because all was sent.
+/// With acks=0 a client may disconnect as soon as it has sent everything, so its batches must still be validated.
 #[test]
 fn what_was_sent_without_waiting_for_an_answer_is_looked_into_all_the_same() {
     let mut world = World::start(1);
@@ -194,8 +194,8 @@ fn who_waits_long_for_heavy_jobs_makes_room_where_there_is_none_for_others() {
     }
 }
 
-/// A producer that the log does not know may begin at any sequence: not at the second of those that are under
-/// way, or the first could never be appended, and librdkafka would report it as delivered.
+/// An unknown producer may begin at any sequence, but not with the second of its batches in flight. Otherwise the first
+/// could never be appended, and librdkafka would report it as delivered.
 #[test]
 fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
     assert_finds(Bug::AcceptBatchAfterRefusedOne, || {
@@ -236,7 +236,7 @@ fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
     });
 }
 
-/// Nobody's pool is used up by this: 12 KB keep a job busy for a second.
+/// These batches exhaust no memory pool, yet 12 KB can keep a job busy for a second.
 #[test]
 fn heavy_batches_do_not_hold_up_those_of_others_for_long() {
     let mut world = World::start(1);
@@ -309,7 +309,7 @@ fn lookups_that_were_queued_for_a_deleted_topic_do_not_block_later_ones() {
             world.ask(0, produce(topic, 0, 1, batch(10)));
         }
         world.rest();
-        // Half of them run, and the others are enough to take every slot afterwards.
+        // Half of the lookups run. The queued half would be enough to occupy every job slot afterwards.
         let conns = 1..=2 * BEGUN as u64;
         let ids = Vec::from_iter(conns.map(|conn| world.queue(conn, lookup_in("a"), 100)));
         world.run();

@@ -1,10 +1,10 @@
-//! Tests which writes wait for journal space, and which may pass them.
+//! Tests which writes wait for journal space, and which may overtake them.
 
 use seedlog_core::disk::DiskError;
 
 use super::*;
 
-/// A broker of one shard on a full disk, whose journal takes no more batches.
+/// Starts a broker of one shard on a full disk, whose journal accepts no more batches.
 fn without_room() -> World {
     let mut world = World::start(1);
     world.topic("a", 1);
@@ -48,7 +48,7 @@ fn produce_until_blocked(world: &mut World) -> (RequestId, i64) {
     panic!("the journal has no end");
 }
 
-/// A topic of one partition.
+/// Builds a CreateTopics request for a topic of one partition.
 pub(super) fn create(name: &str, configs: &[(&str, &str)]) -> Request {
     let configs = configs.iter();
     let configs = configs.map(|(name, value)| NewConfig::new(name, value));
@@ -76,9 +76,9 @@ pub(super) fn created(response: Option<Response>) -> Option<ErrorCode> {
 #[test]
 fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     let mut world = without_room();
-    // Nor can the metadata's ring be freed.
+    // The metadata journal cannot free space either.
     world.stall_writes("journal/metadata/");
-    // As much as a topic's configs can be in this journal: it keeps nobody waiting.
+    // The config is about as large as this journal allows. With `validate_only`, the request blocks no other.
     let zeros = format!("{}1", "0".repeat(200_000));
     let mut large = create("large", &[("retention.ms", &zeros)]);
     if let Request::CreateTopics(request) = &mut large {
@@ -111,7 +111,7 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
         panic!("an answer to something else");
     };
     assert_eq!(told.topics[0].error, ErrorCode::None);
-    // Nobody waits for it any more.
+    // The creation still waits. Its memory is released when its client disconnects.
     assert_eq!((world.take_response(waits), world.held()), (None, 100));
     let conn = ConnId(1);
     world.inputs.push_back((0, Input::Hangup { conn }));
@@ -119,7 +119,7 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     assert_eq!(world.held(), 0);
 }
 
-/// Nobody but its own producers hears of a partition whose files can never be written.
+/// A partition whose files can never be written must fail only its own producers.
 #[test]
 fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_carried() {
     assert_finds(Bug::CarriedBatchInOldBlock, || {
@@ -134,7 +134,7 @@ fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_c
             };
             told.topics[0].partitions[0].error
         };
-        // Half of the ring, and nothing else in it.
+        // The partition's tail may fill half of the ring, which holds nothing else yet.
         let refused = (0..200).filter(|_| send(0, "dead") != ErrorCode::None);
         assert!(refused.count() > 0);
         for _ in 0..400 {
@@ -143,7 +143,7 @@ fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_c
     });
 }
 
-/// Each deletion takes a page of the ring. The one that would make room on the disk may come after the last.
+/// Each deletion uses a page of the ring. The deletion that would free disk space may come when no page is left.
 #[test]
 fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
     let mut world = without_room();
@@ -271,7 +271,7 @@ fn tail_bytes(world: &World) -> u64 {
         .sum()
 }
 
-/// The most that tails hold while 300 batches of this size go to these partitions in turn.
+/// Returns the peak bytes in tails while 300 batches of this size go to these partitions in turn.
 fn most_held(world: &mut World, partitions: i32, size: usize) -> u64 {
     let held = (0..300).map(|nth| {
         world.ask(0, produce("a", nth % partitions, -1, batch(size)));

@@ -54,7 +54,7 @@ impl World {
 
     fn within(shards: u16, limits: Limits) -> World {
         let mut world = Driver::new();
-        // Floods are long, and a check goes through all that is held.
+        // The floods take many turns, and each invariant check visits everything that the shard holds.
         world.checks_every_turn = false;
         world.boot((0..=shards).map(|shard| {
             let config = Config {
@@ -74,7 +74,7 @@ impl World {
         );
     }
 
-    /// Time passes, and every turn is taken when it is due.
+    /// Advances the clock, and runs every turn when it is due.
     fn pass(&mut self, millis: u64) {
         let end = self.now.mono.plus_millis(millis);
         while let Some(due) = self.next_due().filter(|due| *due < end) {
@@ -93,7 +93,7 @@ impl World {
         self.run();
     }
 
-    /// Ask and wait; the disk must be working.
+    /// Sends a request and waits for its response. The disk must not be stalled.
     fn ask(&mut self, conn: u64, request: Request) -> Response {
         let call = self.queue(conn, request, 100);
         self.run();
@@ -131,7 +131,7 @@ impl World {
         assert_eq!(made.topics[0].error, ErrorCode::None);
     }
 
-    /// A partition of a topic that this shard does not have.
+    /// Returns a partition of the topic that another shard hosts.
     fn partition_elsewhere(&self, name: &str, shard: usize) -> i32 {
         let image = self.shards[0].image().expect("metadata");
         let topic = image.names()[name];
@@ -192,7 +192,7 @@ fn produce(topic: &str, index: i32, acks: i16, records: Bytes) -> Request {
     })
 }
 
-/// The error and the base offset of the first partition of a Produce response.
+/// Returns the error and the base offset of the first partition of a Produce response.
 fn produced(response: Response) -> (ErrorCode, i64) {
     let Response::Produce(response) = response else {
         panic!("{response:?}");
@@ -201,7 +201,7 @@ fn produced(response: Response) -> (ErrorCode, i64) {
     (part.error, part.base_offset)
 }
 
-/// From offset 0 of these partitions.
+/// Builds a Fetch of these partitions from offset 0.
 fn fetch(topic: &str, partitions: &[i32], max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
     let partition = |index: &i32| PartitionFetch {
         follower: None,
@@ -238,7 +238,7 @@ fn fetched(response: Response) -> Vec<PartitionFetched> {
     topics.flat_map(|topic| topic.partitions).collect()
 }
 
-/// The indexes that have records, and the bytes of all.
+/// Returns the indexes of the partitions that have records, and the total bytes of the records.
 fn with_data(parts: &[PartitionFetched]) -> (Vec<i32>, usize) {
     let parts = parts.iter().filter(|part| !part.records.is_empty());
     let size = |part: &PartitionFetched| -> usize {
@@ -319,7 +319,7 @@ fn a_client_that_has_left_keeps_no_fetch_parked_and_loses_no_records() {
         .push_back((0, Input::Leaving { conn: ConnId(0) }));
     world.run();
     assert_eq!(world.take_response(sent), Some(Response::Nothing));
-    // What was heard before a hangup is done, if it brings records: also what waits behind a fetch.
+    // A Produce that arrived before a hangup still runs, even if it waits behind a fetch.
     world.topic("b", 1);
     world.queue(2, Request::Fetch(fetch("b", &[0], 1_000, i32::MAX)), 100);
     world.queue(2, produce("a", 0, 0, batch(10)), 100);
@@ -401,7 +401,7 @@ fn acks_0_that_fails_closes_its_connection_and_answers_nothing() {
         (6, produce("a", 0, 0, bad.into())),
     ] {
         world.queue(conn, request, 100);
-        // Nothing of the connection is done any more.
+        // No later request of the connection runs.
         let later = world.queue(conn, metadata(), 100);
         world.run();
         let reason = CloseReason::UnansweredFailure;
@@ -411,7 +411,7 @@ fn acks_0_that_fails_closes_its_connection_and_answers_nothing() {
     assert_eq!(world.held(), 0);
 }
 
-/// Apache Kafka 4.3 gives 1, 2 and 6 partitions, then 1, then partition 1.
+/// Apache Kafka 4.3 does the same: 1, 2 and 6 partitions, partition 1 if it is first, and one under partition limits.
 #[test]
 fn a_fetch_keeps_to_max_bytes_over_all_shards_in_the_order_of_the_request() {
     for shards in [1, 2, 3, 6] {
@@ -478,7 +478,7 @@ fn many_fetches_that_nobody_reads_share_what_there_is_and_then_let_go() {
     );
     let stalled = |row: &(ConnId, CloseReason)| row.1 == CloseReason::StalledReader;
     assert!(!world.closes.is_empty() && world.closes.iter().all(stalled));
-    // The rest is given up in its own time.
+    // The other stalled readers are closed when their own timeouts expire.
     for _ in 0..200 {
         world.pass(LIMITS.pressed_stall_ms);
     }
@@ -515,7 +515,7 @@ fn what_two_shards_may_read_for_a_fetch_is_held_until_they_have() {
     let mut world = World::start(2);
     world.topic_of("small", 4, &[("max.message.bytes", "1000")]);
     world.topic("usual", 4);
-    // No batch is larger than an eighth of the ring, whatever the topic takes.
+    // No batch is larger than an eighth of the ring, whatever the topic's `max.message.bytes` is.
     for (topic, most) in [("small", 20_000), ("usual", 2 * (512 << 10))] {
         let request = fetch(topic, &[0, 1, 2, 3], 10_000, 0);
         let call = world.queue(0, Request::Fetch(request), 100);

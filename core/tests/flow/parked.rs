@@ -21,11 +21,11 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
         assert!(parked < LIMITS.parked_bytes && parked + each >= LIMITS.parked_bytes);
         let room = world.shards[0].read_budget().request_bytes;
         assert_eq!(room, LIMITS.request_bytes, "of other requests all");
-        // Who came first has waited longest.
+        // The fetches that have waited longest complete early.
         let answered: Vec<RequestId> = world.responses.iter().map(|row| row.1).collect();
         let beyond = calls.len() - (parked / each) as usize;
         assert_eq!(answered, calls[..beyond]);
-        // The others wait for records still, and have them at once.
+        // The other fetches stay parked, and complete as soon as records arrive.
         world.ask(2, produce("a", 1, -1, batch(10)));
         world.run();
         assert_eq!(world.responses.len(), calls.len());
@@ -64,7 +64,7 @@ fn a_fetch_that_waits_gives_way_to_calls_behind_it_that_fill_a_pool() {
     world.run();
     assert_eq!(world.responses.len(), count + 1);
     assert_eq!(world.held(), before);
-    // Produces, which were there before the fetch had looked for records.
+    // A Produce is also served if it is queued behind the fetch before the fetch has read anything.
     world.queue(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     let call = world.queue(2, produce("a", 1, -1, batch(100)), LIMITS.produce_bytes);
     world.run();
@@ -110,7 +110,7 @@ fn lookups_of_who_is_gone_are_left() {
     }
 }
 
-/// Reading what is there again for each batch would cost the square of it.
+/// Reading all available records again after each append would take quadratic time.
 #[test]
 fn a_fetch_that_wants_much_is_looked_at_again_when_there_may_be_enough() {
     let mut world = World::start(2);
@@ -124,7 +124,7 @@ fn a_fetch_that_wants_much_is_looked_at_again_when_there_may_be_enough() {
     let mut given = 0;
     while world.responses.is_empty() {
         assert!(given < 45, "{given} batches are there");
-        // All into the partition of another shard.
+        // Every batch goes to the partition on the other shard.
         let index = world.partition_elsewhere("a", 0);
         world.queue(1, produce("a", index, 0, batch(1_000)), 100);
         world.run();
@@ -134,12 +134,11 @@ fn a_fetch_that_wants_much_is_looked_at_again_when_there_may_be_enough() {
     assert_eq!(given, 40);
     let (_, bytes) = with_data(&fetched(world.take_response(call).expect("an answer")));
     assert_eq!(bytes, min_bytes);
-    // Each shard is asked for half of what is missing, and what it has is known a round later.
+    // Each shard wakes the fetch at half of the missing bytes. The gateway learns the actual bytes a round later.
     assert!((2..=12).contains(&world.wakes), "{} times", world.wakes);
 }
 
-/// `KafkaApis.handleFetchRequest`: a consumer that still asks for a partition which was deleted would ask again
-/// and again.
+/// As in `KafkaApis.handleFetchRequest`. Otherwise a consumer that still fetches a deleted partition would busy-loop.
 #[test]
 fn a_fetch_waits_though_one_of_its_partitions_is_unknown() {
     for shards in [1, 2] {
@@ -158,12 +157,12 @@ fn a_fetch_waits_though_one_of_its_partitions_is_unknown() {
             [(9, unknown), (0, ErrorCode::None), (1, ErrorCode::None)]
         );
         assert_eq!(with_data(&parts).0, [1]);
-        // There is nothing to wait for.
+        // With only an unknown partition, the fetch does not wait.
         assert_eq!(fetched(world.ask(1, ask(&[9])))[0].error, unknown);
     }
 }
 
-/// What is appended before the fetch looks and seen after that counts.
+/// Records that are appended before the fetch reads, but become visible only afterwards, count towards `min_bytes`.
 #[test]
 fn a_fetch_is_told_of_what_was_on_its_way_when_it_looked() {
     let mut world = World::start(2);
@@ -185,7 +184,7 @@ fn a_fetch_is_told_of_what_was_on_its_way_when_it_looked() {
     assert_eq!(bytes, 3 * size);
 }
 
-/// `DelayedFetch.scala`, case F: a reader that is behind would wait at the end of each segment.
+/// As in `DelayedFetch.scala`, case F. Otherwise a lagging consumer would wait at the end of each segment.
 #[test]
 fn a_fetch_that_ends_at_a_segment_is_answered_with_less_than_it_wants() {
     let mut world = World::start(1);
@@ -217,8 +216,8 @@ fn a_fetch_that_ends_at_a_segment_is_answered_with_less_than_it_wants() {
     assert_eq!(world.now, before, "nothing was waited for");
 }
 
-/// `DelayedFetch.tryComplete` counts what can be read of a partition up to its own limit, also where the batch
-/// that reaches it is not given: a reader whose batches do not fill the limit would wait for each of them.
+/// `DelayedFetch.tryComplete` counts a partition's readable bytes up to its limit, even if the batch that crosses the
+/// limit is not returned. Otherwise a consumer whose batches never fill the limit exactly would wait in every fetch.
 #[test]
 fn a_batch_that_a_partitions_own_limit_leaves_out_counts() {
     for shards in [1, 2] {
@@ -237,7 +236,7 @@ fn a_batch_that_a_partitions_own_limit_leaves_out_counts() {
         world.ask(0, produce("a", 0, 1, batch(1_000)));
         let parts = fetched(world.take_response(call).expect("an answer"));
         assert_eq!(with_data(&parts), (vec![0], size), "two are enough");
-        // Of both partitions together no more than their limits.
+        // The two partitions together count for no more than the sum of their limits.
         asked.min_bytes = 3_201;
         for index in [0, 1, 1] {
             world.ask(0, produce("a", index, 1, batch(1_000)));
@@ -251,7 +250,7 @@ fn a_batch_that_a_partitions_own_limit_leaves_out_counts() {
     }
 }
 
-/// Neither lookups that wait for their turn nor calls that do may be begun one inside the other.
+/// Checks that queued lookups and queued requests are started in a loop, and not recursively.
 fn lookups_without_recursion(shards: u16) {
     let mut world = World::start(shards);
     let partitions = 2_000;
@@ -283,15 +282,15 @@ fn lookups_without_recursion(shards: u16) {
         let told = parts.map(|part| (part.index, part.error, part.offset));
         told.collect::<Vec<_>>()
     };
-    // By time, of the youngest, the end and the start: nothing is there to look into.
+    // The queries are by timestamp, max timestamp, latest and earliest. The logs are empty, so none reads a batch.
     let times = [(5, -1), (-3, -1), (-1, 0), (-2, 0)];
     for (timestamp, offset) in times {
         let told = found(world.ask(1, asked(0..partitions, timestamp)));
         let all = (0..partitions).map(|index| (index, ErrorCode::None, offset));
         assert!(told.into_iter().eq(all), "{timestamp}");
     }
-    // Calls of many connections that can all begin at once: they stood behind fetches. One connection
-    // alone begins few, as its socket must take the answers.
+    // Requests on many connections wait behind fetches, and all become runnable at once. A single connection would
+    // start only a few, because its socket must drain the responses.
     let mut calls = Vec::new();
     for conn in (0..500).map(|conn| conn * u64::from(shards)) {
         let fetch = fetch("a", &[0], 1_000, 300);
@@ -305,7 +304,7 @@ fn lookups_without_recursion(shards: u16) {
     world.run();
     assert_eq!(world.responses.len(), 0);
     world.pass(300);
-    // Each connection's answers are in order.
+    // Each connection's responses are in order.
     world.responses.sort_by_key(|row| row.0);
     let order: Vec<_> = world
         .responses
@@ -331,7 +330,7 @@ fn thousands_of_lookups_are_answered_on_a_small_stack() {
     }
 }
 
-/// Its client has sent a whole request, which waits behind the fetch and is not decoded.
+/// The client has sent a complete request, which waits undecoded behind the fetch.
 #[test]
 fn a_fetch_that_waits_before_a_large_request_gives_way_where_nothing_more_may_arrive() {
     let mut world = World::start(1);
@@ -374,7 +373,7 @@ fn fetches_that_are_woken_or_due_together_wait_for_room() {
         }
         let held = world.shards[0].pools().fetches.held();
         assert!((100_000..=LIMITS.fetch_bytes).contains(&held), "{held}");
-        // One who waits for room leaves, and those who do not read are given up: all others are answered.
+        // One client that waits for memory disconnects, and the stalled readers are closed. All others get a response.
         world
             .inputs
             .push_back((0, Input::Hangup { conn: ConnId(100) }));

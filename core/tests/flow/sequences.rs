@@ -20,7 +20,7 @@ fn send(world: &mut World, topic: &str, sequence: i32) -> ErrorCode {
     produced(world.ask(0, sequenced(topic, sequence, false))).0
 }
 
-/// Both topics have the producer's sequence 0.
+/// Starts a broker on which the producer has written sequence 0 to both topics.
 fn with_producer() -> World {
     let mut world = World::start(1);
     for topic in ["a", "b"] {
@@ -43,7 +43,7 @@ fn only_the_batches_directly_behind_a_retriable_error_are_retriable() {
             [2, 3, 4, 5].map(|it| send(world, "a", it)),
             [NotEnoughReplicas; 4]
         );
-        // A gap, and a retry without the refused batch.
+        // Sequence 7 leaves a gap, and 2 and 3 are retried without the refused batch.
         assert_eq!(
             [7, 2, 3].map(|it| send(world, "a", it)),
             [OutOfOrderSequenceNumber; 3]

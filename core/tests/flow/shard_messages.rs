@@ -65,7 +65,7 @@ fn a_shard_learns_of_a_misdirected_batch_before_it_appends_the_rest_of_the_reque
     });
 }
 
-/// A sole voter of one shard. Its config names a second node, so another broker may have led.
+/// Starts a sole voter with one shard. Its config names a second node, so another broker may have been the leader.
 fn broker_with_a_peer() -> World {
     let mut world = Driver::new();
     for nodes in [1, 2] {

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Two connections have used up the room for requests, the second one, of half as many, ten milliseconds after
-/// the first, and take no answers.
+/// Starts a broker whose request memory is exhausted by two connections that read no responses. The second sends half
+/// as many requests as the first, 10 ms later.
 fn without_room_for_requests() -> World {
     let mut world = World::start(1);
     world.topic("a", 100);
@@ -21,7 +21,7 @@ fn without_room_for_requests() -> World {
 #[test]
 fn calls_behind_answers_that_nobody_takes_give_way_when_there_is_no_room_for_others() {
     let mut world = without_room_for_requests();
-    // What arrives now is not decoded, through no fault of who sends it.
+    // The broker cannot decode a request that arrives now, which is not its sender's fault.
     let conn = begins_a_request(&mut world, 2, LIMITS.frame_bytes);
     world.pass(LIMITS.pressed_stall_ms - 11);
     assert_eq!(world.closes, []);
@@ -29,7 +29,7 @@ fn calls_behind_answers_that_nobody_takes_give_way_when_there_is_no_room_for_oth
     let given_up = [0, 1].map(|conn| (ConnId(conn), CloseReason::StalledReader));
     assert_eq!(world.closes, given_up[..1], "no more than needed");
     assert!(world.shards[0].read_budget().request_bytes > 0);
-    // A request that stands still although it could be decoded is its client's fault.
+    // Now that the request could be decoded, its client is to blame for the stall.
     world.pass(LIMITS.pressed_stall_ms);
     assert_eq!(
         world.closes.last(),
@@ -37,7 +37,7 @@ fn calls_behind_answers_that_nobody_takes_give_way_when_there_is_no_room_for_oth
     );
 }
 
-/// A stop that ends as a client's deadline comes, so that no turn is late by itself.
+/// The process is paused until just after a client's deadline, so the turn does not look late.
 #[test]
 fn a_shard_that_wakes_for_a_deadline_hears_its_clients_first() {
     for takes in [false, true] {
@@ -70,7 +70,7 @@ fn who_is_idle_or_stalled_is_given_up_in_time_and_not_before() {
         .inputs
         .push_back((0, Input::Hangup { conn: ConnId(0) }));
     world.run();
-    // A parked fetch is no sign of life.
+    // A parked fetch does not count as activity.
     world.queue(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     world.run();
     wait(&mut world, LIMITS.idle_ms, 1, CloseReason::Idle);
@@ -104,7 +104,7 @@ fn who_is_idle_or_stalled_is_given_up_in_time_and_not_before() {
     assert_eq!(world.held(), 0);
 }
 
-/// SIGSTOP, or a machine that was suspended: nobody could be heard meanwhile.
+/// After SIGSTOP or a suspended machine, the shard has not yet seen what its clients did meanwhile.
 #[test]
 fn a_shard_that_was_stopped_hears_its_clients_before_it_gives_them_up() {
     let mut world = World::start(1);
@@ -133,7 +133,7 @@ fn a_shard_that_was_stopped_hears_its_clients_before_it_gives_them_up() {
     let bytes = world.responses.pop().expect("an answer").2.held_bytes();
     world.stop_for(LIMITS.stalled_request_ms + 500);
     assert_eq!(world.closes, [], "the sockets have not been looked at");
-    // Those that went on meanwhile are heard, and the others given up soon.
+    // The connections that made progress meanwhile stay open, and the others are closed soon.
     world.inputs.push_back(receiving(1, 10));
     let conn = ConnId(3);
     world.inputs.push_back((0, Input::Sent { conn, bytes }));
@@ -144,7 +144,7 @@ fn a_shard_that_was_stopped_hears_its_clients_before_it_gives_them_up() {
     assert_eq!(closed, [ConnId(2), ConnId(4)]);
 }
 
-/// A client connects, and so much of a request of it arrives.
+/// Connects a client, and delivers the first `bytes` of a request.
 fn begins_a_request(world: &mut World, conn: u64, bytes: u64) -> ConnId {
     let conn = ConnId(conn);
     world.inputs.push_back((0, Input::Connect { conn }));
@@ -195,7 +195,7 @@ fn slow_turns_do_not_keep_a_pool_used_up_with_or_without_quick_ones_between_them
     }
 }
 
-/// A shard that is only slow is late again and again.
+/// A shard that is slow, and not paused, is late in every turn.
 #[test]
 fn a_shard_whose_turns_are_always_late_gives_up_who_stalls() {
     let mut world = World::start(1);
@@ -214,7 +214,7 @@ fn a_shard_whose_turns_are_always_late_gives_up_who_stalls() {
     assert!(turns <= 2, "{turns} late turns");
 }
 
-/// Work left for the next turn is due at once, and that turn is not late for it.
+/// Work deferred to the next turn is due at once, but must not make that turn count as late.
 #[test]
 fn a_shard_with_more_work_than_a_turn_takes_gives_up_who_stalls_in_time() {
     let mut world = World::start(1);
@@ -255,7 +255,7 @@ fn stalled_requests_give_way_when_there_is_no_room_for_others() {
     assert!(world.shards[0].read_budget().frame_bytes > 0);
 }
 
-/// Its produce waits for room through no fault of its client, however long that takes.
+/// The client is not to blame when its complete Produce waits for memory, however long that takes.
 #[test]
 fn who_sent_a_whole_request_is_not_given_up_for_the_room_that_it_waits_for() {
     let mut world = World::start(1);
@@ -267,13 +267,13 @@ fn who_sent_a_whole_request_is_not_given_up_for_the_room_that_it_waits_for() {
     world.run();
     world.pass(LIMITS.stalled_request_ms + 1_000);
     assert_eq!(world.closes, []);
-    // The next one has begun and does not go on.
+    // The next request has begun to arrive, and stalls.
     world.inputs.push_back((0, whole(false)));
     world.run();
     world.pass(LIMITS.pressed_stall_ms);
     let given_up = (conn, CloseReason::StalledRequest);
     assert_eq!(world.closes.pop(), Some(given_up));
-    // Behind answers that its client does not take it is given up as they are.
+    // A complete request behind unread responses does not protect the connection: it is closed as a stalled reader.
     world.nobody_reads = true;
     world.queue(2, metadata(), 100);
     let conn = ConnId(2);
@@ -301,7 +301,7 @@ fn a_request_that_uses_up_the_room_and_trickles_is_given_up_and_not_those_it_kee
     for _ in 0..3 {
         world.pass(LIMITS.pressed_stall_ms / 3);
         assert_eq!(world.closes, []);
-        // Enough of a small request.
+        // This pace would be enough for a small request.
         bytes += LIMITS.pressed_pace_bytes;
         let conn = slow;
         let whole = false;

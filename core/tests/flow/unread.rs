@@ -1,8 +1,8 @@
-//! Tests that clients that do not read their responses hardly affect those that do.
+//! Tests that clients that do not read their responses hardly affect the clients that do.
 
 use super::*;
 
-/// Of so many clients none reads, each has asked for all there is, and asks on.
+/// Makes each of these connections send the request three times, and read no response.
 fn crowd(world: &mut World, conns: std::ops::Range<u64>, request: &dyn Fn() -> Request) {
     world.nobody_reads = true;
     for conn in conns {
@@ -59,7 +59,7 @@ fn fetches_do_not_wait_for_a_crowd_that_reads_nothing() {
         (0..8).for_each(|_| drop(world.ask(known, of_topic("a"))));
         crowd(&mut world, 0..20, &all);
         assert_eq!(world.shards[0].pools().fetches.spare(), 0);
-        // One of which it is not known whether it reads waits with the crowd, but not as long as all of it.
+        // A new connection has not shown yet that it reads. It waits with the crowd, but not behind all of it.
         let new = world.queue(known + 1_000, all(), 100);
         let call = world.queue(known, all(), 100);
         world.run();
@@ -73,7 +73,7 @@ fn fetches_do_not_wait_for_a_crowd_that_reads_nothing() {
     }
 }
 
-/// Who came last is among the first that get the room of those that are given up.
+/// The newest request is among the first to get the memory that closing stalled readers frees.
 #[test]
 fn a_large_answer_waits_until_some_of_a_crowd_are_given_up_not_all() {
     let mut world = World::start(1);
@@ -86,14 +86,14 @@ fn a_large_answer_waits_until_some_of_a_crowd_are_given_up_not_all() {
     world.pass(LIMITS.pressed_stall_ms);
     assert!(world.take_response(call).is_some());
     assert!(world.closes.len() <= begun, "{} of 300", world.closes.len());
-    // The oldest have their turns as well.
+    // The oldest waiting requests are served too.
     let oldest = begun as u64;
     (0..2).for_each(|_| world.pass(LIMITS.pressed_stall_ms));
     let of_oldest = |row: &&(ConnId, RequestId, Response)| row.0 == ConnId(oldest);
     assert!(world.responses.iter().any(|row| of_oldest(&row)));
 }
 
-/// The ledger answers many at once; what it will answer is counted when they begin.
+/// The controller completes many requests at once, so the memory for their responses is reserved when they begin.
 #[test]
 fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
     for shards in [1, 2] {
@@ -126,7 +126,7 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
             let held = shard.pools().large_replies.held();
             assert!((1..=most).contains(&held), "{held}");
         }
-        // Something else is answered all the same.
+        // A request with a small response is still served.
         let call = world.queue(1_000, of_topic("a"), 100);
         world.run();
         assert!(world.responses.iter().any(|row| row.1 == call));
@@ -160,14 +160,14 @@ fn who_has_not_read_a_large_answer_gets_no_other() {
     assert_eq!(world.responses.len(), 2);
 }
 
-/// A byte now and then keeps nobody's room: there are many who could do that.
+/// Reading a byte now and then must not let a client keep its memory, because many clients could do that.
 #[test]
 fn who_takes_next_to_nothing_is_given_up_where_there_is_no_room() {
     let mut world = World::start(1);
     world.topic("a", 200);
     crowd(&mut world, 0..10, &metadata);
     assert!(!world.shards[0].pools().large_replies.has_space());
-    // It alone takes enough, each time.
+    // Only connection 0 reads enough in each round.
     let held: u64 = world
         .responses
         .iter()
@@ -202,7 +202,7 @@ fn a_reader_that_pauses_is_not_given_up_for_what_other_fetches_have_reserved() {
     world.pass(LIMITS.pressed_stall_ms + 100);
     let all: Vec<i32> = (0..8).collect();
     for conn in [3, 5, 7] {
-        // Each asks both shards, and holds the largest batch of either until they have answered.
+        // Each fetch reads from both shards, and reserves the largest batch size for each until they respond.
         world.queue(conn, Request::Fetch(fetch("a", &all, 1_000, 0)), 100);
         world.run();
         world.pass(100);
