@@ -16,7 +16,7 @@ use crate::driver::{self, Driver};
 
 const SHARDS: u16 = 2;
 
-/// The answer to a request of this API, on connection 0 unless another is named.
+/// Sends a request of this API and returns its response. Uses connection 0 unless another is given.
 macro_rules! ask {
     ($broker:expr, $api:ident, $request:expr) => {
         ask!($broker, 0, $api, $request)
@@ -76,7 +76,7 @@ impl Broker {
         broker
     }
 
-    /// [`Broker::restart`] with other settings. Returns the names of those that it warns of.
+    /// Restarts as [`Broker::restart`] does, with other settings. Returns the settings that the broker warns about.
     pub fn restart_with(&mut self, settings: &[(&str, &str)]) -> Vec<&'static str> {
         self.settings = settings_of(settings);
         self.events.clear();
@@ -103,12 +103,12 @@ impl Broker {
         assert!(self.is_ready());
     }
 
-    /// The disk answers nothing meanwhile.
+    /// Runs `meanwhile` while the disk completes no request.
     pub fn with_stalled_disk<T>(&mut self, meanwhile: impl FnOnce(&mut Broker) -> T) -> T {
         self.with_stalled(|_| true, meanwhile)
     }
 
-    /// The disk answers none of these requests meanwhile.
+    /// Runs `meanwhile` while the disk completes no request that matches `stalls`.
     pub fn with_stalled<T>(
         &mut self,
         stalls: fn(&DiskRequest) -> bool,
@@ -120,12 +120,12 @@ impl Broker {
         outcome
     }
 
-    /// The wall clock is set so much ahead, or back.
+    /// Moves the wall clock forward, or back if `millis` is negative.
     pub fn move_wall_clock(&mut self, millis: i64) {
         self.now.wall_ms += millis;
     }
 
-    /// So long it runs.
+    /// Runs the broker for `millis`, in steps of 250 ms.
     pub fn pass(&mut self, millis: u64) {
         (0..millis.div_ceil(250)).for_each(|_| self.stop_for(250));
     }
@@ -136,7 +136,7 @@ impl Broker {
         id
     }
 
-    /// The client sends no more, and still reads.
+    /// Half-closes the connection: the client stops sending, but still reads.
     pub fn half_close(&mut self, conn: u64) {
         let (shard, conn) = (self.shard_of(conn), ConnId(conn));
         self.inputs.push_back((shard, Input::Leaving { conn }));
@@ -178,7 +178,7 @@ impl Broker {
         );
     }
 
-    /// A batch of records with these keys, and this value each.
+    /// Builds a batch with one record for each key, all with this value.
     pub fn batch(&self, keys: &[Option<&[u8]>], value: &[u8]) -> Bytes {
         let records = Vec::from_iter(keys.iter().map(|key| (*key, value)));
         build_batch(BatchSpec::plain(self.now.wall_ms), &records)
@@ -206,7 +206,7 @@ pub fn named(name: &str) -> TopicRef {
     }
 }
 
-/// A Fetch that does not wait, of these partitions from these offsets.
+/// Builds a Fetch of these partitions and offsets that does not wait.
 pub fn fetch_of(topic: &str, from: &[(i32, i64)]) -> FetchRequest {
     let partitions = from.iter().map(|&(index, fetch_offset)| PartitionFetch {
         index,

@@ -13,7 +13,7 @@ use super::broker::{ask, fetch_of, Broker};
 use super::configs::set;
 use crate::driver::assert_finds;
 
-/// The offset and the count of records of the first batch that a fetch from here gets.
+/// Returns the base offset and the record count of the first batch that a fetch at `from` gets.
 fn first_batch(broker: &mut Broker, from: i64) -> (i64, i32) {
     let told = ask!(broker, Fetch, fetch_of("t", &[(0, from)]));
     let records = told.topics[0].partitions[0].records.concat();
@@ -30,7 +30,7 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
         ("internal.segment.bytes", "1024"),
     ];
     broker.create("t", 1, &configs);
-    // Each batch fills a segment and is its producer's last, so that its head stays.
+    // Each batch fills a segment and is its producer's last, so compaction keeps its header.
     for producer_id in 0..6 {
         let spec = BatchSpec {
             timestamp: 1_700_000_000_000,
@@ -43,7 +43,7 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
     }
     assert_eq!(first_batch(&mut broker, 0), (0, 1));
     broker.pass(120_000);
-    // The open segment replaces nothing.
+    // Records in the active segment supersede nothing.
     for _ in 0..2 {
         let firsts = [0, 3, 4, 5].map(|from| first_batch(&mut broker, from));
         assert_eq!(firsts, [(4, 1), (4, 1), (4, 1), (5, 1)]);
@@ -51,7 +51,7 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
     }
 }
 
-/// The answers that a consumer gets on its way to this end: the offset and the count of records of each batch.
+/// Fetches up to `end` as a consumer would. Returns the base offset and record count of each batch, by response.
 fn all_answers(broker: &mut Broker, end: i64) -> Vec<Vec<(i64, i32)>> {
     let (mut answers, mut next) = (Vec::new(), 0);
     while next < end {
@@ -81,7 +81,7 @@ fn no_answer_begins_with_an_empty_batch_or_has_two_in_a_row() {
         ("internal.segment.bytes", "8000"),
     ];
     broker.create("t", 1, &configs);
-    // Each batch is its producer's last, so that its head stays: between records, for many pages, and where a segment ends.
+    // Each batch is its producer's last, so its header is kept: between records, for many pages, and at segment ends.
     let kept = [1, 4, 7, 90, 130, 249];
     for offset in 0..250 {
         let spec = BatchSpec {
@@ -114,8 +114,8 @@ fn the_last_batch_of_a_log_leads_a_consumer_to_the_end_though_it_is_empty() {
     assert_eq!(all_answers(&mut broker, 2).concat(), [(0, 1), (1, 0)]);
 }
 
-/// A broker whose passes hold eight keys and read one batch at once. Its topic `t` has these batches, is compacted
-/// at the next look, and keeps tombstones for five minutes.
+/// Starts a broker whose compaction passes hold eight keys and read one batch at a time. Its topic `t` has these
+/// batches, is compacted at the cleaner's next check, and keeps tombstones for five minutes.
 fn cramped(batches: &[Bytes]) -> Broker {
     let limits = Limits {
         key_bytes: 128,
@@ -134,7 +134,7 @@ fn cramped(batches: &[Bytes]) -> Broker {
     broker
 }
 
-/// A batch with a record for each of these keys: of this value, or a tombstone.
+/// Builds a batch with one record for each byte of `keys`. A `value` of `None` makes them tombstones.
 fn batch_of(keys: &[u8], value: Option<&[u8]>) -> Bytes {
     let records = Vec::from_iter(keys.chunks(1).map(|key| (Some(key), value)));
     build_nullable(BatchSpec::plain(1_700_000_000_000), &records)

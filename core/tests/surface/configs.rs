@@ -43,7 +43,7 @@ pub fn set(broker: &mut Broker, resource: Resource, name: &str, value: &str) {
     assert_eq!(error, ErrorCode::None, "{name}={value}");
 }
 
-/// Asked of another shard than the one that changes go to.
+/// Describes a config through another shard than the one that receives the changes.
 fn described(broker: &mut Broker, (resource_type, name): Resource, key: &str) -> DescribedConfig {
     let request = DescribeConfigsRequest {
         resources: vec![ConfigQuery {
@@ -64,7 +64,7 @@ fn value(broker: &mut Broker, resource: Resource, key: &str) -> (String, i8) {
     (told.value.expect("a value"), told.source)
 }
 
-/// What all partitions of the topic, which are on both shards, say to a record of 2,000 bytes.
+/// Returns the error for a record of 2,000 bytes. All partitions of the topic, on both shards, must agree.
 fn verdict(broker: &mut Broker) -> ErrorCode {
     let large = broker.batch(&[None], &[7; 2_000]);
     let all = [0, 1, 2, 3].map(|index| broker.produce("t", index, &large).error);
@@ -222,7 +222,7 @@ fn a_group_has_configs_within_the_bounds_of_the_broker() {
     );
 }
 
-/// This batch with its records in zstd.
+/// Compresses the records of this batch with zstd.
 fn packed(batch: &Bytes) -> Bytes {
     let records = zstd::encode_all(&batch[HEADER_LEN..], 3).expect("memory");
     let mut out = [&batch[..HEADER_LEN], &records].concat();

@@ -1,4 +1,4 @@
-//! Tests that a standalone directory of an older build becomes a sole voter's, whichever disk operation a crash follows.
+//! Tests that a standalone directory of an older build converts to a sole voter's, despite a crash at any point.
 
 use std::fs;
 use std::path::Path;
@@ -30,7 +30,7 @@ fn load(root: &Path, dir: &Path, disk: &mut Disk) {
     }
 }
 
-/// A stopped broker with a copy of this kept directory.
+/// Returns a stopped broker whose disk has a copy of this fixture directory.
 fn on_kept(name: &str) -> Driver {
     let (mut broker, root) = (Driver::new(), Path::new(KEPT).join(name));
     load(&root, &root, &mut broker.disk);
@@ -55,7 +55,7 @@ fn start(broker: &mut Driver, seed: u8, voters: &[NodeId]) {
     }));
 }
 
-/// Starts a broker that gets only so many disk operations. Returns whether it asked for more.
+/// Starts a broker whose disk completes only `operations` requests. Returns whether the broker issued more.
 fn crash_after(broker: &mut Driver, operations: usize) -> bool {
     let mut left = operations;
     broker.hook_disk(move |disk, request| {

@@ -8,7 +8,7 @@ use super::broker::{ask, named, Broker};
 use super::expiry::commit_of;
 use super::members::{coordinator, coordinator_within, Classic, Consumer};
 
-/// Nobody who does not read is given up within a test.
+/// Limits under which no stalled reader is closed during a test.
 const PATIENT: Limits = Limits {
     reply_bytes: 400_000,
     pressed_stall_ms: 600_000,
@@ -16,7 +16,7 @@ const PATIENT: Limits = Limits {
     ..Limits::DEFAULT
 };
 
-/// Commit so many partitions with so many bytes of metadata each. Returns how many were taken.
+/// Commits offsets for `partitions` partitions, each with `bytes` of metadata. Returns how many were accepted.
 fn commit(broker: &mut Broker, topic: &str, partitions: i32, bytes: usize) -> usize {
     let mut request = commit_of(topic, None);
     request.topics[0].partitions = Vec::from_iter((0..partitions).map(|index| PartitionCommit {
@@ -31,7 +31,7 @@ fn commit(broker: &mut Broker, topic: &str, partitions: i32, bytes: usize) -> us
     told.iter().filter(|it| it.error == ErrorCode::None).count()
 }
 
-/// So many connections from this one on, all of one shard, send this and read nothing.
+/// Makes `count` connections of one shard, from `first` on, send this request and read nothing.
 fn crowd(broker: &mut Broker, first: u64, count: usize, request: &Request) -> Vec<u64> {
     let conns = Vec::from_iter((first..).step_by(2).take(count));
     broker.not_reading.extend(&conns);
@@ -47,7 +47,7 @@ fn no_session_ends_while_any_shard_has_no_room_for_a_heartbeat() {
         keys: vec!["g".repeat(10_000)],
         ..Default::default()
     });
-    // One of the two is the coordinator's shard.
+    // One of these two connections is on the coordinator's shard.
     for first in [100, 101] {
         let mut broker = coordinator_within(&[], PATIENT);
         let mut member = Classic::default();
@@ -78,7 +78,7 @@ fn offsets_with_long_metadata_wait_for_the_room_that_they_take() {
     broker.not_reading.extend(100..130);
     let request = Request::OffsetFetch(request);
     let calls = Vec::from_iter((100..130).map(|conn| broker.send(conn, request.clone())));
-    // The pool of each shard is full with two.
+    // Two responses fill each shard's pool.
     assert_eq!(
         calls.iter().filter(|it| broker.is_answered(**it)).count(),
         4

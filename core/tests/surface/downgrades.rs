@@ -7,7 +7,7 @@ use seedlog_core::group::embedded::{self, PartitionsByName, Subscription};
 use super::broker::ask;
 use super::members::{coordinator, listed, Classic, Consumer};
 
-/// A cooperative member of `g` that reads `t`, and has these partitions of it.
+/// Builds the JoinGroup of a cooperative member of `g` that subscribes to `t` and owns these partitions.
 fn join_owning(member_id: &str, partitions: &[i32]) -> JoinGroupRequest {
     let subscription = Subscription {
         topics: vec!["t".into()],
@@ -65,7 +65,7 @@ fn what_a_member_has_not_given_up_is_its_own_through_a_downgrade_and_an_upgrade(
     let (mut old, mut first) = (Classic::default(), Consumer::new("first", None));
     let all = old.join(&mut broker);
     assert_eq!(first.settle(&mut broker), []);
-    // It is to give up two, and would hear of that when it syncs.
+    // The old member must revoke two partitions, and would learn that from its SyncGroup.
     let joined = ask!(broker, JoinGroup, join_owning(&old.id, &all));
     assert_eq!(joined.error, ErrorCode::None);
     first.leave(&mut broker);
@@ -82,7 +82,7 @@ fn an_upgrade_waits_for_a_cooperative_member_to_revoke() {
     let mut old = Classic::default();
     let all = old.join(&mut broker);
     let joined = ask!(broker, JoinGroup, join_owning(&old.id, &all));
-    // This generation assigns it nothing.
+    // This generation assigns the member nothing.
     let sync = SyncGroupRequest {
         group_id: "g".into(),
         member_id: old.id.clone(),
@@ -107,7 +107,7 @@ fn an_evicted_cooperative_member_learns_that_it_has_lost_its_partitions() {
     };
     let evicted = ask!(broker, JoinGroup, join("evicted", &all));
     assert_eq!(evicted.error, ErrorCode::UnknownMemberId);
-    // A client that still lists them must not be refused for ever.
+    // A client that still lists its lost partitions must not be refused for ever.
     assert_eq!(
         ask!(broker, JoinGroup, join("", &all)).error,
         ErrorCode::None

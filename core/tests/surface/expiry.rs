@@ -15,7 +15,7 @@ const BRIEF: [(&str, &str); 2] = [
     ("offsets.retention.check.interval.ms", "1000"),
 ];
 
-/// Offset 7 in partition 0 of a topic, by this member or by none.
+/// Builds a commit of offset 7 for partition 0 of a topic, from this member or from outside the group.
 pub fn commit_of(topic: &str, member: Option<&Classic>) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: "g".into(),
@@ -37,7 +37,7 @@ fn commit(broker: &mut Broker, topic: &str, member: Option<&Classic>) {
     assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
 }
 
-/// The topics in which the group has an offset.
+/// Returns the topics for which the group has an offset.
 fn committed(broker: &mut Broker) -> Vec<String> {
     let query = GroupOffsetQuery {
         group_id: "g".into(),
@@ -90,7 +90,7 @@ fn offsets_of_what_a_member_reads_stay_until_the_group_has_been_empty_for_the_re
             assert_eq!(member.beat(&mut broker), ErrorCode::None);
         }
         assert_eq!(committed(&mut broker), ["t"]);
-        // Its session of 30 s, and then the minute.
+        // The member's session expires after 30 s, and the offsets a minute later.
         broker.pass(88_000);
         assert_eq!(listed(&mut broker), "classic Empty");
         assert_eq!(committed(&mut broker), ["t"]);

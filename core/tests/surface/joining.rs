@@ -11,7 +11,7 @@ use super::expiry::commit_of;
 use super::members::{coordinator, coordinator_within, listed, Classic};
 use crate::driver::assert_finds;
 
-/// A new member that reads `t` and offers so many protocols.
+/// Builds the JoinGroup of a new member that subscribes to `t` and offers `protocols` protocols.
 pub fn join_of(group: &str, protocols: usize) -> JoinGroupRequest {
     let subscription = Subscription {
         topics: vec!["t".into()],

@@ -12,7 +12,7 @@ use super::configs::set;
 use super::expiry::commit_of;
 use crate::driver::assert_finds;
 
-/// A broker with these settings that has the topic of groups, and a topic `t` of four partitions.
+/// Starts a broker with these settings, `__consumer_offsets`, and a topic `t` of four partitions.
 pub fn coordinator(settings: &[(&str, &str)]) -> Broker {
     coordinator_within(settings, Limits::DEFAULT)
 }
@@ -31,7 +31,7 @@ pub fn coordinator_within(settings: &[(&str, &str)], limits: Limits) -> Broker {
     broker
 }
 
-/// The group's type and state; nothing if it is not there.
+/// Returns the type and state of the group `g`, or an empty string if it does not exist.
 pub fn listed(broker: &mut Broker) -> String {
     let told = ask!(broker, ListGroups, ListGroupsRequest::default());
     assert_eq!(told.error, ErrorCode::None);
@@ -41,13 +41,13 @@ pub fn listed(broker: &mut Broker) -> String {
         .collect()
 }
 
-/// A member of the consumer protocol, which takes and gives up at once what it is told to.
+/// A member of the consumer protocol that applies each assignment at once.
 pub struct Consumer {
     request: ConsumerGroupHeartbeatRequest,
 }
 
 impl Consumer {
-    /// It reads `t`, or else what this expression matches.
+    /// Creates a member that subscribes to `regex`, or else to `t`.
     pub fn new(id: &str, regex: Option<&str>) -> Consumer {
         let request = ConsumerGroupHeartbeatRequest {
             group_id: "g".into(),
@@ -74,7 +74,7 @@ impl Consumer {
         told.error
     }
 
-    /// Heartbeats for three seconds. What it has then.
+    /// Heartbeats for three seconds, and returns the partitions that the member then owns.
     pub fn settle(&mut self, broker: &mut Broker) -> Vec<(Uuid, i32)> {
         for _ in 0..3 {
             broker.pass(1_000);
@@ -95,7 +95,7 @@ impl Consumer {
     }
 }
 
-/// An eager member of the classic protocol with a session of 30 s. Where it leads it takes all of `t`.
+/// An eager member of the classic protocol with a session of 30 s. As the leader, it assigns itself all of `t`.
 #[derive(Default)]
 pub struct Classic {
     pub id: String,
@@ -104,7 +104,7 @@ pub struct Classic {
 }
 
 impl Classic {
-    /// A static member.
+    /// Creates a static member.
     pub fn of_instance(instance: &str) -> Classic {
         Classic {
             instance: Some(instance.into()),
@@ -112,7 +112,7 @@ impl Classic {
         }
     }
 
-    /// Join and sync. The partitions that it is given.
+    /// Joins and syncs. Returns the assigned partitions.
     pub fn join(&mut self, broker: &mut Broker) -> Vec<i32> {
         let subscription = Subscription {
             topics: vec!["t".into()],
@@ -332,7 +332,7 @@ fn a_heartbeat_that_names_no_partitions_gives_up_none() {
     let (mut first, mut second) = (Consumer::new("first", None), Consumer::new("second", None));
     assert_eq!(first.settle(&mut broker).len(), 4);
     assert_eq!(second.settle(&mut broker), []);
-    // One heartbeat tells it what to give up, and it sends another while it does so.
+    // The first heartbeat tells the member what to revoke. It sends the second while it is still revoking.
     for _ in 0..2 {
         let request = ConsumerGroupHeartbeatRequest {
             owned: None,

@@ -1,4 +1,4 @@
-//! Tests how a single broker answers the admin APIs of a cluster.
+//! Tests how a single broker responds to the admin APIs of a cluster.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

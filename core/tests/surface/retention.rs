@@ -8,7 +8,7 @@ use seedlog_core::planted::Bug;
 use super::broker::{ask, fetch_of, Broker};
 use crate::driver::assert_finds;
 
-/// A broker whose topic `t` keeps records for a minute.
+/// Starts a broker whose topic `t` keeps records for a minute.
 fn broker_with_topic(limits: Limits) -> Broker {
     let mut broker = Broker::with(&[], limits);
     broker.create("t", 1, &[("retention.ms", "60000")]);

@@ -13,7 +13,7 @@ struct Session {
     epoch: i32,
 }
 
-/// Of a partition that is told: its index, error, log start and high watermark, and whether it has records.
+/// A partition of a response: its index, error, log start and high watermark, and whether it has records.
 type Told = (i32, i16, i64, i64, bool);
 
 fn told(response: &FetchResponse) -> Vec<Told> {
@@ -32,7 +32,7 @@ fn told(response: &FetchResponse) -> Vec<Told> {
 }
 
 impl Session {
-    /// Of all three partitions from their start. Its id is 0 if none is granted.
+    /// Opens a session on all three partitions, from their start. Its id is 0 if the broker grants none.
     fn begin(broker: &mut Broker, conn: u64) -> Session {
         let mut session = Session {
             conn,
@@ -57,7 +57,7 @@ impl Session {
         ask!(broker, self.conn, Fetch, request)
     }
 
-    /// What is new, once the client has moved so.
+    /// Sends an incremental fetch with these changed fetch offsets, and returns the partitions of the response.
     fn next(&mut self, broker: &mut Broker, moved: &[(i32, i64)]) -> Vec<Told> {
         let response = self.ask(broker, fetch_of("t", moved));
         assert_eq!(response.session_id, self.id);
@@ -87,7 +87,7 @@ fn only_partitions_in_which_something_is_new_are_told() {
     let (mut broker, mut session) = begun();
     assert_eq!(session.next(&mut broker, &[]), []);
     append(&mut broker, 1);
-    // Records are told until the client has moved past them.
+    // The records are returned again until the client's fetch offset moves past them.
     for _ in 0..2 {
         assert_eq!(session.next(&mut broker, &[]), [(1, 0, 0, 1, true)]);
     }
@@ -214,7 +214,7 @@ fn a_topic_that_is_gone_is_told_each_time_and_one_that_is_made_again_once() {
     }
     broker.create("t", 3, &[]);
     assert_eq!(session.next(&mut broker, &[]), anew);
-    // Also where no fetch came between, and all offsets are the same.
+    // A recreated topic is reported even if no fetch saw the deletion and all offsets are the same.
     broker.remove("t");
     broker.create("t", 3, &[]);
     assert_eq!(session.next(&mut broker, &[]), anew);
@@ -223,7 +223,7 @@ fn a_topic_that_is_gone_is_told_each_time_and_one_that_is_made_again_once() {
 
 #[test]
 fn where_there_is_no_room_only_a_session_that_is_not_used_gives_way() {
-    // Two sessions of a topic and three partitions, on the shard of even connections.
+    // The limit fits two sessions of one topic and three partitions. Even connections share a shard.
     let limits = Limits {
         session_partitions: 22,
         ..Limits::DEFAULT
@@ -270,7 +270,7 @@ fn no_session_holds_a_name_that_is_too_long_for_a_topic() {
 
 #[test]
 fn a_small_fetch_that_its_session_makes_a_large_one_gives_back_what_it_took() {
-    // Large is more than twice this: a request here holds 1,000 bytes, and the session adds 257.
+    // A request is large above twice this limit. A request here holds 1,000 bytes, and the session adds 257.
     let limits = Limits {
         small_request_bytes: 550,
         ..Limits::DEFAULT

@@ -21,7 +21,7 @@ fn find(broker: &mut Broker) -> Coordinator {
         .remove(0)
 }
 
-/// Returns the reason for a refusal.
+/// Sends UpdateFeatures, and returns the error message if it is refused.
 fn update(broker: &mut Broker, feature: &str, level: i16) -> Option<String> {
     let request = UpdateFeaturesRequest {
         updates: vec![FeatureUpdate {

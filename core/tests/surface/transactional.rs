@@ -9,7 +9,7 @@ use seedlog_core::limits::Limits;
 
 use super::broker::{ask, fetch_of, named, Broker};
 
-/// A broker that has `__transaction_state`, and a topic `t` of four partitions.
+/// Starts a broker that has `__transaction_state`, and a topic `t` of four partitions.
 pub fn broker_within(settings: &[(&str, &str)], limits: Limits) -> Broker {
     let few = [("transaction.state.log.num.partitions", "2")];
     let mut broker = Broker::with(&[&few, settings].concat(), limits);
@@ -43,7 +43,7 @@ pub struct Producer {
     pub id: i64,
     pub epoch: i16,
     pub conn: u64,
-    /// It speaks the protocol of KIP-890.
+    /// Whether the producer uses the transaction protocol of KIP-890.
     pub is_v2: bool,
     sequences: BTreeMap<i32, i32>,
 }
@@ -62,7 +62,7 @@ impl Producer {
         }
     }
 
-    /// Asks for the next epoch (KIP-360).
+    /// Requests an epoch bump (KIP-360).
     pub fn init_again(&self, broker: &mut Broker) -> (ErrorCode, i64, i16) {
         let request = InitProducerIdRequest {
             producer_id: self.id,
@@ -100,7 +100,7 @@ impl Producer {
             .collect()
     }
 
-    /// The Produce of its next batch, of one record, for a partition of `t`.
+    /// Builds the Produce for the producer's next batch, of one record, to a partition of `t`.
     pub fn produce_of(&mut self, broker: &Broker, index: i32) -> ProduceRequest {
         let next = self.sequences.entry(index).or_default();
         let spec = BatchSpec {
@@ -130,7 +130,7 @@ impl Producer {
         }
     }
 
-    /// Adds the partition if its protocol needs that, and produces. Returns the offset.
+    /// Adds the partition if the producer's protocol needs that, and produces. Returns the offset.
     pub fn write(&mut self, broker: &mut Broker, index: i32) -> i64 {
         if !self.is_v2 {
             assert_eq!(self.add(broker, &[index]), [ErrorCode::None]);
@@ -158,7 +158,7 @@ impl Producer {
         told.error
     }
 
-    /// The TxnOffsetCommit of this offset in partition 0 of `t`, for the group `g`.
+    /// Builds the TxnOffsetCommit of this offset in partition 0 of `t`, for the group `g`.
     pub fn offsets_of(&self, offset: i64) -> TxnOffsetCommitRequest {
         TxnOffsetCommitRequest {
             transactional_id: self.name.clone(),
@@ -178,7 +178,7 @@ impl Producer {
         }
     }
 
-    /// Adds the group if its protocol needs that, and commits the offset in its transaction.
+    /// Adds the group if the producer's protocol needs that, and commits the offset in the transaction.
     pub fn send_offset(&self, broker: &mut Broker, offset: i64) -> ErrorCode {
         if !self.is_v2 {
             let request = AddOffsetsToTxnRequest {
@@ -197,7 +197,7 @@ impl Producer {
     }
 }
 
-/// The offsets of the records that a `read_committed` consumer gets from a partition of `t`.
+/// Returns the offsets of the records that a `read_committed` consumer gets from a partition of `t`.
 pub fn read_committed(broker: &mut Broker, index: i32) -> Vec<i64> {
     let request = FetchRequest {
         isolation: 1,

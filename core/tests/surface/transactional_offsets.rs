@@ -13,7 +13,7 @@ use crate::driver::assert_finds;
 
 const OK: ErrorCode = ErrorCode::None;
 
-/// The offset of the group `g` in partition 0 of `t`.
+/// Fetches the committed offset of the group `g` for partition 0 of `t`.
 fn offset(broker: &mut Broker, require_stable: bool) -> Result<i64, ErrorCode> {
     let query = GroupOffsetQuery {
         group_id: "g".into(),

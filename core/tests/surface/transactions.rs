@@ -84,7 +84,7 @@ fn the_refusal_of_a_late_batch_spares_a_batch_that_follows_an_add() {
         broker.send(to.into(), batch.clone());
         let add = Request::AddPartitionsToTxn(producer.add_of(&[index]));
         let add = broker.send(from.into(), add);
-        // Otherwise the link does not begin at the coordinator.
+        // The add completes only if the stalled link starts at the coordinator's shard.
         if broker.is_answered(add) {
             let call = broker.send(u64::from(to) + 2, batch);
             broker.resume_link();
@@ -551,7 +551,7 @@ fn delete_beside_open_transaction(offset: i64) {
     assert_eq!(outcome(broker.wait(call)), (OK, 1));
 }
 
-/// A coordinator that has been replaced cannot commit, so it cannot answer for a transaction that it has never seen.
+/// A replaced coordinator cannot commit, so it cannot respond for a transaction that it has never seen.
 #[test]
 fn a_repeated_end_of_the_older_protocol_is_answered_only_after_a_commit() {
     let broker = &mut broker();
