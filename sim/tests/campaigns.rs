@@ -13,7 +13,7 @@ fn scratch(name: &str) -> PathBuf {
     folder
 }
 
-/// The exit code, the seeds that ran, and the summary.
+/// Runs a campaign. Returns the exit code, the seeds that ran, and the summary.
 fn campaign(folder: &Path, name: &str, flags: &str) -> (i32, Vec<u64>, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog-sim"));
     command

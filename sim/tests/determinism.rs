@@ -1,4 +1,4 @@
-//! The same plan gives the same hash: twice, plainly and inside madsim, and in a fresh process.
+//! Tests that a plan always gives the same hash: in two runs, with and without madsim, and in a fresh process.
 
 use std::process::Command;
 
@@ -24,7 +24,7 @@ fn a_plan_has_one_hash() {
             .take(each_way)
     };
     for seed in seeds(true).chain(seeds(false)) {
-        // The schedule of one that runs as tasks is madsim's own: stepped plainly it is another run.
+        // A plan that runs as tasks depends on madsim's scheduler, so without madsim it would be a different run.
         let plainly = match Plan::of(seed).tasks {
             true => Mode::Madsim,
             false => Mode::Plain,
@@ -76,8 +76,8 @@ fn kept(stray: Option<Stray>) -> Report {
     .report()
 }
 
-/// Runs of one plan that stray from it: their hashes differ, and the first event that differs is the
-/// first that what strayed could reach. Returns its number and the runs.
+/// Runs one plan twice with planted nondeterminism, and checks that the hashes differ. Returns the index of the first
+/// event that differs, which is the first that the nondeterminism could affect, and both reports.
 fn parted(one: Option<Stray>, other: Stray) -> (usize, Report, Report) {
     let (one, other) = (kept(one), kept(Some(other)));
     assert_ne!(one.hash, other.hash);
@@ -90,16 +90,16 @@ fn parted(one: Option<Stray>, other: Stray) -> (usize, Report, Report) {
     (at, one, other)
 }
 
-/// A host that goes through a hash map with a random state.
+/// The planted bug: a host iterates over a randomly seeded hash map.
 #[test]
 fn the_order_of_a_hash_map_is_caught() {
     let (at, one, other) = parted(Some(Stray::HashOrder), Stray::HashOrder);
-    // In one of them a shard hears of the client, and in the other it does not.
+    // A shard sees the client connect in one run, and not in the other.
     let events = [&one.trace[at], &other.trace[at]].map(|event| event.to_string());
     assert!(events.iter().any(|it| it.contains("Connect")), "{events:?}");
 }
 
-/// A draw more than before of a stream that others draw from: what is drawn next comes at another time.
+/// The planted bug: an extra draw from a shared random stream, which changes the time of the next random event.
 #[test]
 fn an_extra_draw_is_caught() {
     let (at, one, _) = parted(None, Stray::ExtraDraw);
@@ -108,7 +108,7 @@ fn an_extra_draw_is_caught() {
     assert!(after < 20, "{after} events after the first extra draw");
 }
 
-/// The machine's clock in what the broker is told of the time: two runs differ in what a shard makes of it.
+/// The planted bug: the machine's real clock leaks into the broker's time, so a shard behaves differently in two runs.
 #[test]
 fn a_clock_read_is_caught() {
     let (at, one, _) = parted(Some(Stray::ClockRead), Stray::ClockRead);
@@ -120,7 +120,7 @@ fn a_clock_read_is_caught() {
     assert!(event.at_us < 1_500_000, "{event}");
 }
 
-/// A panic is a broken rule with a hash of its own, and the marks and events up to it.
+/// A panic is reported as a violation. The report has its own hash, and keeps the marks and events before the panic.
 #[test]
 fn a_panic_keeps_what_was_hashed_before_it() {
     let (report, again, sound) = (

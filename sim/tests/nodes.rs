@@ -1,4 +1,4 @@
-//! The world is a value, and nothing in it assumes one node.
+//! Tests that the world has no global state, and that nothing in it assumes a single node.
 
 use seedlog_core::config::Knobs;
 use seedlog_sim::plan::{Clock, FaultKind, Plan};
@@ -11,7 +11,7 @@ fn alone(plan: &Plan) -> Report {
     plainly(|| World::new([plan.clone()], Knobs::default()))
 }
 
-/// Crashes, stalls and clocks of one reach no other: each run is, event by event, what it is alone.
+/// One node's crashes, stalls and clock affect no other node: each has the same events as when it runs alone.
 #[test]
 fn three_nodes_run_side_by_side() {
     let plans = [0, 1, 2].map(|node| Plan {
@@ -63,7 +63,7 @@ fn a_fault_less_leaves_the_others_and_all_before_it_as_they_were() {
         plainly(|| world).trace
     };
     let mut plan = Plan::of(3);
-    // Later ones may find clients done.
+    // Later faults may come after the clients have finished.
     plan.faults.retain(|fault| fault.at_us < 4_000_000);
     let whole = trace(plan.clone());
     let place = plan

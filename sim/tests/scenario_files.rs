@@ -1,4 +1,4 @@
-//! Scenario files as people write and save them, through the command line.
+//! Tests scenario files as people write and save them, through the command line.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ const LONE: &str =
     "# A crash.\nsim 2\nseed 1\nshards 1\ntopic partitions=2\nclients 2\noperations 40\n\
                     at 100000us crash 7\nexpect verdict holds\n";
 
-/// Exit code and all output of a command whose second word is a file with these bytes.
+/// Runs `command` on a file with these bytes. Returns the exit code and all output.
 fn run(command: &str, bytes: &[u8], flags: &[&str]) -> (i32, String) {
     let (process, thread) = (std::process::id(), std::thread::current().id());
     let file = std::env::temp_dir().join(format!("seedlog-scenario-{process}-{thread:?}"));

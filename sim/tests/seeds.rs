@@ -1,4 +1,4 @@
-//! Seeds of a single broker in every `cargo test`.
+//! Runs a few seeds of a single broker in every `cargo test`.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use seedlog_sim::run::{on_a_thread, Mode, Watch};
 
 use crate::seed_count::seed_count;
 
-/// From 200 seeds on, the summary also demands that they have reached the rare states.
+/// With 200 seeds or more, the summary also requires that they reach the rare states.
 #[test]
 fn seeds_hold_and_see_enough() {
     let seeds: Vec<u64> = (0..seed_count()).collect();
@@ -19,7 +19,7 @@ fn seeds_hold_and_see_enough() {
     assert_eq!(summary.exit_code(), 0, "{summary}");
 }
 
-/// A planted bug is seen: acknowledging before the sync loses records in a power cut.
+/// The simulator must find this planted bug: acknowledging before the sync loses records in a power cut.
 #[test]
 fn acknowledging_before_the_sync_is_caught() {
     let knobs = Knobs {
