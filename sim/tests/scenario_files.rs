@@ -92,6 +92,7 @@ fn a_fault_that_does_not_strike_as_written_is_reported() {
     }
     for (line, why) in [
         ("brokers 1", "n0: the cluster could not spare"),
+        ("at 0s crash n0 for 3s", "n0: the node had not served"),
         ("at 2s rot n1", "n0: it is left out"),
     ] {
         let text = format!("sim 3\n{line}\nat 2s journal-damage n0\n");

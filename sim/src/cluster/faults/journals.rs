@@ -18,8 +18,13 @@ impl World {
             return;
         }
         if !node.has_served || !self.can_spare(index) {
-            let why = format!("journal-damage n{index}: the cluster could not spare that folder");
-            return self.findings.not_as_planned.push(why);
+            let why = if self.nodes[index].has_served {
+                "the cluster could not spare that folder"
+            } else {
+                "the node had not served from that folder yet"
+            };
+            let text = format!("journal-damage n{index}: {why}");
+            return self.findings.not_as_planned.push(text);
         }
         let (node, mut draw) = (
             &mut self.nodes[index],

@@ -72,11 +72,20 @@ impl<'a> Line<'a> {
     }
 
     /// Returns an error at the last consumed word, or at the place where a word is missing.
+    /// Escapes control characters, because `what` may quote the file and is printed to a terminal.
     pub fn error(&self, what: impl Into<String>) -> TextError {
+        let mut escaped = String::new();
+        for character in what.into().chars() {
+            if matches!(character, '\'' | '"' | '\\') {
+                escaped.push(character);
+            } else {
+                escaped.extend(character.escape_debug());
+            }
+        }
         TextError {
             line: self.number,
             column: self.text[..self.last].chars().count() + 1,
-            what: what.into(),
+            what: escaped,
         }
     }
 
@@ -95,7 +104,6 @@ impl<'a> Line<'a> {
     pub fn parse(&self, word: &str, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
         let number: Option<u64> = word.parse().ok();
         let number = number.filter(|_| word.bytes().all(|byte| byte.is_ascii_digit()));
-        let word = word.escape_debug();
         let number = number.ok_or_else(|| self.error(format!("{what}: '{word}' is no number")))?;
         if !(low..=high).contains(&number) {
             return Err(self.error(format!("{what} is from {low} to {high}")));
@@ -138,12 +146,12 @@ impl<'a> Line<'a> {
             Some(near) => format!(", did you mean '{near}'?"),
             None => format!(": one of {}", known.join(", ")),
         };
-        self.error(format!("'{}' is no {what}{hint}", word.escape_debug()))
+        self.error(format!("'{word}' is no {what}{hint}"))
     }
 
     pub fn end(&mut self) -> Result<(), TextError> {
         match self.next() {
-            Some(word) => Err(self.error(format!("'{}' is left over", word.escape_debug()))),
+            Some(word) => Err(self.error(format!("'{word}' is left over"))),
             None => Ok(()),
         }
     }

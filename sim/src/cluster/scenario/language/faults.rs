@@ -48,8 +48,7 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
     }
     if let Some(word) = line.next() {
         return Err(line.error(format!(
-            "'{}' is left over: a fault is `at TIME KIND TARGET [for TIME] [value NUMBER]`",
-            word.escape_debug()
+            "'{word}' is left over: a fault is `at TIME KIND TARGET [for TIME] [value NUMBER]`"
         )));
     }
     let on_node = |node| Fault {
@@ -146,7 +145,6 @@ fn coordinator(line: &mut Line, plan: &Plan) -> Result<Target, TextError> {
 fn member(line: &Line, plan: &Plan, name: &str, index: &str) -> Result<Target, TextError> {
     let groups = &plan.workload.groups;
     let Some(group) = groups.iter().position(|it| it.name == name) else {
-        let name = name.escape_debug();
         return Err(line.error(format!(
             "no group is called '{name}'; a partition's nodes are `leader of TOPIC/N` and `follower of TOPIC/N`"
         )));

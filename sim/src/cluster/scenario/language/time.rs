@@ -23,8 +23,7 @@ pub fn parse(line: &Line, word: &str, most_ms: u64) -> Result<u64, TextError> {
         Some(ms) if ms <= most_ms => Ok(ms),
         Some(_) => Err(line.error(format!("this time is at most {}", text(most_ms)))),
         None => Err(line.error(format!(
-            "'{}' is no time: write whole milliseconds with a unit, such as 300ms, 1.5s or 2m",
-            word.escape_debug()
+            "'{word}' is no time: write whole milliseconds with a unit, such as 300ms, 1.5s or 2m"
         ))),
     }
 }
