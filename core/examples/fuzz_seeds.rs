@@ -83,7 +83,8 @@ fn frames() -> [(&'static str, Frame); 11] {
         ("carried", JournalRecord::Carried(5)),
         ("drop", JournalRecord::Drop(dir.into())),
     ];
-    let (partition, generation) = (PARTITION, 1);
+    let partition = PARTITION;
+    let generation = 1;
     facts.map(|(name, fact)| {
         (
             name,

@@ -141,8 +141,10 @@ impl Broker {
     }
 
     fn turn(&mut self, at: usize, inboxes: &mut [Vec<Input>; 2]) {
-        let ((shard, out), inputs) = (&mut self.shards[at], &mut inboxes[at]);
-        let (begun, releases) = (Clock::now(), matches!(inputs[..], [Input::Disk { .. }]));
+        let (shard, out) = &mut self.shards[at];
+        let inputs = &mut inboxes[at];
+        let begun = Clock::now();
+        let releases = matches!(inputs[..], [Input::Disk { .. }]);
         inputs
             .drain(..)
             .for_each(|input| shard.handle(self.now, input, out));
@@ -290,7 +292,8 @@ fn count() {
             &vec![(None, &vec![7; size][..]); records],
         )
     };
-    let (small, large) = (batch(1, 100), batch(1, 256 << 10));
+    let small = batch(1, 100);
+    let large = batch(1, 256 << 10);
     counted(&mut || _ = std::hint::black_box(crc32c::crc32c(std::hint::black_box(&large))));
     println!("checksum {COUNTED}");
     for (name, partitions, producers, batch) in [

@@ -126,7 +126,8 @@ impl<'a> Authorizer<'a> {
     ) -> impl Iterator<Item = &'a AclBinding> + 'b {
         let rules = self.principals().into_iter().flat_map(move |principal| {
             let of = |pattern| self.security.acls().names(principal, resource, pattern);
-            let (literals, prefixes) = (of(AclPatternType::Literal), of(AclPatternType::Prefixed));
+            let literals = of(AclPatternType::Literal);
+            let prefixes = of(AclPatternType::Prefixed);
             let named = literal.into_iter().chain([WILDCARD]);
             let prefixes = prefixes
                 .into_iter()

@@ -86,9 +86,10 @@ impl Ord for PartitionId {
     #[inline]
     fn cmp(&self, other: &PartitionId) -> Ordering {
         // Every table of a shard compares these, and equality of ids is much cheaper than their order.
-        match self.topic == other.topic {
-            true => self.index.cmp(&other.index),
-            false => self.topic.cmp(&other.topic),
+        if self.topic == other.topic {
+            self.index.cmp(&other.index)
+        } else {
+            self.topic.cmp(&other.topic)
         }
     }
 }

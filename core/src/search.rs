@@ -35,7 +35,8 @@ pub trait Model {
 
 /// How many states there are, or a broken rule and a shortest way there.
 pub fn explore<M: Model>(mut model: M, first: M::State) -> Result<usize, String> {
-    let (steps, mut seen) = (model.steps(), BTreeSet::new());
+    let steps = model.steps();
+    let mut seen = BTreeSet::new();
     // For each state that was found: the one before it, and the step.
     let mut ways: Vec<(Option<usize>, M::Step)> = Vec::new();
     let mut open = VecDeque::from([(None, first)]);

@@ -63,9 +63,10 @@ impl<K: Ord> Timers<K> {
 
     /// Take the first of those that are due.
     pub fn pop_due(&mut self, now: Instant) -> Option<K> {
-        match self.is_due(now) {
-            true => self.0.pop_first().map(|(_, what)| what),
-            false => None,
+        if self.is_due(now) {
+            self.0.pop_first().map(|(_, what)| what)
+        } else {
+            None
         }
     }
 

@@ -129,7 +129,8 @@ fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
             },
         );
         ring.synced(seq);
-        let (bytes, at) = (pieces.concat(), (page * PAGE) as usize);
+        let bytes = pieces.concat();
+        let at = (page * PAGE) as usize;
         file[at..at + bytes.len()].copy_from_slice(&bytes);
     }
     file
@@ -261,7 +262,8 @@ fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     let unknown = "journal/metadata: the records at offset 4 are unknown to this build";
     assert_eq!(Start::with_metadata(&known, 1).refused(), unknown);
     // A topic that is gone needs no config any more.
-    let (mut gone, id) = (whole(&[("seedlog.from.tomorrow", "on")]), PARTITION.topic);
+    let mut gone = whole(&[("seedlog.from.tomorrow", "on")]);
+    let id = PARTITION.topic;
     gone.push(ledger(4, &[Record::RemoveTopic(RemoveTopicRecord { id })]));
     let start = Start::with_metadata(&gone, 1);
     assert!(start.driver.halts.is_empty() && start.driver.shards[0].is_ready());
@@ -303,10 +305,8 @@ fn metadata_of_which_records_are_missing_is_refused_at_the_start() {
     );
     // The first block is needed, and damaged or gone.
     for byte in 0..2 {
-        let (mut image, page) = (
-            journal(u16::MAX, &whole(&[]), 1),
-            (FIRST_PAGE * PAGE) as usize,
-        );
+        let mut image = journal(u16::MAX, &whole(&[]), 1);
+        let page = (FIRST_PAGE * PAGE) as usize;
         match byte {
             0 => image[page..page + PAGE as usize].fill(0),
             _ => image[page + 120] ^= 1,
@@ -384,7 +384,8 @@ fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
             mono: Instant(1),
             wall_ms: 1,
         };
-        let (mut disk, mut out) = (Disk::default(), Effects::default());
+        let mut disk = Disk::default();
+        let mut out = Effects::default();
         let mut shard = Shard::boot(config, [3; 32], now, &mut out);
         loop {
             let op = out.disk.remove(0);
@@ -427,19 +428,19 @@ fn the_halt_cause_tells_a_damaged_journal_from_one_of_a_newer_build() {
         cause.clone()
     };
     let damaged = cause_after(&|header| header[20] ^= 1);
-    let (path, fault) = (JOURNAL.into(), JournalFault::HeaderDamaged);
+    let path = JOURNAL.into();
+    let fault = JournalFault::HeaderDamaged;
     assert_eq!(damaged, HaltCause::JournalDamaged { path, fault });
 
-    let (found, supported) = (FORMAT_VERSION + 1, FORMAT_VERSION);
+    let found = FORMAT_VERSION + 1;
+    let supported = FORMAT_VERSION;
     let newer = cause_after(&|header| {
         header[8..12].copy_from_slice(&found.to_be_bytes());
         let crc = crc32c::crc32c(&header[..FILE_PRELUDE]);
         header[FILE_PRELUDE..][..4].copy_from_slice(&crc.to_be_bytes());
     });
-    let (path, fault) = (
-        JOURNAL.into(),
-        JournalFault::UnknownVersion { found, supported },
-    );
+    let path = JOURNAL.into();
+    let fault = JournalFault::UnknownVersion { found, supported };
     assert_eq!(newer, HaltCause::JournalForeign { path, fault });
     assert!(damaged.is_unrepairable() && !newer.is_unrepairable());
 }

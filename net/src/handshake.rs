@@ -20,11 +20,10 @@ pub fn api_versions(
         request.client_software_name,
         request.client_software_version,
     ];
-    match !request.is_named || names.iter().all(|name| is_client_name(name)) {
-        true => {
-            with_features(ranges(ErrorCode::None, &APIS), reader.version(), level).write(writer)
-        }
-        false => ranges(ErrorCode::InvalidRequest, &[]).write(writer),
+    if !request.is_named || names.iter().all(|name| is_client_name(name)) {
+        with_features(ranges(ErrorCode::None, &APIS), reader.version(), level).write(writer)
+    } else {
+        ranges(ErrorCode::InvalidRequest, &[]).write(writer)
     }
     Ok(())
 }
@@ -81,7 +80,8 @@ fn with_features(
 /// Whether a name has only letters, digits, '.' and '-', with a letter or digit at both ends (KIP-511,
 /// `ApiVersionsRequest.isValid`). The names appear in metrics.
 fn is_client_name(name: &str) -> bool {
-    let (name, outer) = (name.as_bytes(), |c: &u8| c.is_ascii_alphanumeric());
+    let name = name.as_bytes();
+    let outer = |c: &u8| c.is_ascii_alphanumeric();
     let inner = |c: &u8| outer(c) || matches!(c, b'.' | b'-');
     name.first().is_some_and(outer) && name.last().is_some_and(outer) && name.iter().all(inner)
 }

@@ -141,9 +141,11 @@ impl Hello {
     /// Explains to an operator why this broker cannot work with the sender of `theirs`. Returns `None` if it can.
     pub fn mismatch(&self, theirs: &Hello) -> Option<String> {
         let ids = |it: &Hello| Vec::from_iter(it.voters.iter().map(|node| node.0));
-        let (me, other) = (self.from.0, theirs.from.0);
+        let me = self.from.0;
+        let other = theirs.from.0;
         Some(if theirs.cluster != self.cluster {
-            let (theirs, ours) = (theirs.cluster.to_base64(), self.cluster.to_base64());
+            let theirs = theirs.cluster.to_base64();
+            let ours = self.cluster.to_base64();
             format!("its cluster id is {theirs}, and this broker's {ours}")
         } else if theirs.address.is_empty() && theirs.voters != self.voters {
             format!(

@@ -246,7 +246,8 @@ impl Connection {
                 self.end_frame();
                 continue;
             }
-            let (byte, later) = (bytes[0], &bytes[1..]);
+            let byte = bytes[0];
+            let later = &bytes[1..];
             self.length.bytes[self.length.len] = byte;
             self.length.len += 1;
             bytes = later;
@@ -436,7 +437,8 @@ impl Connection {
     /// Wraps a token that follows SaslHandshake version 0, as kafka-python 2.0 sends them.
     fn bare_token(&mut self, auth_bytes: Bytes) -> Result<DecodedRequest, Close> {
         let slot = self.next_slot(&SaslAuthenticateRequest::API, 0, None)?;
-        let (call, held) = (slot.call, auth_bytes.len() as u64 + CALL_BYTES);
+        let call = slot.call;
+        let held = auth_bytes.len() as u64 + CALL_BYTES;
         self.slots.push_back(slot);
         let request = Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes });
         Ok(DecodedRequest {
@@ -448,7 +450,9 @@ impl Connection {
 
     fn frame(&mut self, mut frame: Bytes) -> Result<Option<DecodedRequest>, Close> {
         let size = frame.len() as u64;
-        let (key, version, correlation) = (frame.get_i16(), frame.get_i16(), frame.get_i32());
+        let key = frame.get_i16();
+        let version = frame.get_i16();
+        let correlation = frame.get_i32();
         let unknown = || Close {
             reason: format!("API {key} version {version} is not served"),
         };

@@ -42,7 +42,8 @@ fn a_stranger_may_send_only_a_few_small_frames_of_the_login() {
     assert!(pending()
         .arrived(&((64i32 << 10) + 1).to_be_bytes())
         .is_err());
-    let (mut server, hello) = (pending(), client::Connection::new("").request_versions());
+    let mut server = pending();
+    let hello = client::Connection::new("").request_versions();
     let accepted = (0..20).take_while(|_| server.receive(hello.clone()).is_ok());
     assert_eq!(accepted.count(), 8);
 }

@@ -65,7 +65,8 @@ fn hostile(size: usize, mut each: impl FnMut(&'static Api, i16, &Shape, Vec<u8>,
 #[test]
 fn a_request_takes_no_more_memory_than_it_is_charged_with() {
     for (size, at_once, together) in SIZES {
-        let (mut frames, mut most) = (0, Counts::default());
+        let mut frames = 0;
+        let mut most = Counts::default();
         hostile(size, |api, version, shape, frame, is_good| {
             let what = format!("{} v{version}, {}, {size} bytes", api.name, shape.what);
             let mut server = Connection::new("h".into(), 9, Limits::DEFAULT);

@@ -55,7 +55,8 @@ fn one_of_each_kind() -> [Datagram; 7] {
 
 /// Builds a frame with a valid header around any body.
 fn sealed(body: &[u8]) -> Bytes {
-    let (len, crc) = (body.len() as u32 + 6, crc32c::crc32c(body));
+    let len = body.len() as u32 + 6;
+    let crc = crc32c::crc32c(body);
     [
         &len.to_be_bytes()[..],
         &VERSION.to_be_bytes(),

@@ -94,10 +94,8 @@ fn answers_leave_in_the_order_of_the_calls() {
     let mut client = client::Connection::new("test");
     let mut server = server();
     let api = &ListOffsetsRequest::API;
-    let (request, response) = (
-        request(api, api.max),
-        Response::ListOffsets(Default::default()),
-    );
+    let request = request(api, api.max);
+    let response = Response::ListOffsets(Default::default());
     for _ in 0..3 {
         server
             .receive(client.request(&request).1)

@@ -36,9 +36,10 @@ fn check_generated(page: &str, name: &str, table: &str) {
 }
 
 fn api_row(api: &Api) -> String {
-    let mut versions = match api.min == api.max {
-        true => api.min.to_string(),
-        false => format!("{} to {}", api.min, api.max),
+    let mut versions = if api.min == api.max {
+        api.min.to_string()
+    } else {
+        format!("{} to {}", api.min, api.max)
     };
     if api.advertised_min != api.min {
         versions += &format!(" (advertised from {})", api.advertised_min);

@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod disk;
 pub mod draws;
 mod kernel;
+#[allow(clippy::match_bool, reason = "the module is frozen")]
 mod legacy;
 pub mod replicas;
 pub mod scenario;

@@ -107,8 +107,9 @@ pub fn check(file: &Path) -> Result<(), String> {
             "{place}: not in canonical form: seedlog-sim fmt {place}"
         ));
     }
-    match plan.expect.is_empty() {
-        true => Err(format!("{place}: it expects nothing")),
-        false => Ok(()),
+    if plan.expect.is_empty() {
+        Err(format!("{place}: it expects nothing"))
+    } else {
+        Ok(())
     }
 }

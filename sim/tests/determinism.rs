@@ -25,9 +25,10 @@ fn a_plan_has_one_hash() {
     };
     for seed in seeds(true).chain(seeds(false)) {
         // A plan that runs as tasks depends on madsim's scheduler, so without madsim it would be a different run.
-        let plainly = match Plan::of(seed).tasks {
-            true => Mode::Madsim,
-            false => Mode::Plain,
+        let plainly = if Plan::of(seed).tasks {
+            Mode::Madsim
+        } else {
+            Mode::Plain
         };
         let first = on_a_thread(Plan::of(seed), Knobs::default(), plainly, Watch::All);
         let again = on_a_thread(Plan::of(seed), Knobs::default(), plainly, Watch::All);
@@ -79,7 +80,8 @@ fn kept(stray: Option<Stray>) -> Report {
 /// Runs one plan twice with planted nondeterminism, and checks that the hashes differ. Returns the index of the first
 /// event that differs, which is the first that the nondeterminism could affect, and both reports.
 fn parted(one: Option<Stray>, other: Stray) -> (usize, Report, Report) {
-    let (one, other) = (kept(one), kept(Some(other)));
+    let one = kept(one);
+    let other = kept(Some(other));
     assert_ne!(one.hash, other.hash);
     assert_ne!(one.checkpoints, other.checkpoints);
     let at = first_difference(&one.trace, &other.trace).expect("they differ");
@@ -123,11 +125,9 @@ fn a_clock_read_is_caught() {
 /// A panic is reported as a violation. The report has its own hash, and keeps the marks and events before the panic.
 #[test]
 fn a_panic_keeps_what_was_hashed_before_it() {
-    let (report, again, sound) = (
-        kept(Some(Stray::Panic)),
-        kept(Some(Stray::Panic)),
-        kept(None),
-    );
+    let report = kept(Some(Stray::Panic));
+    let again = kept(Some(Stray::Panic));
+    let sound = kept(None);
     assert_eq!(report.violations, [("invariant", "planted".to_string())]);
     assert!(report.events > 100 && !report.marks.is_empty());
     assert_eq!(report.hash, again.hash);

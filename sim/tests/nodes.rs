@@ -24,7 +24,8 @@ fn three_nodes_run_side_by_side() {
         ..Plan::of(2 + node as u64)
     });
     let mut world = World::new(plans.clone(), Knobs::default());
-    let (mut all_up, mut one_down) = (0, 0);
+    let mut all_up = 0;
+    let mut one_down = 0;
     while world.step() != Step::Over {
         match (0..3).filter_map(|node| world.life(node)).count() {
             3 => all_up += 1,

@@ -10,7 +10,8 @@ const LONE: &str =
 
 /// Runs `command` on a file with these bytes. Returns the exit code and all output.
 fn run(command: &str, bytes: &[u8], flags: &[&str]) -> (i32, String) {
-    let (process, thread) = (std::process::id(), std::thread::current().id());
+    let process = std::process::id();
+    let thread = std::thread::current().id();
     let file = std::env::temp_dir().join(format!("seedlog-scenario-{process}-{thread:?}"));
     std::fs::write(&file, bytes).expect("written");
     let mut simulator = Command::new(env!("CARGO_BIN_EXE_seedlog-sim"));

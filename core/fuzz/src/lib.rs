@@ -22,7 +22,8 @@ pub fn with_variants(input: &[u8], run: impl Fn(&[u8])) {
     if !*SWEEPS {
         return;
     }
-    let (mut variant, mut runs) = (input.to_vec(), 0);
+    let mut variant = input.to_vec();
+    let mut runs = 0;
     for (at, byte) in input.iter().enumerate() {
         for value in (0..=u8::MAX).filter(|value| value != byte) {
             variant[at] = value;

@@ -72,9 +72,10 @@ impl Guarded for AlterUserScramCredentialsRequest {
     type Kept = ();
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
-        match self.bootstrap == 0 || rights.identity().principal == Principal::BROKER {
-            true => Verdict::whole(rights.require_on_cluster(Alter)),
-            false => Verdict::Refuse(ErrorCode::ClusterAuthorizationFailed),
+        if self.bootstrap == 0 || rights.identity().principal == Principal::BROKER {
+            Verdict::whole(rights.require_on_cluster(Alter))
+        } else {
+            Verdict::Refuse(ErrorCode::ClusterAuthorizationFailed)
         }
     }
 

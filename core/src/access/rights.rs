@@ -64,9 +64,10 @@ impl<R> Verdict<Vec<R>> {
     /// Removes the items for which `refuse` returns a refusal. The request runs unless all its items were refused.
     pub fn each<T>(items: &mut Vec<T>, refuse: impl FnMut(&T) -> Option<R>) -> Verdict<Vec<R>> {
         let refused = remove(items, refuse);
-        match items.is_empty() && !refused.is_empty() {
-            true => Verdict::Answer(refused),
-            false => Verdict::Run(refused),
+        if items.is_empty() && !refused.is_empty() {
+            Verdict::Answer(refused)
+        } else {
+            Verdict::Run(refused)
         }
     }
 }
@@ -197,18 +198,20 @@ impl<'a> Rights<'a> {
                 .for_each(|it| it.insert(operation, name));
             return Ok(());
         };
-        match self.denials.len() < AUDITED_DENIALS {
-            true => self.denials.push(Denial {
+        if self.denials.len() < AUDITED_DENIALS {
+            self.denials.push(Denial {
                 operation,
                 resource_type,
                 name: front(name, AUDITED_NAME_BYTES).into(),
                 rule: rule.cloned(),
-            }),
-            false => self.omitted += 1,
+            })
+        } else {
+            self.omitted += 1
         }
-        match self.authorizer.is_enforced() {
-            true => Err(error_of(resource_type)),
-            false => Ok(()),
+        if self.authorizer.is_enforced() {
+            Err(error_of(resource_type))
+        } else {
+            Ok(())
         }
     }
 

@@ -21,9 +21,10 @@ pub enum Described {
 }
 
 fn require_creation(rights: &mut Rights, name: &str) -> Result<(), ErrorCode> {
-    match rights.has_on_cluster(Create) {
-        true => Ok(()),
-        false => rights.require_on_name(Create, name),
+    if rights.has_on_cluster(Create) {
+        Ok(())
+    } else {
+        rights.require_on_name(Create, name)
     }
 }
 
@@ -31,7 +32,8 @@ impl Guarded for MetadataRequest {
     type Kept = Described;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Described> {
-        let (by_id, image) = (self.is_by_id(), rights.image());
+        let by_id = self.is_by_id();
+        let image = rights.image();
         let creates = self.allow_auto_topic_creation && rights.auto_creates_topics();
         let Some(topics) = &mut self.topics else {
             return Verdict::Run(Described::All);
@@ -43,9 +45,10 @@ impl Guarded for MetadataRequest {
         // A request with ids ignores names. Drop them now, or they would count once the refused ids are removed.
         topics.retain(|it| !by_id || !it.id.is_zero());
         let mut refused = remove(topics, |topic| {
-            let name = match by_id {
-                true => image.topics().get(&topic.id)?.name(),
-                false => topic.name(),
+            let name = if by_id {
+                image.topics().get(&topic.id)?.name()
+            } else {
+                topic.name()
             };
             let mut outcome = rights.require_on_name(Describe, name);
             if outcome.is_ok()
@@ -201,9 +204,10 @@ impl Guarded for DeleteTopicsRequest {
     type Kept = Vec<TopicDeleted>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        match rights.has_on_cluster(Delete) {
-            true => Verdict::Run(Vec::new()),
-            false => Verdict::each(&mut self.topics, |it| refuse_deletion(rights, it)),
+        if rights.has_on_cluster(Delete) {
+            Verdict::Run(Vec::new())
+        } else {
+            Verdict::each(&mut self.topics, |it| refuse_deletion(rights, it))
         }
     }
 

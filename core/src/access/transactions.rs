@@ -16,9 +16,12 @@ impl Guarded for AddPartitionsToTxnRequest {
             return Verdict::Refuse(error);
         }
         // As in Kafka, no client may have markers written to an internal topic, whatever the ACLs say.
-        let error_of = |it: &TxnTopic| match is_internal(&it.name) {
-            true => Some(ErrorCode::TopicAuthorizationFailed),
-            false => rights.require_on_name(Write, &it.name).err(),
+        let error_of = |it: &TxnTopic| {
+            if is_internal(&it.name) {
+                Some(ErrorCode::TopicAuthorizationFailed)
+            } else {
+                rights.require_on_name(Write, &it.name).err()
+            }
         };
         let errors = Vec::from_iter(self.topics.iter().map(error_of));
         if errors.iter().all(Option::is_none) {
@@ -83,9 +86,10 @@ impl Guarded for WriteTxnMarkersRequest {
     type Kept = ();
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
-        match rights.has_on_cluster(ClusterAction) {
-            true => Verdict::Run(()),
-            false => Verdict::whole(rights.require_on_cluster(Alter)),
+        if rights.has_on_cluster(ClusterAction) {
+            Verdict::Run(())
+        } else {
+            Verdict::whole(rights.require_on_cluster(Alter))
         }
     }
 

@@ -145,7 +145,8 @@ impl DescribeConfigsResponse {
                 |default: &DescribedConfig| result.configs.iter().any(|it| it.name == default.name);
             writer.count(result.configs.len() + defaults.iter().filter(|it| !is_own(it)).count());
             result.configs.iter().for_each(|it| it.write(writer));
-            let (mut start, mut end) = (0, 0);
+            let mut start = 0;
+            let mut end = 0;
             for (default, bytes) in defaults.iter().zip(&each) {
                 if is_own(default) {
                     writer.shared(shared.slice(start..end));

@@ -114,7 +114,8 @@ pub const UNHEALTHY_PREFIX: &str = "unfit: ";
 impl DescribeQuorumRequest {
     /// Returns the request for the metadata quorum, which the controller handles.
     pub fn of_metadata() -> DescribeQuorumRequest {
-        let (name, partitions) = (CLUSTER_METADATA.into(), vec![QuorumPartition { index: 0 }]);
+        let name = CLUSTER_METADATA.into();
+        let partitions = vec![QuorumPartition { index: 0 }];
         DescribeQuorumRequest {
             topics: vec![QuorumTopic {
                 topic: TopicRef {

@@ -174,9 +174,10 @@ impl Api {
 
     /// Returns the encoding of the API's messages at this version.
     pub fn form(&self, version: i16) -> Form {
-        match version >= self.flexible {
-            true => Form::Flexible,
-            false => Form::Classic,
+        if version >= self.flexible {
+            Form::Flexible
+        } else {
+            Form::Classic
         }
     }
 }

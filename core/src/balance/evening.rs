@@ -58,7 +58,8 @@ impl Planner {
     ) {
         let up = self.up();
         // A failed search reads all of a broker's partitions, so a stuck pair is retried only once per round.
-        let (mut stuck, mut has_stepped) = (BTreeSet::new(), false);
+        let mut stuck = BTreeSet::new();
+        let mut has_stepped = false;
         while !self.is_full() {
             let pairs = up
                 .iter()
@@ -164,7 +165,8 @@ impl Planner {
                     .map(|it| (self.partitions[it].bytes, Some(it))),
             )
         });
-        let (gap, mut returns) = (more.bytes - less.bytes, returns);
+        let gap = more.bytes - less.bytes;
+        let mut returns = returns;
         returns.extend((more.replicas > less.replicas).then_some((0, None)));
         returns.sort_unstable();
         let exchanges = offers.into_iter().flat_map(|(bytes, index)| {

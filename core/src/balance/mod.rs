@@ -158,7 +158,8 @@ impl Planner {
                 BrokerState::Draining => false,
             };
             let rank = |(node, it): &(&NodeId, &Holder)| {
-                let (is_new, is_down) = (!before.contains(node), it.state == BrokerState::Down);
+                let is_new = !before.contains(node);
+                let is_down = it.state == BrokerState::Down;
                 let load = (it.load.replicas, it.load.bytes);
                 (is_new, is_down, self.in_rack_of(**node, &picked), load)
             };
@@ -200,9 +201,10 @@ impl Planner {
             let of_topic = broker.by_topic.entry(partition.topic).or_default();
             *of_topic = of_topic.counting(nth == 0, partition.bytes, adds);
             broker.load = broker.load.counting(nth == 0, partition.bytes, adds);
-            match adds {
-                true => broker.partitions.insert(index),
-                false => broker.partitions.remove(&index),
+            if adds {
+                broker.partitions.insert(index)
+            } else {
+                broker.partitions.remove(&index)
             };
         }
     }

@@ -176,7 +176,8 @@ proptest! {
         let brokers = Vec::from_iter(0..brokers.len() as i32 + 1);
         let mut held = Vec::from_iter(planner(&brokers, &all, 0).loads().values().map(|it| it.replicas));
         held.sort_by(|one, other| other.cmp(one));
-        let (total, count) = (held.iter().sum::<u64>(), held.len() as u64);
+        let total = held.iter().sum::<u64>();
+        let count = held.len() as u64;
         let shares = (0..count).map(|nth| total / count + u64::from(nth < total % count));
         let fewest: u64 = held.iter().zip(shares).map(|(held, share)| held.saturating_sub(share)).sum();
         let mut moved = 0;

@@ -93,9 +93,10 @@ impl BatchHeader {
     /// Returns the largest timestamp of the records that a consumer receives, or -1 if there are none. A lookup by
     /// timestamp must not match the `max_timestamp` of a marker, or of a batch that compaction has emptied.
     pub(crate) fn max_record_timestamp(&self) -> i64 {
-        match self.record_count == 0 || self.is_control() {
-            true => -1,
-            false => self.max_timestamp,
+        if self.record_count == 0 || self.is_control() {
+            -1
+        } else {
+            self.max_timestamp
         }
     }
 }
@@ -131,9 +132,10 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// Parses the header of the first batch in `bytes`. Checks that the whole batch is present, but not its CRC.
 pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let head = parse_bare_header(bytes)?;
-    match head.size > bytes.len() {
-        true => Err(BatchError::Truncated),
-        false => Ok(head),
+    if head.size > bytes.len() {
+        Err(BatchError::Truncated)
+    } else {
+        Ok(head)
     }
 }
 
@@ -185,9 +187,10 @@ pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     };
     let past = i64::from(head.last_offset_delta) + 1;
     let negative = head.last_offset_delta < 0 || head.record_count < 0 || head.base_offset < 0;
-    match negative || head.base_offset.checked_add(past).is_none() {
-        true => Err(BatchError::BadCounts),
-        false => Ok(head),
+    if negative || head.base_offset.checked_add(past).is_none() {
+        Err(BatchError::BadCounts)
+    } else {
+        Ok(head)
     }
 }
 
@@ -257,9 +260,10 @@ pub fn place(
     head[0..8].copy_from_slice(&base_offset.to_be_bytes());
     head[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
     if let Some(stamp) = stamp {
-        let flag = match stamp.log_append_time {
-            true => ATTRIBUTE_LOG_APPEND_TIME,
-            false => 0,
+        let flag = if stamp.log_append_time {
+            ATTRIBUTE_LOG_APPEND_TIME
+        } else {
+            0
         };
         let attributes = i16::from_be_bytes(array(&head, 21)) & !ATTRIBUTE_LOG_APPEND_TIME | flag;
         head[21..23].copy_from_slice(&attributes.to_be_bytes());

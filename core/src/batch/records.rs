@@ -109,9 +109,10 @@ fn varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
 /// fields are the lengths, the header count and the offset delta (`DefaultRecord.java`). Kafka and every client reject
 /// a longer varint, whatever its value.
 pub fn narrow(value: i64, bytes: usize) -> Result<i64, Malformed> {
-    match bytes <= 5 && i32::try_from(value).is_ok() {
-        true => Ok(value),
-        false => Err(Malformed("a varint of 32 bits is too long")),
+    if bytes <= 5 && i32::try_from(value).is_ok() {
+        Ok(value)
+    } else {
+        Err(Malformed("a varint of 32 bits is too long"))
     }
 }
 
@@ -285,7 +286,8 @@ impl Tally {
     /// Validates one whole record, given the bytes after its length. A header key may be any bytes, but not null.
     pub fn take(&mut self, mut body: &[u8]) -> Result<(), Malformed> {
         split(&mut body, 1)?;
-        let (time_delta, offset_delta) = (varint(&mut body)?, narrow_varint(&mut body)?);
+        let time_delta = varint(&mut body)?;
+        let offset_delta = narrow_varint(&mut body)?;
         let has_key = field(&mut body)?.is_some();
         field(&mut body)?;
         let headers = narrow_varint(&mut body)?;
@@ -337,7 +339,8 @@ mod tests {
         for [low, high] in (0..=u16::MAX).map(u16::to_le_bytes) {
             let bytes = [low, high, 1];
             for length in 0..=bytes.len() {
-                let (mut short, mut any) = (&bytes[..length], &bytes[..length]);
+                let mut short = &bytes[..length];
+                let mut any = &bytes[..length];
                 assert_eq!(narrow_varint(&mut short), any_narrow_varint(&mut any));
                 assert_eq!(short, any);
             }

@@ -231,7 +231,8 @@ impl LocalStore {
             _ => None,
         });
         self.newest = Some(Stored::newest(pages, turn.config.directory_id)?);
-        let (files, dirs) = (vec![LOCAL_STORE.into()], vec!["".into()]);
+        let files = vec![LOCAL_STORE.into()];
+        let dirs = vec!["".into()];
         self.requests
             .push_back(DiskRequest::SyncMany { files, dirs });
         Ok(())

@@ -129,7 +129,8 @@ impl Startup {
         if self.store.running().is_some() {
             return None;
         }
-        let (state, config) = (self.store.state().unwrap_or_default(), turn.config);
+        let state = self.store.state().unwrap_or_default();
+        let config = turn.config;
         match &self.phase {
             _ if self.opened.len() <= usize::from(config.running) => {}
             Phase::Opening => return self.all_opened(turn, log),
@@ -145,7 +146,8 @@ impl Startup {
             }
             Phase::Resharding(done) if done.len() == usize::from(config.running) => {
                 self.phase = Phase::AfterReshard;
-                let (journals, home) = (config.shards, config.shards);
+                let journals = config.shards;
+                let home = config.shards;
                 self.store.write(
                     turn,
                     NodeState {
@@ -242,7 +244,8 @@ impl Startup {
             return Some(HaltCause::ShardCountFixed(state.home));
         }
         let partitions = self.hosted.values().map(|it| it.all).sum();
-        let (shards, capacity) = (config.shards, journals_capacity(config));
+        let shards = config.shards;
+        let capacity = journals_capacity(config);
         (partitions > capacity).then_some(HaltCause::TooManyPartitions {
             partitions,
             shards,
@@ -252,7 +255,8 @@ impl Startup {
 
     /// Stores a new incarnation, or begins resharding if that must come first.
     fn begin_incarnation(&mut self, turn: &mut Turn) {
-        let (shards, running) = (turn.config.shards, turn.config.running);
+        let shards = turn.config.shards;
+        let running = turn.config.running;
         let new = NodeState {
             journals: shards,
             home: shards,

@@ -89,9 +89,10 @@ impl Reader {
 
     /// Reads the next `len` bytes without copying them.
     pub(crate) fn raw(&mut self, len: usize) -> Result<Bytes, Malformed> {
-        match len <= self.bytes.len() {
-            true => Ok(self.bytes.split_to(len)),
-            false => Err(SHORT),
+        if len <= self.bytes.len() {
+            Ok(self.bytes.split_to(len))
+        } else {
+            Err(SHORT)
         }
     }
 
@@ -109,9 +110,10 @@ impl Reader {
     /// Rejects a non-canonical null or true in [`Form::Stored`]. On the wire, Kafka accepts several values for each.
     #[inline]
     pub(super) fn check_canonical(&self, is_canonical: bool) -> Result<(), Malformed> {
-        match is_canonical || self.form != Form::Stored {
-            true => Ok(()),
-            false => Err(Malformed("a value is invalid")),
+        if is_canonical || self.form != Form::Stored {
+            Ok(())
+        } else {
+            Err(Malformed("a value is invalid"))
         }
     }
 
@@ -157,9 +159,10 @@ impl Reader {
         };
         let bytes = self.raw(len)?;
         // A small slice of a large frame would keep the whole frame in memory.
-        Ok(Some(match len * 2 < self.frame {
-            true => Bytes::copy_from_slice(&bytes),
-            false => bytes,
+        Ok(Some(if len * 2 < self.frame {
+            Bytes::copy_from_slice(&bytes)
+        } else {
+            bytes
         }))
     }
 

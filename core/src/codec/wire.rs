@@ -74,17 +74,19 @@ pub trait Nullable: Wire + Default {
 impl Field {
     #[inline(always)]
     pub fn read<T: Wire>(&self, reader: &mut Reader) -> Result<T, Malformed> {
-        match self.nullable == 0 || reader.version() >= self.nullable {
-            true => T::read(reader),
-            false => T::read_not_null(reader),
+        if self.nullable == 0 || reader.version() >= self.nullable {
+            T::read(reader)
+        } else {
+            T::read_not_null(reader)
         }
     }
 
     #[inline(always)]
     pub fn write<T: Wire>(&self, value: &T, writer: &mut Writer) {
-        match self.nullable == 0 || writer.version() >= self.nullable {
-            true => value.write(writer),
-            false => value.write_not_null(writer),
+        if self.nullable == 0 || writer.version() >= self.nullable {
+            value.write(writer)
+        } else {
+            value.write_not_null(writer)
         }
     }
 

@@ -57,9 +57,10 @@ impl Writer {
 
     /// Returns the message as one buffer.
     pub fn into_bytes(self) -> Bytes {
-        match self.done.is_empty() {
-            true => self.buffer.freeze(),
-            false => self.finish().concat().into(),
+        if self.done.is_empty() {
+            self.buffer.freeze()
+        } else {
+            self.finish().concat().into()
         }
     }
 
@@ -223,10 +224,11 @@ mod tests {
                 vec![piece.clone(); pieces].write(&mut writer);
                 let written = writer.finish();
                 let size = kept << 20;
-                let head: &[u8] = match form == Form::Flexible {
+                let head: &[u8] = if form == Form::Flexible {
                     // The varint of 2,047 MiB + 1.
-                    true => &[0x81, 0x80, 0xc0, 0xff, 0x07],
-                    false => &(size as i32).to_be_bytes(),
+                    &[0x81, 0x80, 0xc0, 0xff, 0x07]
+                } else {
+                    &(size as i32).to_be_bytes()
                 };
                 assert_eq!(&written[0][..], head, "{pieces}");
                 assert_eq!(written[1..].iter().map(Bytes::len).sum::<usize>(), size);

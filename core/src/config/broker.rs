@@ -60,12 +60,13 @@ const JOURNAL_PER_BATCH: u64 = 8;
 pub fn check_batch_size(name: &str, bytes: u64, journal_max_bytes: u64) -> Result<(), String> {
     let most = journal_max_bytes / JOURNAL_PER_BATCH;
     let needed = bytes.saturating_mul(JOURNAL_PER_BATCH).div_ceil(1 << 20);
-    match bytes <= most {
-        true => Ok(()),
-        false => Err(format!(
+    if bytes <= most {
+        Ok(())
+    } else {
+        Err(format!(
             "{name} is at most {most} here: the journal holds no larger batch; start every broker with \
              `--journal-max-bytes {needed}MiB` or more"
-        )),
+        ))
     }
 }
 
@@ -110,9 +111,10 @@ impl Config {
 
     /// Returns the name of this shard's thread and of its files in `journal/`.
     pub fn shard_name(&self) -> String {
-        match self.is_quorum() {
-            true => "metadata".into(),
-            false => format!("shard-{}", self.shard.0),
+        if self.is_quorum() {
+            "metadata".into()
+        } else {
+            format!("shard-{}", self.shard.0)
         }
     }
 

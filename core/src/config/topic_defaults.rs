@@ -109,7 +109,9 @@ impl TopicDefaults {
 
 fn integer(name: &str, value: &str, range: RangeInclusive<i64>) -> Result<i64, String> {
     let number = value.trim().parse().ok().filter(|it| range.contains(it));
-    let (low, high, value) = (range.start(), range.end(), value.escape_debug());
+    let low = range.start();
+    let high = range.end();
+    let value = value.escape_debug();
     number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
 }
 

@@ -16,7 +16,9 @@ const LZ4: i16 = 3;
 pub fn decompression(input: &[u8]) {
     let mut script = Script::new(input);
     let attributes = i16::from(script.byte() % 6);
-    let (count, from, time) = (script.number() as i32, script.signed(), script.signed());
+    let count = script.number() as i32;
+    let from = script.signed();
+    let time = script.signed();
     let youngest = script.byte() % 2 == 1;
     let records = Bytes::copy_from_slice(script.all());
     let Some(head) = head(attributes, count) else {

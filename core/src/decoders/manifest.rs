@@ -20,7 +20,8 @@ pub fn manifest(input: &[u8]) {
     let mut script = Script::new(input);
     let asked = head(&mut script);
     let reader = |bytes| Reader::new(bytes, 0, Form::Stored);
-    let (mut entries, mut first) = (reader(Bytes::copy_from_slice(script.all())), log());
+    let mut entries = reader(Bytes::copy_from_slice(script.all()));
+    let mut first = log();
     while let Ok(Some((id, entry))) = Entry::read(&mut entries) {
         assert_eq!(
             Entry::read(&mut reader(entry.encode(id))),
@@ -47,7 +48,8 @@ pub fn manifest(input: &[u8]) {
         (first.segments(), first.producers())
     );
     assert!(again.open_transactions().eq(first.open_transactions()));
-    let (from, to) = (first.start(), first.end());
+    let from = first.start();
+    let to = first.end();
     AbortSearch::new(OffsetRange { from, to }).advance(&first);
     let mut replica = Replica::new(first);
     replica.made_durable(again.position());

@@ -13,7 +13,9 @@ use crate::codec::Malformed;
 /// Parses the input as a batch, either raw or with a corrected length, magic and checksum. Then reads its records.
 pub fn records(input: &[u8]) {
     let mut script = Script::new(input);
-    let (how, base, time) = (script.byte(), script.signed(), script.signed());
+    let how = script.byte();
+    let base = script.signed();
+    let time = script.signed();
     let mut batch = BytesMut::from(script.all());
     if how & 1 == 1 && batch.len() >= HEADER_LEN {
         batch[16] = 2;
@@ -42,10 +44,8 @@ pub fn records(input: &[u8]) {
 
 /// Checks that a marker round-trips, that only an abort has a range, and that the batch index can hold that range.
 fn marker(head: &BatchHeader, batch: &[u8]) {
-    let (marker, aborted) = (
-        Marker::parse(batch),
-        AbortedRange::of(head, &batch[HEADER_LEN..]),
-    );
+    let marker = Marker::parse(batch);
+    let aborted = AbortedRange::of(head, &batch[HEADER_LEN..]);
     if let Some(marker) = marker {
         let again = marker.to_batch(0, aborted.map(|it| it.first_offset));
         assert_eq!(Marker::parse(&again), Some(marker));

@@ -46,7 +46,8 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
     let Recovery::Journal(recovered) = found else {
         return;
     };
-    let (ring, frames) = (&recovered.ring, recovered.frames());
+    let ring = &recovered.ring;
+    let frames = recovered.frames();
     assert!(frames.is_sorted_by_key(|(seq, _)| *seq));
     assert!(ring
         .live()
@@ -217,7 +218,8 @@ fn bend(script: &mut Script, header: &mut BlockHeader, page: &mut u64) {
 
 /// Generates the bytes of a frame.
 fn frame(script: &mut Script) -> Bytes {
-    let (kind, partition) = (script.byte(), partition(script.byte()));
+    let kind = script.byte();
+    let partition = partition(script.byte());
     let generation = u32::from(kind / 64);
     let fact = match kind % 12 {
         0 => JournalRecord::Create {
@@ -268,7 +270,8 @@ fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> Journa
         producer_epoch: script.number() as i16,
         base_sequence: script.number() as i32,
     };
-    let (base, epoch) = (script.signed(), script.number() as i32);
+    let base = script.signed();
+    let epoch = script.number() as i32;
     let built = build_batch(spec, &[(None, b"a"), (None, b"b")]);
     // No broker appends a batch whose next offset would overflow.
     let base = base & i64::MAX;

@@ -8,10 +8,8 @@ use crate::secret::Secret;
 pub fn sasl(bytes: &[u8]) {
     let _ = (Plain::parse(bytes), Bearer::parse(bytes));
     let mut lines = bytes.splitn(2, |it| *it == b'\n');
-    let (first, last) = (
-        lines.next().unwrap_or_default(),
-        lines.next().unwrap_or_default(),
-    );
+    let first = lines.next().unwrap_or_default();
+    let last = lines.next().unwrap_or_default();
     let hash = ScramHash::Sha256;
     if let Ok(first) = ClientFirst::parse(first) {
         let credential = ScramCredential::fake(hash, &Secret::default(), &first.user, None);

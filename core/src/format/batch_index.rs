@@ -87,7 +87,9 @@ impl BatchEntry {
 
     /// Decodes [`ENTRY_LEN`] bytes without looking at their checksum. Returns `None` for an unknown version.
     pub(super) fn decode(mut bytes: &[u8]) -> Option<BatchEntry> {
-        let (version, base, next) = (bytes.get_u8(), bytes.get_i64(), bytes.get_i64());
+        let version = bytes.get_u8();
+        let base = bytes.get_i64();
+        let next = bytes.get_i64();
         let (position, size, max_timestamp) = match version {
             ENTRY_VERSION => (bytes.get_u64(), bytes.get_u32(), bytes.get_i64()),
             ABORT_ENTRY_VERSION => {
@@ -178,7 +180,8 @@ mod tests {
             first_offset: 4,
             marker_offset: 9,
         };
-        let (owner, mut out) = (Owner(0), BytesMut::new());
+        let owner = Owner(0);
+        let mut out = BytesMut::new();
         entry.encode_with(Some(range), owner, &mut out);
         let fields: [&[u8]; 7] = [
             &[2],

@@ -168,7 +168,8 @@ impl Entry {
         };
         let version = u8::read(reader)?;
         reader.switch(version.into(), Form::Stored);
-        let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
+        let topic = Uuid::read(reader)?;
+        let index = u32::read(reader)?;
         let entry = match (kind, version) {
             (1, 1..=TRANSACTIONS_VERSION) => {
                 let mut manifest: Box<Manifest> = Wire::read(reader)?;
@@ -187,9 +188,10 @@ impl Entry {
             Entry::Tombstone(Tombstone { dir, .. }) => dir.is_empty() || is_log_dir(dir),
             Entry::Removed => true,
         };
-        match sound {
-            true => Ok(Some((PartitionId { topic, index }, entry))),
-            false => Err(Malformed("an entry that no broker wrote")),
+        if sound {
+            Ok(Some((PartitionId { topic, index }, entry)))
+        } else {
+            Err(Malformed("an entry that no broker wrote"))
         }
     }
 }

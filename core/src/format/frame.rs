@@ -153,7 +153,8 @@ pub fn may_be_extent(piece: &[u8]) -> bool {
 /// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. The share of large records is derived from
 /// their batch's own CRC, which was verified on arrival.
 pub fn checksum(frames: &[Bytes]) -> u32 {
-    let (mut crc, mut pieces) = (0, frames.iter());
+    let mut crc = 0;
+    let mut pieces = frames.iter();
     while let Some(piece) = pieces.next() {
         crc = crc32c::crc32c_append(crc, piece);
         if let Some((head, records)) =
@@ -245,8 +246,10 @@ impl Frame {
         if u8::read(reader)? != VERSION {
             return Err(Malformed("its version is unknown"));
         }
-        let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
-        let (generation, len) = (u32::read(reader)?, u32::read(reader)?);
+        let topic = Uuid::read(reader)?;
+        let index = u32::read(reader)?;
+        let generation = u32::read(reader)?;
+        let len = u32::read(reader)?;
         let body = &mut Reader::new(reader.raw(len as usize)?, 0, Form::Stored);
         let fact = match kind {
             1 => JournalRecord::Create {
@@ -313,8 +316,10 @@ mod tests {
     /// A round trip does not see what changes in both directions at once.
     #[test]
     fn frames_that_are_on_disks_keep_their_meaning() {
-        let ([one, two], nine) = ([1, 2].map(i64::to_be_bytes), 9u32.to_be_bytes());
-        let (dir, batch) = ("topics/a-3", Bytes::from_static(b"batch"));
+        let [one, two] = [1, 2].map(i64::to_be_bytes);
+        let nine = 9u32.to_be_bytes();
+        let dir = "topics/a-3";
+        let batch = Bytes::from_static(b"batch");
         let stored: [(u8, JournalRecord, &[&[u8]]); 12] = [
             (
                 1,
@@ -355,7 +360,8 @@ mod tests {
             ),
         ];
         for (kind, fact, body) in stored {
-            let (frame, body) = (frame(fact), body.concat());
+            let frame = frame(fact);
+            let body = body.concat();
             let of = b"0123456789abcdef\0\0\0\x03\0\0\0\x06\0\0\0";
             let with = |version| [&[kind, version][..], of, &[body.len() as u8], &body].concat();
             let bytes = frame.encode();

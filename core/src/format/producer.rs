@@ -85,7 +85,8 @@ impl Wire for Producer {
     const TYPE: Type = Type::Other(27);
 
     fn read(reader: &mut Reader) -> Result<Self, Malformed> {
-        let (epoch, last_seen_ms) = (i16::read(reader)?, i64::read(reader)?);
+        let epoch = i16::read(reader)?;
+        let last_seen_ms = i64::read(reader)?;
         let count @ 1..=PRODUCER_WINDOW = usize::from(u8::read(reader)?) else {
             return Err(Malformed("a producer has no batch, or too many"));
         };
@@ -93,9 +94,10 @@ impl Wire for Producer {
         for _ in 0..count {
             window.push(RememberedBatch::read(reader)?);
         }
-        let coordinator_epoch = match reader.version() >= TRANSACTIONS_VERSION.into() {
-            true => i32::read(reader)?,
-            false => -1,
+        let coordinator_epoch = if reader.version() >= TRANSACTIONS_VERSION.into() {
+            i32::read(reader)?
+        } else {
+            -1
         };
         Ok(Producer {
             epoch,

@@ -293,7 +293,8 @@ impl Ring {
 
     /// Adds this block, at this page, as the newest live one.
     pub(super) fn hold(&mut self, header: &BlockHeader, page: u64, written_ms: i64) {
-        let (seq, pages) = (header.seq, header.pages());
+        let seq = header.seq;
+        let pages = header.pages();
         self.used += pages;
         self.live.push_back(BlockPlace {
             seq,

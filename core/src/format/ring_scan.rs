@@ -61,7 +61,8 @@ impl Payload {
     /// # Errors
     /// The reason why a frame cannot be decoded.
     pub fn frames(self) -> Result<Vec<(u64, Frame)>, String> {
-        let (seq, mut frames) = (self.seq, Vec::new());
+        let seq = self.seq;
+        let mut frames = Vec::new();
         let bytes = match &self.slices[..] {
             [whole] => whole.clone(),
             slices => slices.concat().into(),
@@ -122,7 +123,8 @@ fn read_header(page: &[u8], owner: Owner, knobs: &Knobs) -> Result<FileHeader, J
     if bytes.get_u64() != FILE_MAGIC {
         return Err(JournalFault::NotAJournal);
     }
-    let (found, supported) = (bytes.get_u32(), FORMAT_VERSION);
+    let found = bytes.get_u32();
+    let supported = FORMAT_VERSION;
     if found != supported && !planted!(knobs, IgnoreFormatVersion) {
         return Err(JournalFault::UnknownVersion { found, supported });
     }
@@ -164,7 +166,8 @@ pub fn scan_journal(file: &Pieces, owner: Owner, knobs: &Knobs) -> Result<Recove
         [Err(fault), _] => return Err(fault),
     };
     let pages_in = |copy: &u64| copies[*copy as usize].map_or(0, |header| header.pages);
-    let (capacity, pages) = (file.size() / PAGE, pages_in(&0).max(pages_in(&1)));
+    let capacity = file.size() / PAGE;
+    let pages = pages_in(&0).max(pages_in(&1));
     if capacity < pages.max(FIRST_PAGE + 1) && !planted!(knobs, AcceptShortJournalFile) {
         return Err(JournalFault::Shortened {
             bytes: file.size(),
@@ -705,7 +708,8 @@ mod tests {
         let mut put = |file: &mut [u8], page: u64| {
             let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], spec(5));
             ring.synced(seq);
-            let (bytes, at) = (pieces.concat(), (page * PAGE) as usize);
+            let bytes = pieces.concat();
+            let at = (page * PAGE) as usize;
             file[at..at + bytes.len()].copy_from_slice(&bytes);
         };
         (20..25).for_each(|page| put(&mut file, page));
@@ -761,7 +765,8 @@ mod tests {
             for copy in 0..2 {
                 let at = copy * PAGE as usize;
                 stamped[at + 11] = version;
-                let (from, to) = (at, at + FILE_PRELUDE);
+                let from = at;
+                let to = at + FILE_PRELUDE;
                 let crc = crc32c::crc32c(&stamped[from..to]);
                 stamped[to..to + 4].copy_from_slice(&crc.to_be_bytes());
             }

@@ -151,7 +151,8 @@ impl Page {
         let start = |entry: &BatchEntry| (entry.base, entry.position);
         let end =
             |entry: &BatchEntry| (entry.next, entry.position.saturating_add(entry.size.into()));
-        let (from, to) = (self.from, self.to);
+        let from = self.from;
+        let to = self.to;
         let within = |entry: &BatchEntry| {
             from.base <= entry.base && entry.base < entry.next && entry.next <= to.base
         };

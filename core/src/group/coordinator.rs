@@ -315,7 +315,8 @@ impl<'a> Deciding<'a> {
     }
 
     fn sweep(&mut self) {
-        let (turn, last) = (self.context.turn, self.soft.sweep.last);
+        let turn = self.context.turn;
+        let last = self.soft.sweep.last;
         let now_ms = planted!(turn, OffsetsExpireOnClockJump => turn.now.wall_ms, else turn.now.wall_ms_believed_since(last));
         let mut left = SWEPT_AT_ONCE.min(turn.config.batch_bytes_max() / 2);
         let from = std::mem::replace(&mut self.soft.sweep.from, Unbounded);

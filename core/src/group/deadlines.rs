@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn a_timer_has_one_row_and_that_is_never_late() {
-        let (mut own, mut schedule) = (Deadlines::new("g".into()), Schedule::default());
+        let mut own = Deadlines::new("g".into());
+        let mut schedule = Schedule::default();
         for (at, scheduled_at) in [(5, 5), (9, 5), (7, 5), (3, 3), (8, 3)] {
             own.set(&mut schedule, Due::Rebalance, Instant(at));
             assert_eq!(own.get(&Due::Rebalance), Some(Instant(at)));

@@ -56,7 +56,8 @@ fn named<'a>(
 
 /// Explains why this member delays its consumer group's rebalance. Returns an empty string if it does not.
 fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
-    let (member, current) = (&group.members[id], group.current_of(id));
+    let member = &group.members[id];
+    let current = group.current_of(id);
     let left_ms = step.left_ms(Due::Revocation(id.into()));
     let waited_ms = left_ms.map(|left| millis(member.rebalance_ms).saturating_sub(left));
     let revoking = named(step.image(), current.revoking.keys())

@@ -126,7 +126,8 @@ impl<'a> GroupView<'a> {
         allowed: Result<(), ErrorCode>,
         is_pending: bool,
     ) -> Vec<TopicOutcomes> {
-        let (mut more, mut batch) = (0, 0);
+        let mut more = 0;
+        let mut batch = 0;
         let expires_ms = match request.retention_time_ms {
             ..0 => -1,
             kept_ms => step.wall_ms().saturating_add(kept_ms),
@@ -163,8 +164,9 @@ impl<'a> GroupView<'a> {
                 {
                     return Err(ErrorCode::InvalidCommitOffsetSize);
                 }
-                let (offset, leader_epoch, committed_ms) =
-                    (part.offset, part.leader_epoch, step.wall_ms());
+                let offset = part.offset;
+                let leader_epoch = part.leader_epoch;
+                let committed_ms = step.wall_ms();
                 let value = OffsetValue {
                     offset,
                     leader_epoch,
@@ -201,7 +203,8 @@ impl<'a> GroupView<'a> {
         let Some(asked) = &query.topics else {
             return Ok(self.all_offsets(step, request.require_stable));
         };
-        let (mut seen, by_id) = (BTreeSet::new(), request.by_id);
+        let mut seen = BTreeSet::new();
+        let by_id = request.by_id;
         let topics = asked.iter().map(|asked| {
             let known = step.image().resolve(&asked.topic, by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
@@ -243,9 +246,10 @@ impl<'a> GroupView<'a> {
             .offsets()
             .filter(|((name, _), value)| counts(step, name, value))
         {
-            let partition = match require_stable && self.is_pending(name, *index) {
-                true => unstable(*index),
-                false => told(*index, value),
+            let partition = if require_stable && self.is_pending(name, *index) {
+                unstable(*index)
+            } else {
+                told(*index, value)
             };
             match topics.last_mut().filter(|it| it.topic.name == **name) {
                 Some(topic) => topic.partitions.push(partition),
@@ -273,9 +277,12 @@ impl<'a> GroupView<'a> {
         if self.has_members() && self.protocol_type() != CONSUMER {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        let (reading, image, mut deleted) = (self.reading(), step.image(), BTreeSet::new());
+        let reading = self.reading();
+        let image = step.image();
+        let mut deleted = BTreeSet::new();
         let topics = request.topics.iter().map(|asked| {
-            let (known, name): (_, Arc<str>) = (image.named(&asked.name), asked.name[..].into());
+            let known = image.named(&asked.name);
+            let name: Arc<str> = asked.name[..].into();
             let is_read =
                 reading.includes(image, &name) && !planted!(step, DeleteOffsetsOfSubscribedTopic);
             let outcomes = asked.partitions.iter().map(|&PartitionIndex { index }| {
@@ -383,9 +390,10 @@ impl<'a> GroupView<'a> {
                 .map(|(key, _)| key),
         );
         if !old.is_empty() {
-            let reading = match self.is_rebalancing() {
-                true => Reading::Unknown,
-                false => self.reading(),
+            let reading = if self.is_rebalancing() {
+                Reading::Unknown
+            } else {
+                self.reading()
             };
             let reading =
                 planted!(step, ExpireOffsetsOfSubscribedTopic => Reading::Nothing, else reading);

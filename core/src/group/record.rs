@@ -236,7 +236,8 @@ impl Record {
     /// If this build cannot have written the record.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, Malformed> {
         let key = &mut Reader::new(Bytes::copy_from_slice(key), 0, Form::Classic);
-        let (kind, group) = (i16::read(key)?, String::read(key)?.into());
+        let kind = i16::read(key)?;
+        let group = String::read(key)?.into();
         let change = match kind {
             1 => Change::Offset(
                 String::read(key)?.into(),

@@ -41,7 +41,8 @@ fn each<T>(
     id: fn(&T) -> &str,
     ask: impl Fn(Vec<T>) -> Request,
 ) -> BTreeMap<u32, Request> {
-    let (mut seen, mut parts) = (BTreeMap::new(), BTreeMap::<u32, Vec<T>>::new());
+    let mut seen = BTreeMap::new();
+    let mut parts = BTreeMap::<u32, Vec<T>>::new();
     for one in all {
         let times = seen.entry(id(&one).to_string()).or_insert(0);
         *times += 1;

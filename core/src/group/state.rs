@@ -272,10 +272,8 @@ impl ConsumerGroup {
     fn count_member(&mut self, id: &str, member: &MemberValue, more: bool) {
         count(&mut self.topics, &member.topic_names, more);
         count(&mut self.patterns, &member.topic_regex, more);
-        let (classic, instance) = (
-            usize::from(member.classic.is_some()),
-            member.instance_id.clone(),
-        );
+        let classic = usize::from(member.classic.is_some());
+        let instance = member.instance_id.clone();
         let instance = instance.map(|instance| (instance, id.to_string()));
         if more {
             self.classic_members += classic;

@@ -39,9 +39,10 @@ impl Hosts {
         let all: u32 = if address.is_ipv4() { 32 } else { 128 };
         let free = all.checked_sub(length.map_or(Ok(all), str::parse).ok()?)?;
         // Clients' addresses are canonical, so a range of IPv4-mapped addresses must be too.
-        Some(match free <= 32 {
-            true => Hosts::Range(address.to_canonical(), free),
-            false => Hosts::Range(address, free),
+        Some(if free <= 32 {
+            Hosts::Range(address.to_canonical(), free)
+        } else {
+            Hosts::Range(address, free)
         })
     }
 

@@ -80,9 +80,10 @@ impl GroupConfig {
             }
         }
         let config = GroupConfig::with(settings, |name| set.get(name).copied());
-        match config.heartbeat_ms < config.session_ms {
-            true => Ok(()),
-            false => Err(format!("{HEARTBEAT} must be below {SESSION}")),
+        if config.heartbeat_ms < config.session_ms {
+            Ok(())
+        } else {
+            Err(format!("{HEARTBEAT} must be below {SESSION}"))
         }
     }
 }

@@ -122,7 +122,8 @@ impl Quotas {
 
     /// The bucket for the new connections from this address.
     pub fn of_address(&self, address: IpAddr) -> Option<QuotaBucket> {
-        let (kind, address) = (QuotaKind::Connections, address.to_string());
+        let kind = QuotaKind::Connections;
+        let address = address.to_string();
         let of = |name| self.by_entity.get(&entity_of([(ENTITY_IP, Some(name))]));
         Some(QuotaBucket {
             kind,
@@ -139,7 +140,9 @@ mod tests {
 
     #[test]
     fn the_most_specific_quota_applies() {
-        let (user, id, default) = (Some(Some("u")), Some(Some("c")), Some(None));
+        let user = Some(Some("u"));
+        let id = Some(Some("c"));
+        let default = Some(None);
         let order = [
             (user, id),
             (user, default),

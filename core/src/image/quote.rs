@@ -16,14 +16,16 @@ impl fmt::Display for Quote<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quoted = front(self.0, QUOTED_MAX);
         for character in quoted.chars() {
-            match character.is_control() {
-                true => write!(f, "{}", character.escape_debug())?,
-                false => f.write_char(character)?,
+            if character.is_control() {
+                write!(f, "{}", character.escape_debug())?
+            } else {
+                f.write_char(character)?
             }
         }
-        match quoted.len() < self.0.len() {
-            true => f.write_str("..."),
-            false => Ok(()),
+        if quoted.len() < self.0.len() {
+            f.write_str("...")
+        } else {
+            Ok(())
         }
     }
 }

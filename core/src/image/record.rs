@@ -280,9 +280,10 @@ fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
 /// Reads a record, and refuses one that a lower version could hold, because no build writes such a record.
 fn read_at_lowest<T: Wire + PartialEq>(reader: &mut Reader, version: u8) -> Result<T, Malformed> {
     let record = T::read(reader)?;
-    match lowest_version(&record, version) == version {
-        true => Ok(record),
-        false => Err(Malformed("a record of a higher version than it needs")),
+    if lowest_version(&record, version) == version {
+        Ok(record)
+    } else {
+        Err(Malformed("a record of a higher version than it needs"))
     }
 }
 
@@ -307,7 +308,8 @@ macro_rules! records {
             }
 
             fn read(reader: &mut Reader) -> Result<Record, Malformed> {
-                let (kind, version) = (u8::read(reader)?, u8::read(reader)?);
+                let kind = u8::read(reader)?;
+                let version = u8::read(reader)?;
                 reader.switch(version.into(), Form::Stored);
                 match (kind, version) {
                     $(($kind, 1..=$version) => read_at_lowest(reader, version).map(Record::$name),)*

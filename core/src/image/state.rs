@@ -706,7 +706,8 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn ranges_say_what_a_list_would(changes in proptest::collection::vec((0..9u32, 0..5u32, 0..2), 0..20)) {
-            let (mut image, mut list) = (fold(&[topic(1, "a")]), Vec::new());
+            let mut image = fold(&[topic(1, "a")]);
+            let mut list = Vec::new();
             for (first, count, leader) in changes {
                 image.apply(&[led(first, count, leader)], 0);
                 let (first, end) = (first as usize, (first + count) as usize);

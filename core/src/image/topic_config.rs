@@ -120,9 +120,10 @@ impl TopicConfig {
 
     /// Returns the retention limits of a partition, in ms and in bytes. A negative value means no limit.
     pub fn retention(&self) -> (i64, i64) {
-        match self.keeps_all {
-            true => (-1, -1),
-            false => (self.retention_ms, self.retention_bytes),
+        if self.keeps_all {
+            (-1, -1)
+        } else {
+            (self.retention_ms, self.retention_bytes)
         }
     }
 
@@ -142,11 +143,13 @@ impl TopicConfig {
 
     /// Validates the constraints between configs (`LogConfig.validateValues`). `get` returns a config's value if set.
     pub fn fit_together<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<(), String> {
-        let (low, high) = ("min.compaction.lag.ms", "max.compaction.lag.ms");
+        let low = "min.compaction.lag.ms";
+        let high = "max.compaction.lag.ms";
         let ms = |name: &str| get(name).and_then(|value| value.trim().parse::<i64>().ok());
-        match ms(low).unwrap_or(0) > ms(high).unwrap_or(i64::MAX) {
-            true => Err(format!("{low} is above {high}")),
-            false => Ok(()),
+        if ms(low).unwrap_or(0) > ms(high).unwrap_or(i64::MAX) {
+            Err(format!("{low} is above {high}"))
+        } else {
+            Ok(())
         }
     }
 
@@ -229,12 +232,13 @@ fn only_default(name: &str, value: &str) -> Result<(), String> {
     let default = Key::of_topic(name)
         .ok_or_else(|| format!("{} is not a topic config", Quote(name)))?
         .default;
-    match value.trim().eq_ignore_ascii_case(default) {
-        true => Ok(()),
-        false => Err(format!(
+    if value.trim().eq_ignore_ascii_case(default) {
+        Ok(())
+    } else {
+        Err(format!(
             "{name} can only be '{default}' on this broker, not '{}'",
             Quote(value)
-        )),
+        ))
     }
 }
 
@@ -246,16 +250,17 @@ fn cleanup_policy(value: &str) -> Result<(bool, bool), String> {
             .map(str::trim)
             .filter(|_| !value.trim().is_empty()),
     );
-    match policies
+    if policies
         .iter()
         .all(|policy| ["compact", "delete"].contains(policy))
     {
-        true => Ok((!policies.contains(&"delete"), policies.contains(&"compact"))),
-        false => Err(one_of(
+        Ok((!policies.contains(&"delete"), policies.contains(&"compact")))
+    } else {
+        Err(one_of(
             "cleanup.policy",
             "'compact', 'delete' or both",
             value,
-        )),
+        ))
     }
 }
 

@@ -59,7 +59,9 @@ impl<L: Ledger> Proposal<L> {
 /// Encodes records into batches. A batch ends once its keys and values have `enough` bytes.
 fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<Bytes> {
     let encoded: Vec<_> = records.iter().map(L::encode).collect();
-    let (mut batches, mut next, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut next = Vec::new();
+    let mut bytes = 0;
     for (nth, (key, value)) in encoded.iter().enumerate() {
         next.push((key.as_deref(), value.as_deref()));
         bytes += key.iter().chain(value).map(Bytes::len).sum::<usize>() as u64;
@@ -196,8 +198,10 @@ impl<L: Ledger> Leading<L> {
 
     /// Applies an appended proposal. Returns its responses, and the offset whose commit they wait for, if any.
     pub fn appended(&mut self, proposal: Proposal<L>) -> (Vec<(Ticket, L::Reply)>, Option<i64>) {
-        let (from, bytes) = (self.fold.end(), proposal.bytes() as u64);
-        let (news, decision) = (!proposal.is_snapshot(), proposal.decision);
+        let from = self.fold.end();
+        let bytes = proposal.bytes() as u64;
+        let news = !proposal.is_snapshot();
+        let decision = proposal.decision;
         let end = from + decision.records.len() as i64;
         self.owes_snapshot =
             news && (self.owes_snapshot || decision.records.iter().any(L::needs_snapshot));
@@ -206,11 +210,10 @@ impl<L: Ledger> Leading<L> {
                 .apply((from..).zip(decision.records).collect(), end, news);
             self.clock.note(true, false);
         }
-        match news {
-            true => self.bytes += bytes,
-            false => {
-                (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
-            }
+        if news {
+            self.bytes += bytes
+        } else {
+            (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
         }
         (decision.replies, self.fold.awaited(&decision.reads))
     }
@@ -226,7 +229,8 @@ impl<L: Ledger> Leading<L> {
         let Some(own) = proposal.ticket else {
             return Vec::new();
         };
-        let (context, decision) = (self.context(turn, own, 0), proposal.decision);
+        let context = self.context(turn, own, 0);
+        let decision = proposal.decision;
         let mut ended = L::refused(
             self.fold.hard(),
             &mut self.soft,

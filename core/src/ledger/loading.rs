@@ -248,7 +248,8 @@ impl<L: Ledger> Loading<L> {
         self.bytes += bytes.len() as u64;
         while !rest.is_empty() {
             let Some((records, end)) = Self::take_batch(&mut rest) else {
-                let (dir, offset) = (replica.log().dir(), self.fold.end);
+                let dir = replica.log().dir();
+                let offset = self.fold.end;
                 return Err(format!(
                     "{dir}: the records at offset {offset} are unknown to this build"
                 ));

@@ -133,13 +133,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 }
             }
         }
-        match is_so {
-            true => self.congested.insert(shard),
-            false => self.congested.remove(&shard),
+        if is_so {
+            self.congested.insert(shard)
+        } else {
+            self.congested.remove(&shard)
         };
-        self.held_until = match self.congested.is_empty() {
-            true => turn.now.mono,
-            false => Instant(u64::MAX),
+        self.held_until = if self.congested.is_empty() {
+            turn.now.mono
+        } else {
+            Instant(u64::MAX)
         };
     }
 

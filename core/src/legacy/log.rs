@@ -37,9 +37,10 @@ pub mod rows {
     use crate::format::{batch_index::decode_entries, planted::decode_unchecked};
 
     pub fn decode_rows(owner: Owner, bytes: &[u8], trust: bool) -> Vec<Option<Row>> {
-        match trust {
-            true => decode_unchecked(bytes),
-            false => decode_entries(owner, bytes),
+        if trust {
+            decode_unchecked(bytes)
+        } else {
+            decode_entries(owner, bytes)
         }
     }
 }
@@ -196,9 +197,10 @@ impl Log {
         bytes: &Bytes,
         check_seal: bool,
     ) -> Vec<Bytes> {
-        match check_seal {
-            true => self.verify_batches(rows, bytes),
-            false => batches_ignoring_identity(rows, bytes),
+        if check_seal {
+            self.verify_batches(rows, bytes)
+        } else {
+            batches_ignoring_identity(rows, bytes)
         }
     }
 }

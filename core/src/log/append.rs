@@ -61,9 +61,10 @@ impl Log {
         Ok(Appended {
             base_offset: header.base_offset,
             next_offset: header.next_offset(),
-            log_append_time_ms: match self.config.log_append_time {
-                true => now_ms,
-                false => -1,
+            log_append_time_ms: if self.config.log_append_time {
+                now_ms
+            } else {
+                -1
             },
             frames: Some(frames),
         })
@@ -258,9 +259,10 @@ impl Log {
             next: header.next_offset(),
             position: 0,
             size: header.size as u32,
-            max_timestamp: match planted!(self.knobs, EmptyBatchKeepsTimestamp) {
-                true => header.max_timestamp,
-                false => header.max_record_timestamp(),
+            max_timestamp: if planted!(self.knobs, EmptyBatchKeepsTimestamp) {
+                header.max_timestamp
+            } else {
+                header.max_record_timestamp()
             },
             seal: identity,
             generation,

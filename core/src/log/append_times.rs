@@ -53,7 +53,9 @@ impl Log {
                 .filter(|it| it.age_ms >= negligible)
                 .collect();
         }
-        let (mut ages, mut read, mut oldest_ms) = (Vec::new(), 0, i64::MAX);
+        let mut ages = Vec::new();
+        let mut read = 0;
+        let mut oldest_ms = i64::MAX;
         let first = self.tail.count_up_to(from);
         for batch in self.tail.range(first..) {
             let next = age(

@@ -22,7 +22,8 @@ impl Log {
         if !self.may_have_empty_batches() {
             return;
         }
-        let (mut left, mut follows_empty) = (0, false);
+        let mut left = 0;
+        let mut follows_empty = false;
         pieces.retain(|piece| {
             if left == 0 && !piece.is_empty() {
                 left = parse_bare_header(piece).map_or(piece.len(), |header| header.size);

@@ -53,7 +53,8 @@ impl Prefix<'_> {
 
     /// The largest timestamp of all that lies wholly at or after `from`, and the part that straddles `from`.
     fn max_timestamp_from(&self, from: i64) -> (Option<i64>, Option<Straddling<'_>>) {
-        let (mut times, mut straddling) = (Vec::new(), None);
+        let mut times = Vec::new();
+        let mut straddling = None;
         let mut segments = self.log.synced_segments_from(from);
         let first = segments.next();
         times.extend(segments.map(|segment| segment.max_timestamp));
@@ -63,9 +64,10 @@ impl Prefix<'_> {
                 None => straddling = Some(Straddling::Page(page)),
                 Some(entries) => {
                     for entry in entries.iter().filter(|entry| entry.next > from) {
-                        match entry.base >= from {
-                            true => times.push(entry.max_timestamp),
-                            false => straddling = Some(Straddling::Entry(page, entry)),
+                        if entry.base >= from {
+                            times.push(entry.max_timestamp)
+                        } else {
+                            straddling = Some(Straddling::Entry(page, entry))
                         }
                     }
                 }
@@ -74,9 +76,10 @@ impl Prefix<'_> {
         // A batch that is being written behind is read from the tail.
         let seen = |batch: &&TailBatch| batch.row.next > from && batch.row.next <= self.end;
         for batch in self.log.tail.iter().filter(seen) {
-            match batch.row.base >= from {
-                true => times.push(batch.row.max_timestamp),
-                false => straddling = Some(Straddling::Tail(batch)),
+            if batch.row.base >= from {
+                times.push(batch.row.max_timestamp)
+            } else {
+                straddling = Some(Straddling::Tail(batch))
             }
         }
         (

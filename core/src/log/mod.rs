@@ -229,7 +229,8 @@ impl Log {
             return Some("its segment sizes are impossibly large".into());
         }
         if self.log_start > self.log_end {
-            let (start, end) = (self.log_start, self.log_end);
+            let start = self.log_start;
+            let end = self.log_end;
             return Some(format!("the log starts at {start} and ends at {end}"));
         }
         let mut next = self.segments.first().map(|segment| segment.base);

@@ -365,7 +365,8 @@ impl Prefix<'_> {
         max_bytes: usize,
         mut whole: bool,
     ) -> impl FnMut(&BatchEntry) -> bool {
-        let (end, mut size) = (self.end, 0);
+        let end = self.end;
+        let mut size = 0;
         move |entry| {
             size += entry.size as usize;
             (std::mem::take(&mut whole) || size <= max_bytes) && entry.next <= end

@@ -183,19 +183,18 @@ impl Log {
         let now_ms = ages.now_ms;
         let (mut most_ms, _) = self.config.retention();
         planted!(self, RetentionMsTenfold => most_ms = most_ms.saturating_mul(10));
-        let time = match ages.trust {
-            true => footprint.max_timestamp.max(0),
-            false => {
-                // A wall clock that was set back makes the last append seem older than the first.
-                let last = footprint.last_ms.max(footprint.begun_ms).min(now_ms);
-                // A segment that grew beyond `segment.ms`, at the shard's segment limit, has records much newer than
-                // its first.
-                let first = last.saturating_sub(self.config.segment_ms.max(0));
-                let begun = footprint.begun_ms.max(first);
-                let begun = begun.min(last);
-                let last = planted!(self, RetentionFromSegmentStart => begun, else last);
-                footprint.max_timestamp.clamp(begun, last)
-            }
+        let time = if ages.trust {
+            footprint.max_timestamp.max(0)
+        } else {
+            // A wall clock that was set back makes the last append seem older than the first.
+            let last = footprint.last_ms.max(footprint.begun_ms).min(now_ms);
+            // A segment that grew beyond `segment.ms`, at the shard's segment limit, has records much newer than
+            // its first.
+            let first = last.saturating_sub(self.config.segment_ms.max(0));
+            let begun = footprint.begun_ms.max(first);
+            let begun = begun.min(last);
+            let last = planted!(self, RetentionFromSegmentStart => begun, else last);
+            footprint.max_timestamp.clamp(begun, last)
         };
         (most_ms >= 0).then(|| time.saturating_add(most_ms))
     }

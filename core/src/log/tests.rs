@@ -107,7 +107,8 @@ impl Stored {
 
     /// What a start makes of it.
     fn replayed(&self) -> Log {
-        let (mut log, mut frames) = (empty(), reader(self.frames.clone()));
+        let mut log = empty();
+        let mut frames = reader(self.frames.clone());
         self.manifests
             .iter()
             .for_each(|it| log.adopt_manifest(it.clone(), 1));
@@ -523,7 +524,8 @@ fn a_manifest_has_only_the_segments_that_may_have_changed() {
 fn a_manifest_that_no_broker_wrote_is_refused() {
     let good = Stored::of(&[&[(10, 0)], &[(12, 0)]]).log.manifest(true);
     let is_taken = |change: &dyn Fn(&mut Manifest)| {
-        let (mut manifest, mut log) = (Box::new(good.clone()), empty());
+        let mut manifest = Box::new(good.clone());
+        let mut log = empty();
         change(&mut manifest);
         let Ok(Some((_, Entry::Manifest(read)))) =
             Entry::read(&mut reader(Entry::Manifest(manifest).encode(log.id)))

@@ -183,9 +183,10 @@ impl Log {
     /// The timestamp type and max timestamp to patch into a batch, if they differ from what its producer wrote.
     pub(super) fn stamp(&self, validated: &ValidatedBatch, now_ms: i64) -> Option<Stamp> {
         let log_append_time = self.config.log_append_time;
-        let max_timestamp = match log_append_time {
-            true => now_ms,
-            false => validated.max_timestamp,
+        let max_timestamp = if log_append_time {
+            now_ms
+        } else {
+            validated.max_timestamp
         };
         let header = &validated.header;
         let claims = header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
@@ -223,20 +224,23 @@ pub fn validate_checked(
             max_timestamp,
         });
     }
-    let (oldest, youngest) = (bounds.oldest, bounds.youngest);
+    let oldest = bounds.oldest;
+    let youngest = bounds.youngest;
     let never = bounds == RecordRules::NEVER;
     let named = checked.outside.iter().map(|(index, time)| {
-        let text = match never {
-            true => "a producer may not mark records as LogAppendTime".to_string(),
-            false => format!("timestamp {time} is not within {oldest} to {youngest}"),
+        let text = if never {
+            "a producer may not mark records as LogAppendTime".to_string()
+        } else {
+            format!("timestamp {time} is not within {oldest} to {youngest}")
         };
         (*index, text)
     });
     Err(AppendError {
         code: ErrorCode::InvalidTimestamp,
-        text: match never {
-            true => "a producer may not mark a batch as LogAppendTime".into(),
-            false => "timestamps of records are outside the topic's bounds".into(),
+        text: if never {
+            "a producer may not mark a batch as LogAppendTime".into()
+        } else {
+            "timestamps of records are outside the topic's bounds".into()
         },
         records: named.collect(),
         by_log: true,

@@ -66,12 +66,11 @@ pub(super) fn check_topic(
         effective.set_new(name, value).map_err(invalid)?;
     }
     TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid)?;
-    match set.contains_key("max.message.bytes") {
-        true => {
-            let bytes = effective.max_message_bytes.unsigned_abs();
-            check_batch_size("max.message.bytes", bytes, config.journal_max_bytes).map_err(invalid)
-        }
-        false => Ok(()),
+    if set.contains_key("max.message.bytes") {
+        let bytes = effective.max_message_bytes.unsigned_abs();
+        check_batch_size("max.message.bytes", bytes, config.journal_max_bytes).map_err(invalid)
+    } else {
+        Ok(())
     }
 }
 
@@ -132,9 +131,10 @@ fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Resu
     if !set.keys().all(|it| is_rate(it) || *it == DECOMMISSIONING) {
         return Err((ErrorCode::InvalidRequest, FOR_ALL.into()));
     }
-    match balancing::is_on(&entries(set), DECOMMISSIONING) && !image.is_decommissioning(node) {
-        true => check_decommission(image, config, node),
-        false => Ok(()),
+    if balancing::is_on(&entries(set), DECOMMISSIONING) && !image.is_decommissioning(node) {
+        check_decommission(image, config, node)
+    } else {
+        Ok(())
     }
 }
 
@@ -347,12 +347,13 @@ pub(super) fn alter(
     let mut records = Vec::new();
     let mut acknowledged = BTreeSet::new();
     let results = resources.iter().map(|asked| {
-        let outcome = match twice.contains(&(asked.resource_type, &asked.resource_name)) {
-            true => Err((
+        let outcome = if twice.contains(&(asked.resource_type, &asked.resource_name)) {
+            Err((
                 ErrorCode::InvalidRequest,
                 "the resource is named twice".into(),
-            )),
-            false => alter_resource(&mut budget, image, config, asked, replaces),
+            ))
+        } else {
+            alter_resource(&mut budget, image, config, asked, replaces)
         };
         let outcome = outcome.and_then(|records| {
             if let Some(topic) = acknowledged_topic(image, asked) {
@@ -363,7 +364,8 @@ pub(super) fn alter(
         });
         let (error, error_message) =
             split(outcome.map(|it| records.extend(it.into_iter().flatten())));
-        let (resource_type, resource_name) = (asked.resource_type, asked.resource_name.clone());
+        let resource_type = asked.resource_type;
+        let resource_name = asked.resource_name.clone();
         ResourceAltered {
             error,
             error_message,

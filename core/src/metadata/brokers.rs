@@ -215,7 +215,8 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
         (it.leader, it.partition_epoch) == (leader, partition_epoch)
             || planted!(turn, GrantStaleIsrChange)
     })?;
-    let (mut state, min_isr) = (before.clone(), image.topic_of(id)?.min_isr(before));
+    let mut state = before.clone();
+    let min_isr = image.topic_of(id)?.min_isr(before);
     let is_current = image.unfenced(node).is_some_and(|it| {
         it.incarnation == incarnation || planted!(turn, ProgressOutlivesIncarnation)
     });
@@ -335,12 +336,13 @@ fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
     if state.isr.contains(&state.leader) {
         return;
     }
-    let may_lead = |it: &NodeId| match state.isr.is_empty() {
-        true => {
+    let may_lead = |it: &NodeId| {
+        if state.isr.is_empty() {
             (state.elr.contains(it) || planted!(turn, UncleanElection))
                 && image.unfenced(*it).is_some()
+        } else {
+            state.isr.contains(it)
         }
-        false => state.isr.contains(it),
     };
     // A leader that has resigned is the last to be chosen again.
     let has_resigned = state.isr.is_empty() && image.unfenced(state.leader).is_some();

@@ -68,7 +68,8 @@ impl Ledger for Controller {
         context: &Context,
         command: Command,
     ) -> Decision<Self> {
-        let (turn, mut ids) = (context.turn, draws.split());
+        let turn = context.turn;
+        let mut ids = draws.split();
         let (records, reply) = match command {
             Command::Append(records) => (records, Response::Nothing),
             Command::Answer(records, response) => (records, *response),

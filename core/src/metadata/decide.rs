@@ -299,9 +299,10 @@ fn check_new_topic(
     }
     // Configs are validated before the counts (`ReplicationControlManager.createTopics`).
     let configs = check_configs(image, config, topic)?;
-    let partitions = match topic.assignments.is_empty() {
-        true => check_counts(image, config, topic)?,
-        false => check_assignments(image, config, topic)?,
+    let partitions = if topic.assignments.is_empty() {
+        check_counts(image, config, topic)?
+    } else {
+        check_assignments(image, config, topic)?
     };
     Ok((partitions, configs))
 }
@@ -355,9 +356,10 @@ fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32,
             return Err((ErrorCode::InvalidPartitions, text));
         }
     };
-    match factor_of(image, config, topic) <= image.placeable_ids(config).len() {
-        true => Ok(partitions),
-        false => bad_factor,
+    if factor_of(image, config, topic) <= image.placeable_ids(config).len() {
+        Ok(partitions)
+    } else {
+        bad_factor
     }
 }
 
@@ -446,9 +448,10 @@ impl<'a> Deletions<'a> {
             (None, false) => self.ids_twice.contains(&wanted.id),
         };
         if twice {
-            return match self.told.insert(wanted) {
-                true => invalid(NAMED_TWICE),
-                false => Deletion::Told,
+            return if self.told.insert(wanted) {
+                invalid(NAMED_TWICE)
+            } else {
+                Deletion::Told
             };
         }
         let Some(name) = &wanted.name else {
@@ -514,7 +517,9 @@ fn create_partitions(
     let mut told = BTreeSet::new();
     let mut budget = Budget::new(image, space, config);
     for topic in &request.topics {
-        let (name, total, assignment) = (&topic.name, &topic.total, &topic.assignments);
+        let name = &topic.name;
+        let total = &topic.total;
+        let assignment = &topic.assignments;
         let outcome = if twice.contains(&name[..]) {
             if !told.insert(&name[..]) {
                 continue;
@@ -611,7 +616,8 @@ fn check_growth(
     {
         return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }
-    let (factor, brokers) = (factor_in(image, id), image.placeable_ids(config).len());
+    let factor = factor_in(image, id);
+    let brokers = image.placeable_ids(config).len();
     if factor > brokers {
         let text =
             format!("replication factor {factor}, and only {brokers} brokers take new replicas");

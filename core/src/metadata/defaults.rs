@@ -40,8 +40,10 @@ fn configs_record(name: &str, configs: Vec<ConfigEntry>) -> Record {
 /// Returns the records that this node appends for its settings when it becomes the controller.
 pub(crate) fn store_settings(config: &Config, image: &Image) -> Vec<Record> {
     let is_founding = image.controller().is_none();
-    let (before, stored) = (image.cluster_configs(), image.broker_configs(FROM_SETTINGS));
-    let (mut configs, mut records) = (before.to_vec(), Vec::new());
+    let before = image.cluster_configs();
+    let stored = image.broker_configs(FROM_SETTINGS);
+    let mut configs = before.to_vec();
+    let mut records = Vec::new();
     let is_only = image.is_only_node(config);
     // A cluster that has grown owns its values: a node that later becomes the only one again must not drop them.
     let wanted = if is_only {
@@ -103,7 +105,8 @@ pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<ShardEv
     let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
     let all = config.settings.topic_defaults.cluster_configs().into_iter();
     all.filter_map(|(name, wanted)| {
-        let (key, mut changed) = (Key::of_broker(name)?, in_force);
+        let key = Key::of_broker(name)?;
+        let mut changed = in_force;
         changed.set(key.name, &wanted).ok()?;
         let value = value_of(image.cluster_configs(), name).unwrap_or(key.default);
         (changed != in_force).then(|| ShardEvent::SettingOverridden {
@@ -147,10 +150,8 @@ mod tests {
 
     #[test]
     fn a_cluster_keeps_the_settings_of_its_first_controller() {
-        let (image, first) = (
-            &mut Image::default(),
-            "log.retention.ms=5 min.insync.replicas=3",
-        );
+        let image = &mut Image::default();
+        let first = "log.retention.ms=5 min.insync.replicas=3";
         assert_eq!(elect(image, 3, first), (first.into(), vec![]));
         assert_eq!(elect(image, 3, ""), (first.into(), vec![]));
         assert_eq!(

@@ -89,20 +89,16 @@ fn data_loss(image: &Image, topic: Uuid) -> Option<DescribedConfig> {
 /// Describes the brokers that are being decommissioned, if there are any.
 fn decommissioning(image: &Image) -> Option<DescribedConfig> {
     let all = Vec::from_iter(image.decommissioning().map(|it| it.0.to_string()));
-    let (name, what) = (
-        balancing::DECOMMISSIONING_BROKERS,
-        "The brokers that the controller is draining, in order to remove them.",
-    );
+    let name = balancing::DECOMMISSIONING_BROKERS;
+    let what = "The brokers that the controller is draining, in order to remove them.";
     (!all.is_empty()).then(|| plain(name, Kind::List, (all.join(","), SOURCE_STATIC), what))
 }
 
 /// The authorizer's mode and its superusers.
 fn of_authorizer(image: &Image) -> impl Iterator<Item = DescribedConfig> {
     let security = image.security();
-    let (mode, users) = (
-        security.mode().name(),
-        security.authorizer().super_users.join(";"),
-    );
+    let mode = security.mode().name();
+    let users = security.authorizer().super_users.join(";");
     let all = [
         (
             AUTHORIZER_MODE,
@@ -455,15 +451,14 @@ fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Ve
 }
 
 fn of_group(image: &Image, config: &Config, id: &str) -> Vec<DescribedConfig> {
-    let (set, settings) = (image.group_configs().get(id), config.settings.list());
+    let set = image.group_configs().get(id);
+    let settings = config.settings.list();
     let each = GROUP_KEYS.iter().map(|key| {
         let started = settings
             .iter()
             .find(|it| it.name == key.on_broker && it.value != it.default);
-        let (own, started) = (
-            set.and_then(|it| value_of(it, key.name)),
-            started.map(|it| it.value.to_string()),
-        );
+        let own = set.and_then(|it| value_of(it, key.name));
+        let started = started.map(|it| it.value.to_string());
         key.described(
             key.name,
             [
@@ -483,9 +478,8 @@ fn of_resource(
     query: &ConfigQuery,
     inherits: bool,
 ) -> Result<Vec<DescribedConfig>, Refusal> {
-    let (name, invalid) = (&query.resource_name, |text| {
-        Err((ErrorCode::InvalidRequest, text))
-    });
+    let name = &query.resource_name;
+    let invalid = |text| Err((ErrorCode::InvalidRequest, text));
     match query.resource_type {
         RESOURCE_TOPIC => {
             check_name(name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
@@ -605,10 +599,8 @@ pub fn list_config_resources(
     image: &Image,
     request: &ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let (asked, mut told) = (
-        &request.resource_types,
-        ListConfigResourcesResponse::default(),
-    );
+    let asked = &request.resource_types;
+    let mut told = ListConfigResourcesResponse::default();
     let known = [
         RESOURCE_TOPIC,
         RESOURCE_BROKER,
@@ -664,7 +656,8 @@ mod tests {
         };
         let mut image = Image::default();
         for number in 0..count {
-            let (id, name) = (Uuid(number.to_be_bytes()), format!("t{number}"));
+            let id = Uuid(number.to_be_bytes());
+            let name = format!("t{number}");
             image.add_topic(id, &name, 1);
             if number % 2 == 1 {
                 let configs = vec![
@@ -674,7 +667,8 @@ mod tests {
                 image.apply(&[Record::Topic(TopicRecord { id, name, configs })], 0);
             }
         }
-        let (name, configs) = (String::new(), vec![entry(MIN_ISR, "2")]);
+        let name = String::new();
+        let configs = vec![entry(MIN_ISR, "2")];
         image.apply(
             &[Record::Configs(ConfigsRecord {
                 resource_type: RESOURCE_BROKER,

@@ -112,7 +112,8 @@ fn striped<R: PartialEq>(
     factor: usize,
     rack_of: impl Fn(NodeId) -> R,
 ) -> Vec<NodeId> {
-    let (mut replicas, count) = (brokers.to_vec(), brokers.len());
+    let mut replicas = brokers.to_vec();
+    let count = brokers.len();
     if count > 1 {
         replicas.rotate_left(nth % count);
         replicas[1..].rotate_left(nth / count % (count - 1));
@@ -156,7 +157,8 @@ mod tests {
     #[test]
     fn a_new_partition_starts_at_the_epoch_of_a_deleted_one_also_after_a_snapshot() {
         use crate::image::{LevelRecord, RemoveTopicRecord};
-        let (old, mut image) = (Uuid([1; 16]), Image::default());
+        let old = Uuid([1; 16]);
+        let mut image = Image::default();
         let level = |level| Record::Level(LevelRecord { level });
         image.add_topic(old, "a", 2);
         let moved = PartitionsRecord {

@@ -189,9 +189,10 @@ impl Changes<'_> {
             self.needs_level_2()?;
             state.set_replicas([former, &adding].concat());
             (state.target, state.adding) = (target.to_vec(), adding.len() as u16);
-            state.added_at = match adding.iter().all(|it| before.replicas.contains(it)) {
-                true => before.added_at,
-                false => self.image.offset(),
+            state.added_at = if adding.iter().all(|it| before.replicas.contains(it)) {
+                before.added_at
+            } else {
+                self.image.offset()
             };
         }
         // The dropped replicas, which an earlier request added, may be among the few that hold the committed records.

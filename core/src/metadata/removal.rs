@@ -50,7 +50,8 @@ pub(super) fn check_decommission(
 fn bar(image: &Image, nodes: &[NodeId]) -> Record {
     let mut configs = image.broker_configs(REMOVED).to_vec();
     for node in nodes {
-        let (key, value) = (node.0.to_string(), image.directory_of(*node).to_base64());
+        let key = node.0.to_string();
+        let value = image.directory_of(*node).to_base64();
         configs.push(ConfigEntry { key, value });
     }
     Record::Configs(ConfigsRecord {
@@ -87,9 +88,10 @@ pub(crate) fn next_of_recovery(image: &Image, survivor: NodeId, most: usize) -> 
         *state = after_recovery(image, survivor, &lost, state);
     });
     let unregister = |node| Record::Unregister(UnregisterRecord { node });
-    match records.is_empty() {
-        true => lost.into_iter().map(unregister).collect(),
-        false => records,
+    if records.is_empty() {
+        lost.into_iter().map(unregister).collect()
+    } else {
+        records
     }
 }
 

@@ -64,7 +64,8 @@ pub(crate) struct Changes<'a> {
 }
 
 fn moves_replicas(image: &Image, range: &PartitionsRecord) -> bool {
-    let (topic, new) = (range.topic, &range.state);
+    let topic = range.topic;
+    let new = &range.state;
     let mut states =
         (range.first..range.end()).map_while(|index| image.partition(PartitionId { topic, index }));
     states.any(|old| old.replicas != new.replicas || old.target != new.target)
@@ -243,11 +244,11 @@ impl Subjects {
 
     /// Returns the outcome of the request that was sent when `self` was captured. `image` must have a later controller.
     pub fn fate(&self, image: &Image, config: &Config, request: &Request) -> Fate {
-        match Subjects::of(image, request).as_ref() == Some(self) {
-            true => Fate::NotApplied,
-            false => self
-                .answer(image, config, request)
-                .map_or(Fate::Unknown, Fate::Applied),
+        if Subjects::of(image, request).as_ref() == Some(self) {
+            Fate::NotApplied
+        } else {
+            self.answer(image, config, request)
+                .map_or(Fate::Unknown, Fate::Applied)
         }
     }
 
@@ -365,7 +366,8 @@ mod tests {
 
     /// Returns the outcome of `sent` if `applied` was decided meanwhile, and the response to `applied`.
     fn fate(sent: &Request, applied: &Request) -> (Fate, Response) {
-        let (mut image, config) = (Image::default(), Config::of_tests());
+        let mut image = Image::default();
+        let config = Config::of_tests();
         image.add_topic(Uuid([1; 16]), "a", 1);
         let before = Subjects::of(&image, sent).expect("it shows in the metadata");
         let decision =
@@ -377,7 +379,8 @@ mod tests {
 
     #[test]
     fn an_effect_is_seen_although_it_is_undone_and_a_snapshot_is_none() {
-        let (mut image, config) = (Image::default(), Config::of_tests());
+        let mut image = Image::default();
+        let config = Config::of_tests();
         image.add_topic(Uuid([1; 16]), "a", 1);
         let snapshot = image.records();
         let requests = [create("b", 2), retain("5")];
@@ -414,7 +417,8 @@ mod tests {
 
     #[test]
     fn a_request_that_took_effect_is_not_refused_because_its_sender_saw_a_deleted_topic() {
-        let (mut stale, config) = (Image::default(), Config::of_tests());
+        let mut stale = Image::default();
+        let config = Config::of_tests();
         stale.add_topic(Uuid([1; 16]), "a", 5);
         let mut image = Image::default();
         for request in [create("a", 2), grow(3)] {

@@ -62,9 +62,10 @@ fn partitions_max_in(image: &Image, config: &Config) -> u64 {
 
 /// Returns the bytes that each partition adds to the metadata. On a single node a topic's partitions share one record.
 fn own_record_bytes(image: &Image, config: &Config) -> u64 {
-    match image.is_only_node(config) {
-        true => 0,
-        false => partitions_bytes(config),
+    if image.is_only_node(config) {
+        0
+    } else {
+        partitions_bytes(config)
     }
 }
 

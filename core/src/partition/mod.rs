@@ -225,15 +225,18 @@ impl Replica {
 
     /// The deletions that retention wants now. A quarantined replica keeps everything, because its configs are unknown.
     pub(crate) fn retention(&self, ages: &Ages) -> Retention {
-        match self.is_quarantined() {
-            true => Retention::default(),
-            false => self.log.retention(ages, self.last_stable_offset()),
+        if self.is_quarantined() {
+            Retention::default()
+        } else {
+            self.log.retention(ages, self.last_stable_offset())
         }
     }
 
     /// Panics if an invariant is broken.
     pub fn check(&self) {
-        let (log, id, high_watermark) = (&self.log, self.log.id(), self.high_watermark());
+        let log = &self.log;
+        let id = self.log.id();
+        let high_watermark = self.high_watermark();
         assert!(
             log.start() <= high_watermark,
             "{id:?}: log start above watermark"

@@ -20,9 +20,10 @@ macro_rules! planted {
         }
     };
     ($source:expr, $bug:ident => $wrong:expr, else $right:expr) => {
-        match planted!($source, $bug) {
-            true => $wrong,
-            false => $right,
+        if planted!($source, $bug) {
+            $wrong
+        } else {
+            $right
         }
     };
 }

@@ -44,15 +44,13 @@ pub fn decide(
 }
 
 fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
-    let (
-        View {
-            turn,
-            image,
-            election,
-            ..
-        },
-        now,
-    ) = (*view, view.turn.now);
+    let View {
+        turn,
+        image,
+        election,
+        ..
+    } = *view;
+    let now = view.turn.now;
     let replica = |node: NodeId| {
         let (log_end_offset, at) = match election.statuses().find(|it| it.0 == node) {
             Some((_, status, at)) => (status.end, at),
@@ -108,9 +106,8 @@ fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
 
 /// Refuses a broker that still has replicas. Kafka accepts that, and leaves the partitions with an unknown replica.
 fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
-    let (image, refuse) = (view.image, |why: &str| {
-        Err((ErrorCode::InvalidRequest, why.into()))
-    });
+    let image = view.image;
+    let refuse = |why: &str| Err((ErrorCode::InvalidRequest, why.into()));
     if !image.members().contains_key(&node) {
         return Err((
             ErrorCode::BrokerIdNotRegistered,
@@ -149,9 +146,8 @@ fn only_update(request: &UpdateFeaturesRequest) -> Result<&FeatureUpdate, String
 }
 
 fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
-    let (image, refuse) = (view.image, |why| {
-        Err((ErrorCode::InvalidUpdateVersion, why))
-    });
+    let image = view.image;
+    let refuse = |why| Err((ErrorCode::InvalidUpdateVersion, why));
     let update = match only_update(request) {
         Ok(update) => update,
         Err(why) => return refuse(why),
@@ -234,7 +230,8 @@ fn needs_level_4(view: &View) -> Option<String> {
     if view.recovery.epoch > 0 {
         return Some("recoveries, and this cluster has had one".into());
     }
-    let (image, members) = (view.image, view.image.members().keys());
+    let image = view.image;
+    let members = view.image.members().keys();
     if *image.security() != Security::NONE {
         return Some(
             "users, ACLs, quotas, superusers or authorizer mode: delete those first".into(),
@@ -248,7 +245,8 @@ fn needs_level_4(view: &View) -> Option<String> {
 
 /// The feature that a downgrade to level 1 would lose. The newer fields of registrations do not count.
 fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
-    let (members, voters) = (view.image.members(), &view.election.vote().voters);
+    let members = view.image.members();
+    let voters = &view.election.vote().voters;
     let has_them = |node: &NodeId| {
         view.election
             .status_of(*node)

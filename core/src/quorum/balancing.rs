@@ -46,7 +46,8 @@ impl Balancing {
     /// Returns the next step, if one is due. A step changes up to `most` partitions, and removes a node only with
     /// `may_change_voters`.
     pub fn next_step(&mut self, view: &View, most: usize, may_change_voters: bool) -> Option<Step> {
-        let (image, now) = (view.image, view.turn.now.mono);
+        let image = view.image;
+        let now = view.turn.now.mono;
         if now < self.due_at || view.is_unhealthy {
             return None;
         }
@@ -78,7 +79,9 @@ impl Balancing {
     }
 
     fn broker(&mut self, view: &View, member: &MemberRecord) -> Broker {
-        let (image, node, now) = (view.image, member.node, view.turn.now.mono);
+        let image = view.image;
+        let node = member.node;
+        let now = view.turn.now.mono;
         if image.unfenced(node).is_some() {
             self.fenced_since.remove(&node);
         } else {
@@ -119,7 +122,8 @@ fn partitions(image: &Image) -> impl Iterator<Item = (usize, PartitionId, &Parti
 
 /// The records of the next moves. The controller knows no sizes, so it prefers moves that spread a topic.
 fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
-    let (image, config) = (view.image, view.turn.config);
+    let image = view.image;
+    let config = view.turn.config;
     let all = Vec::from_iter(partitions(image));
     // A move to a fenced broker must not keep others from beginning.
     let can_finish = |it: &PartitionState| {
@@ -157,7 +161,8 @@ fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
 
 /// The next step that removes a decommissioning node, once it has no replica.
 fn next_of_removal(view: &View, node: NodeId) -> Option<Step> {
-    let (image, voters) = (view.image, view.voters());
+    let image = view.image;
+    let voters = view.voters();
     if image.topic_with_replica_on(node).is_some() && !planted!(view.turn, RemovedBeforeDrained) {
         return None;
     }

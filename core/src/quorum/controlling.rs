@@ -194,7 +194,8 @@ impl Controlling {
                 }
             };
             if must_be_newest {
-                let (at, end) = (view.turn.now.mono, view.image.offset());
+                let at = view.turn.now.mono;
+                let end = view.image.offset();
                 self.unconfirmed.insert(
                     number,
                     Unconfirmed {

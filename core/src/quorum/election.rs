@@ -233,9 +233,10 @@ impl Election {
     /// Stores a status unless a newer one is known. [`Election::advance`] acts on it.
     pub fn receive(&mut self, turn: &Turn, from: Address, to: Address, status: Status) {
         let known = self.peers.get(&from.node);
-        let is_late = known.is_some_and(|it| match it.address == from {
-            true => status.sequence <= it.status.sequence,
-            false => {
+        let is_late = known.is_some_and(|it| {
+            if it.address == from {
+                status.sequence <= it.status.sequence
+            } else {
                 !is_later_start(&status.registration, &it.status.registration)
                     && within(it.heard_at, FRESH_MS, turn)
             }
@@ -243,11 +244,13 @@ impl Election {
         if is_late {
             return;
         }
-        let (heard_at, knows_us) = (Some(turn.now.mono), to == self.me);
+        let heard_at = Some(turn.now.mono);
+        let knows_us = to == self.me;
         let followed_at =
-            match knows_us && (status.epoch, status.leader) == (self.vote.epoch, self.me.node) {
-                true => heard_at,
-                false => known.and_then(|it| it.followed_at),
+            if knows_us && (status.epoch, status.leader) == (self.vote.epoch, self.me.node) {
+                heard_at
+            } else {
+                known.and_then(|it| it.followed_at)
             };
         self.peers.insert(
             from.node,
@@ -423,7 +426,8 @@ impl Election {
     /// The next role while no other leader is heard.
     fn next_role(&mut self, turn: &Turn, durable: &Vote) -> Role {
         let is_durable = *durable == self.vote;
-        let (now, me) = (turn.now.mono, self.me.node);
+        let now = turn.now.mono;
+        let me = self.me.node;
         match self.role {
             // Time spent on this node's own sync does not count against the election.
             Role::Candidate { .. } if !is_durable => Role::Candidate {

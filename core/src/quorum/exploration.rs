@@ -122,7 +122,8 @@ impl Quorum {
     }
 
     fn heard(&self, turn: &Turn, all: &[Node], (at, mask): (usize, u8), role: Role) -> Node {
-        let (mut node, mut election) = (all[at].clone(), self.election(turn, all, at, role));
+        let mut node = all[at].clone();
+        let mut election = self.election(turn, all, at, role);
         for from in (0..all.len()).filter(|it| mask >> it & 1 == 1) {
             election.receive(
                 turn,
@@ -158,8 +159,10 @@ impl Quorum {
     }
 
     fn commit(&mut self, state: &mut State, at: usize) {
-        let (own, me) = (&state.nodes[at], address(at).node);
-        let (epoch, voters) = (own.vote.epoch, &own.vote.voters.nodes);
+        let own = &state.nodes[at];
+        let me = address(at).node;
+        let epoch = own.vote.epoch;
+        let voters = &own.vote.voters.nodes;
         let leadership = Leadership {
             epoch,
             rule: CommitRule::Majority,
@@ -312,10 +315,8 @@ fn founded(nodes: usize, voters: i32, bug: u16) -> (Quorum, State) {
         leaders: BTreeSet::new(),
         committed: BTreeSet::new(),
     };
-    let (logs, mut draws) = (
-        SmallLogs::new(config.knobs),
-        Seed([0; 32]).stream(Key::Quorum),
-    );
+    let logs = SmallLogs::new(config.knobs);
+    let mut draws = Seed([0; 32]).stream(Key::Quorum);
     // The first draw fills the stream's buffer, which saves each clone that work.
     draws.number();
     (

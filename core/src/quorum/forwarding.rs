@@ -206,7 +206,8 @@ impl Outgoing {
                 ..message
             };
             turn.send(me, controller, PeerMessage::Request(message));
-            let (at, before) = (turn.now.mono, Subjects::of(turn.image, &forward.request));
+            let at = turn.now.mono;
+            let before = Subjects::of(turn.image, &forward.request);
             forward.stage = Stage::Sent {
                 epoch,
                 at,
@@ -236,10 +237,8 @@ impl Outgoing {
 
     /// Answers or queues again the requests whose controller has a successor in the metadata.
     fn settle(&mut self, turn: &Turn) {
-        let (newest, mut again) = (
-            turn.image.controller().map_or(-1, |it| it.epoch),
-            Vec::new(),
-        );
+        let newest = turn.image.controller().map_or(-1, |it| it.epoch);
+        let mut again = Vec::new();
         for (token, forward) in &mut self.forwards {
             let fate = match &forward.stage {
                 Stage::Sent {

@@ -126,7 +126,8 @@ impl Lineage {
     /// Whether a peer's status shows that an earlier process had more on its disk than this one found there. Everything that
     /// a status names is durable before it is sent.
     pub fn has_forgotten(&self, turn: &Turn, status: &Status) -> bool {
-        let (then, now) = (status.receiver_before, self.at_start);
+        let then = status.receiver_before;
+        let now = self.at_start;
         let has_forgotten_vote = (then.epoch, then.has_voted) > (now.epoch, now.has_voted);
         then.directory == now.directory
             && (has_forgotten_vote || then.applied > now.applied)

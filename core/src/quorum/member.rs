@@ -271,16 +271,19 @@ impl Member {
         to: Address,
         status: Status,
     ) -> Result<(), HaltCause> {
-        let (me, vote, known) = (self.state.me, self.election.vote(), status.receiver);
+        let me = self.state.me;
+        let vote = self.election.vote();
+        let known = status.receiver;
         if vote.voters.is_foreign(&status.voters) {
             turn.out.notes.extend(
                 self.foreigners
                     .insert(from.node)
                     .then_some(ShardEvent::Foreign(from.node)),
             );
-            return match vote.voters.nodes == [me.node] && known.incarnation != 0 {
-                true => Err(HaltCause::RivalCluster(from.node)),
-                false => Ok(()),
+            return if vote.voters.nodes == [me.node] && known.incarnation != 0 {
+                Err(HaltCause::RivalCluster(from.node))
+            } else {
+                Ok(())
             };
         }
         if !self.lineage.meet(turn, from.node, &status.recovery)? {
@@ -416,7 +419,8 @@ impl Member {
             }
             self.durable = durable;
         }
-        let (before, mut may_act) = (self.state, false);
+        let before = self.state;
+        let mut may_act = false;
         if self.stage != Stage::Left {
             let log = (replica.log().last_epoch(), replica.log().end());
             self.lineage.advance(turn, log, stored.as_ref());
@@ -450,7 +454,8 @@ impl Member {
 
     /// Returns the state to write to the local store, if `stored` is out of date.
     fn to_store(&self, stored: NodeState) -> Option<NodeState> {
-        let (vote, recovery) = (self.election.vote(), self.lineage.recovery());
+        let vote = self.election.vote();
+        let recovery = self.lineage.recovery();
         let is_stored = *vote == self.durable
             && stored.registered_at == self.registered_at
             && stored.recovery == *recovery;
@@ -468,8 +473,9 @@ impl Member {
 
     /// Updates the role in the metadata log. The node takes a new role only once its vote is durable.
     fn stand(&mut self, turn: &mut Turn, may_act: bool) {
-        let (before, vote, has_left) =
-            (self.state, self.election.vote(), self.stage == Stage::Left);
+        let before = self.state;
+        let vote = self.election.vote();
+        let has_left = self.stage == Stage::Left;
         let leader = self.election.leader().filter(|it| {
             may_act || (!has_left && (before.leader, before.epoch) == (Some(*it), vote.epoch))
         });
@@ -544,10 +550,8 @@ impl Member {
     /// Sends a status to each node for which it has changed. A round also repeats the unchanged ones.
     fn tell(&mut self, turn: &mut Turn, log: (i32, i64), is_round: bool, grants: bool) {
         for node in self.audience(turn) {
-            let (to, stance) = (
-                self.election.address_of(node),
-                self.election.stance(turn, node, log),
-            );
+            let to = self.election.address_of(node);
+            let stance = self.election.stance(turn, node, log);
             let answers =
                 stance.leader == node || (grants && self.election.follower(turn, node).is_some());
             let sent = SentStatus {
@@ -592,7 +596,8 @@ impl Member {
 
     /// The leadership of the metadata log, if this broker has it. A leader that has removed itself commits nothing.
     pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
-        let (voters, me) = (self.voters(), turn.config.node);
+        let voters = self.voters();
+        let me = turn.config.node;
         self.leads().then(|| Leadership {
             epoch: self.state.epoch,
             rule: CommitRule::Majority,
@@ -636,7 +641,8 @@ impl Member {
             ))
         });
         (self.applied, self.registered) = (image.offset(), starts.collect());
-        let (node, was_registered) = (turn.config.node, self.is_registered());
+        let node = turn.config.node;
+        let was_registered = self.is_registered();
         let process = self.registered.get(&node).map_or(0, |it| it.incarnation);
         if std::mem::replace(&mut self.registration.replaces, process) != process {
             self.send_at = turn.now.mono;
@@ -678,10 +684,11 @@ impl Member {
                 .finished(Instant(u64::MAX), self.state.epoch, offset);
         }
         self.was_only_node = self.is_only_node(turn);
-        match self.was_only_node {
+        if self.was_only_node {
             // Its shards need no lease, and fencing it for a stall would help nobody.
-            true => self.lease = Lease::default(),
-            false => self.lease.send_to_shards(turn, offset),
+            self.lease = Lease::default()
+        } else {
+            self.lease.send_to_shards(turn, offset)
         }
         self.finish_handing_over(turn);
         self.outgoing

@@ -119,7 +119,9 @@ impl View<'_> {
     /// A cluster's only node starts with this one batch, which also converts the metadata of a standalone directory.
     /// It takes the level of its build, as no other node can lack it. A downgrade therefore lasts until the next start.
     pub fn begin_epoch(&self) -> Vec<Record> {
-        let (image, config, own) = (self.image, self.turn.config, self.own);
+        let image = self.image;
+        let config = self.turn.config;
+        let own = self.own;
         let epoch = self.election.vote().epoch;
         // A voter that was not heard since this start is assumed to have the controller's own registration.
         let founder = |node: &NodeId| {

@@ -98,7 +98,9 @@ pub fn wanted(
         Request::RemoveRaftVoter(it) => (&it.cluster_id, it.node, it.directory, false),
         _ => return None,
     };
-    let (image, config, is_voter) = (view.image, view.turn.config, view.voters().contains(&node));
+    let image = view.image;
+    let config = view.turn.config;
+    let is_voter = view.voters().contains(&node);
     let is_named = directory.is_zero()
         || image
             .brokers()

@@ -110,7 +110,8 @@ impl Partition {
     }
 
     fn leader(&mut self, all: &[Broker; 3], at: usize) -> Option<Replica> {
-        let (own, state) = (&all[at], all[at].leads.as_ref()?);
+        let own = &all[at];
+        let state = all[at].leads.as_ref()?;
         let proposed = own
             .pending()
             .map(|it| it.node)
@@ -196,7 +197,8 @@ impl Model for Partition {
     }
 
     fn take(&mut self, state: &State, step: Step) -> Option<State> {
-        let (mut next, all) = (state.clone(), &state.brokers);
+        let mut next = state.clone();
+        let all = &state.brokers;
         match step {
             Step::Fence(_) | Step::Decide(_)
                 if state.controller.partition_epoch == self.changes =>
@@ -213,7 +215,8 @@ impl Model for Partition {
                 )?;
             }
             Step::Decide(at) => {
-                let (change, image) = (all[at].proposal?, self.image(&state.controller, None));
+                let change = all[at].proposal?;
+                let image = self.image(&state.controller, None);
                 next.controller = decided(in_turn(&self.config, &image, |turn| {
                     brokers::alter_isr(turn, &image, NodeId(at as i32), change)
                 })?)?;
@@ -245,11 +248,11 @@ impl Model for Partition {
                     .filter(|it| it.leader_epoch >= all[follower].leader_epoch)?
                     .leader_epoch;
                 // The first fetch of an epoch only reports the follower's position.
-                let log = match leader_epoch == all[follower].leader_epoch {
-                    true => self
-                        .logs
-                        .pulled(&all[follower].log, &all[leader].log, leader_epoch),
-                    false => all[follower].log.clone(),
+                let log = if leader_epoch == all[follower].leader_epoch {
+                    self.logs
+                        .pulled(&all[follower].log, &all[leader].log, leader_epoch)
+                } else {
+                    all[follower].log.clone()
                 };
                 next.brokers[follower] = Broker {
                     log,
@@ -287,7 +290,8 @@ impl Model for Partition {
 }
 
 fn explored(records: usize, changes: i32, bug: u16) -> Result<usize, String> {
-    let (mut config, mut topic) = (Config::of_tests(), Image::default());
+    let mut config = Config::of_tests();
+    let mut topic = Image::default();
     config.knobs.number = bug;
     let configs = vec![ConfigEntry {
         key: "min.insync.replicas".into(),

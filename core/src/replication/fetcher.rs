@@ -279,7 +279,8 @@ impl Fetcher {
         let mut learned = Vec::new();
         for (leader, session) in &mut self.sessions {
             for reported in std::mem::take(&mut session.watermarks) {
-                let (epoch, offset) = (reported.leader_epoch, reported.offset);
+                let epoch = reported.leader_epoch;
+                let offset = reported.offset;
                 if let Some(followed) = self
                     .partitions
                     .get_mut(&reported.id)
@@ -392,12 +393,13 @@ impl Fetcher {
         let replica = replica?;
         let own = replica.log().start().max(replica.log().pending_start());
         // On a full disk, a follower may reach that start only by deleting first. Metadata starts only at a snapshot.
-        let start = match id != METADATA
+        let start = if id != METADATA
             && storage.is_log_unhealthy(replica.log())
             && !planted!(turn, FullFollowerDeletesEarly)
         {
-            true => followed.start.min(replica.high_watermark()),
-            false => followed.start,
+            followed.start.min(replica.high_watermark())
+        } else {
+            followed.start
         };
         if own < start && start <= replica.high_watermark() {
             if storage.admin_space(true).is_some() {

@@ -27,7 +27,8 @@ pub fn propose(
     can_write: bool,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<IsrChange> {
-    let (state, me) = (turn.image.partition(id)?, turn.config.node);
+    let state = turn.image.partition(id)?;
+    let me = turn.config.node;
     let is_unfit = |node| progress(node).map(|it| it.is_unfit);
     let first = |is_meant: fn(Progress) -> bool| {
         state

@@ -198,10 +198,11 @@ impl InSync {
         };
         self.gave_way
             .extend(may_have_given_way(turn, id, state).map(|it| (id, it)));
-        let (log, me) = (replica.log(), turn.config.node);
+        let log = replica.log();
+        let me = turn.config.node;
         let durable = progress_of(storage, log);
         let own = |end| Progress { end, ..durable };
-        // The rules below ask for each follower several times.
+        // The rules below read each follower's progress several times.
         let followers = state.isr.iter().filter(|it| **it != me);
         let in_sync =
             Vec::from_iter(followers.map(|it| (*it, server.progress(turn, replica, *it))));
@@ -228,10 +229,8 @@ impl InSync {
         watch
             .proposal
             .take_if(|it| it.partition_epoch != state.partition_epoch);
-        let mut marks = watch
-            .awaited
-            .into_iter()
-            .chain([(self.sweeps, own(log.end()))]);
+        let newest = (self.sweeps, own(log.end()));
+        let mut marks = watch.awaited.into_iter().chain([newest]);
         watch.awaited = marks.find(|(_, it)| !replica.counted().is_empty() && lacks(*it).is_some());
         let mut counts = None;
         if watch.proposal.is_none() {
@@ -319,7 +318,8 @@ fn awaits_eligible(
 /// replicas are unfenced and one of them is in the ELR. If that lasts, the leader may be the unreachable one. A leader
 /// with a damaged uncommitted tail blocks too: nobody can copy or repair that tail, and only a follower truncates it.
 fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
-    let (id, last) = (replica.log().id(), replica.log().faulty().last());
+    let id = replica.log().id();
+    let last = replica.log().faulty().last();
     let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark())
         && !planted!(turn, DamagedTailKeepsLeading);
     let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();

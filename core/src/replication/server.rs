@@ -331,9 +331,10 @@ impl Server {
                 && (!state.has_matched || state.position.end < log.end())
             {
                 state.is_queued = true;
-                match state.is_to_be_cut() {
-                    true => session.ready.push_front(id),
-                    false => session.ready.push_back(id),
+                if state.is_to_be_cut() {
+                    session.ready.push_front(id)
+                } else {
+                    session.ready.push_back(id)
                 }
             }
             let Some(progress) = state
@@ -346,7 +347,8 @@ impl Server {
             // A throttled follower withholds its next position. The batches that it has appended since came from this
             // log too, and they stay in its journal until it learns that they are committed.
             let shared = planted!(turn, ThrottledFollowerMissesCommit => state.position.end, else state.position.end.max(state.progress.end));
-            let (epoch, offset) = (replica.leader_epoch(), replica.high_watermark().min(shared));
+            let epoch = replica.leader_epoch();
+            let offset = replica.high_watermark().min(shared);
             let watermark = LeaderWatermark {
                 id,
                 leader_epoch: epoch,

@@ -50,8 +50,8 @@ impl SmallLogs {
     pub fn pulled(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Vec<i32> {
         let position = position_of(self.real(follower), epoch);
         let answer = judge(self.real(leader), position, false);
-        match is_match(&answer) {
-            true => follower
+        if is_match(&answer) {
+            follower
                 .iter()
                 .chain(
                     leader
@@ -59,12 +59,13 @@ impl SmallLogs {
                         .filter(|it| Some(*it) >= follower.last()),
                 )
                 .copied()
-                .collect(),
-            false => follower[..self
+                .collect()
+        } else {
+            follower[..self
                 .real(follower)
                 .shared_end(answer.diverging_epoch, answer.diverging_end)
                 as usize]
-                .into(),
+                .into()
         }
     }
 

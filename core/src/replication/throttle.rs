@@ -69,7 +69,8 @@ pub struct Throttle {
 impl Throttle {
     /// Reads the rates at the start of a turn. Returns the held partitions that may try again.
     pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> BTreeSet<PartitionId> {
-        let (image, config) = (turn.image, turn.config);
+        let image = turn.image;
+        let config = turn.config;
         // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.
         let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
         if is_new {
@@ -80,9 +81,10 @@ impl Throttle {
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
             }
         }
-        match (is_new || !self.is_in_debt(turn)) && !planted!(turn, ThrottleNeverReleases) {
-            true => std::mem::take(&mut self.held),
-            false => BTreeSet::new(),
+        if (is_new || !self.is_in_debt(turn)) && !planted!(turn, ThrottleNeverReleases) {
+            std::mem::take(&mut self.held)
+        } else {
+            BTreeSet::new()
         }
     }
 

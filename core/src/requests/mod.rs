@@ -353,9 +353,11 @@ impl Requests {
         if planted!(turn, FetchIgnoresFirstPartition) && ids.len() > 1 {
             ids.remove(0);
         }
-        let (mut hidden, mut held) = (0u64, Vec::new());
+        let mut hidden = 0u64;
+        let mut held = Vec::new();
         for replica in ids.iter().filter_map(|id| replica(*id)) {
-            let (log, high_watermark) = (replica.log(), replica.high_watermark());
+            let log = replica.log();
+            let high_watermark = replica.high_watermark();
             if isolation.visible(replica).end() == high_watermark {
                 hidden = hidden.saturating_add(replica.committed().hidden_bytes());
                 continue;

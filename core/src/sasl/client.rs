@@ -50,7 +50,8 @@ impl ClientLogin {
 impl SaslClient {
     /// Starts a login, and returns its first message. `random` must be fresh for each login.
     pub fn start(login: ClientLogin, random: [u8; 24]) -> (SaslClient, Bytes) {
-        let (header, secret) = (login.gs2_header(), login.secret.expose());
+        let header = login.gs2_header();
+        let secret = login.secret.expose();
         let (stage, message) = match login.mechanism {
             Mechanism::Scram(_) => {
                 let nonce = BASE64_STANDARD.encode(random);
@@ -91,7 +92,8 @@ impl SaslClient {
         match (&self.stage, self.login.mechanism) {
             (Stage::AwaitsChallenge { nonce, bare }, Mechanism::Scram(hash)) => {
                 let challenge = Challenge::parse(message, nonce)?;
-                let (password, count) = (self.login.secret.expose(), challenge.iterations);
+                let password = self.login.secret.expose();
+                let count = challenge.iterations;
                 let salted = salted_password(hash, password, &challenge.salt, count.unsigned_abs());
                 let keys = ScramCredential::new(hash, &challenge.salt, count, salted.expose());
                 let header = BASE64_STANDARD.encode(self.login.gs2_header());
@@ -107,9 +109,10 @@ impl SaslClient {
             }
             (Stage::AwaitsSignature { server_signature }, _) => {
                 let told = attribute(&mut scram_text(message)?.split(','), "v=")?;
-                match Secret::new(&base64(told)?) == *server_signature {
-                    true => Ok(None),
-                    false => Err("the broker does not have this user's credential"),
+                if Secret::new(&base64(told)?) == *server_signature {
+                    Ok(None)
+                } else {
+                    Err("the broker does not have this user's credential")
                 }
             }
             _ if message.is_empty() => Ok(None),
@@ -141,9 +144,10 @@ impl<'a> Challenge<'a> {
         if !challenge.nonce.starts_with(client_nonce) {
             return Err("the broker has answered with another nonce");
         }
-        match (*ITERATIONS.start()..=ITERATIONS_MAX).contains(&challenge.iterations) {
-            true => Ok(challenge),
-            false => Err("the broker asks for too few or too many iterations"),
+        if (*ITERATIONS.start()..=ITERATIONS_MAX).contains(&challenge.iterations) {
+            Ok(challenge)
+        } else {
+            Err("the broker asks for too few or too many iterations")
         }
     }
 }

@@ -66,9 +66,10 @@ pub fn base64(text: &str) -> Result<Vec<u8>, Fault> {
 }
 
 pub fn scram_text(message: &[u8]) -> Result<&str, Fault> {
-    match message.len() <= SCRAM_BYTES_MAX {
-        true => utf8(message),
-        false => Err("the SCRAM message is too long"),
+    if message.len() <= SCRAM_BYTES_MAX {
+        utf8(message)
+    } else {
+        Err("the SCRAM message is too long")
     }
 }
 

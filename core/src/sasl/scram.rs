@@ -61,9 +61,12 @@ impl ScramCredential {
         });
         let is_java =
             model.is_some_and(|it| it.salt.iter().all(|it| JAVA_SALT_DIGITS.contains(it)));
-        let salt = blocks.map(|byte| match is_java {
-            true => JAVA_SALT_DIGITS[usize::from(byte) % JAVA_SALT_DIGITS.len()],
-            false => byte,
+        let salt = blocks.map(|byte| {
+            if is_java {
+                JAVA_SALT_DIGITS[usize::from(byte) % JAVA_SALT_DIGITS.len()]
+            } else {
+                byte
+            }
         });
         ScramCredential {
             salt: salt.take(model.map_or(32, |it| it.salt.len())).collect(),
@@ -95,10 +98,8 @@ pub(crate) struct ScramServer {
 impl ScramServer {
     /// `nonce` must be printable, without a comma, and unpredictable.
     pub fn new(hash: ScramHash, first: ClientFirst, of: &ScramCredential, nonce: &str) -> Self {
-        let (nonce, salt) = (
-            first.nonce.clone() + nonce,
-            BASE64_STANDARD.encode(&of.salt),
-        );
+        let nonce = first.nonce.clone() + nonce;
+        let salt = BASE64_STANDARD.encode(&of.salt);
         ScramServer {
             server_first: format!("r={nonce},s={salt},i={}", of.iterations),
             hash,
@@ -114,7 +115,8 @@ impl ScramServer {
 
     /// Checks the client's final message. Returns the broker's, or `None` if the proof is wrong.
     pub fn verify(&self, of: &ScramCredential, message: &[u8]) -> Result<Option<Bytes>, Fault> {
-        let (hash, last) = (self.hash, ClientFinal::parse(message)?);
+        let hash = self.hash;
+        let last = ClientFinal::parse(message)?;
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         let again = last.nonce.strip_prefix(&self.first.nonce);
         if last.nonce != self.nonce && again != Some(&self.nonce) {

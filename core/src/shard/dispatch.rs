@@ -84,7 +84,8 @@ impl Shard {
     /// At most `parts` request parts start. If that is 0, no lookup starts either, since a turn may have many inputs.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
         // The timers of coordinators fire only after all inputs of the turn.
-        let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_requested());
+        let mut calls = 0;
+        let timers = parts > 0 && !self.stopping.is_requested();
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
             let part = (parts > 0).then(|| self.requests.next_part()).flatten();

@@ -59,9 +59,10 @@ impl Shard {
             .producer()
             .is_none_or(|it| self.may_open(now, id, it, out));
         let turn = turn!(self, now, out);
-        let appended = match is_granted {
-            true => self.storage.append_decided(turn, id, proposal.batches()),
-            false => Err(ErrorCode::CoordinatorNotAvailable),
+        let appended = if is_granted {
+            self.storage.append_decided(turn, id, proposal.batches())
+        } else {
+            Err(ErrorCode::CoordinatorNotAvailable)
         };
         match appended {
             Err(code) if !planted!(turn, RefusedBatchNotUndone) => {

@@ -155,7 +155,8 @@ impl Shard {
         let Some(older) = open.filter(|it| it.producer_epoch < producer.epoch) else {
             return true;
         };
-        let (dir, producer_id) = (replica.log().dir().to_string(), producer.id);
+        let dir = replica.log().dir().to_string();
+        let producer_id = producer.id;
         let marker = Marker {
             producer_id,
             producer_epoch: older.producer_epoch,

@@ -18,13 +18,15 @@ impl Shard {
             return;
         }
         while let (Some(member), Some(image)) = (&mut self.member, self.controller.hard(METADATA)) {
-            let (turn, room) = (turn!(self, now, out), self.storage.admin_space(false));
+            let turn = turn!(self, now, out);
+            let room = self.storage.admin_space(false);
             match member.next_command(turn, image, room.map(|it| self.publisher.space(it))) {
                 Some((caller, command)) => self.command(now, caller, command, out),
                 None => break,
             }
         }
-        let (turn, published) = (turn!(self, now, out), self.publisher.published());
+        let turn = turn!(self, now, out);
+        let published = self.publisher.published();
         let answers = self.member.as_mut().map(|it| it.published(turn, published));
         for (caller, response) in answers.into_iter().flatten() {
             self.publisher.answer(turn, caller, published, response);
@@ -32,7 +34,8 @@ impl Shard {
     }
 
     fn replicate(&mut self, now: Now, out: &mut Effects) {
-        let (turn, mut changed) = (turn!(self, now, out), self.storage.take_changed());
+        let turn = turn!(self, now, out);
+        let mut changed = self.storage.take_changed();
         for (id, learned) in self.replication.begin(turn, &self.storage, &mut changed) {
             self.storage.apply_update(id, learned);
         }

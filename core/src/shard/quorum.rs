@@ -36,10 +36,8 @@ impl Shard {
             Some(Step::Join(facts)) => {
                 self.storage.host_metadata(turn);
                 self.storage.unlink_leftovers(turn);
-                let (listeners, draws) = (
-                    self.gateway.advertised_listeners(),
-                    self.seed.stream(Key::Quorum),
-                );
+                let listeners = self.gateway.advertised_listeners();
+                let draws = self.seed.stream(Key::Quorum);
                 self.member = Some(Member::new(turn, facts, listeners, draws));
             }
             Some(Step::Halt(reason)) => self.storage.fail(turn, reason),

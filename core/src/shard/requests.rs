@@ -25,9 +25,10 @@ fn watched_partitions(
         let end = storage.replica(*id).map(|it| isolation.visible(it).end());
         matches!(what, PartitionRequest::Fetch(it) if Some(it.fetch_offset) < end)
     };
-    match enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
-        true => Vec::new(),
-        false => parts.iter().map(|(_, id, _)| *id).collect(),
+    if enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
+        Vec::new()
+    } else {
+        parts.iter().map(|(_, id, _)| *id).collect()
     }
 }
 
@@ -180,7 +181,8 @@ impl Shard {
 
     /// Starts a transactional batch that needs no further grant.
     pub(super) fn start_batch(&mut self, now: Now, batch: Batch, out: &mut Effects) {
-        let (turn, id) = (turn!(self, now, out), batch.id);
+        let turn = turn!(self, now, out);
+        let id = batch.id;
         let ready = match self.storage.replica(id) {
             Some(replica) => self.requests.receive_batch(turn, batch, replica),
             None => Some(batch),

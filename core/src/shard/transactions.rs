@@ -91,9 +91,10 @@ impl Shard {
         let decisions = resumes
             .then_some(Instant(0))
             .or(self.transactions.next_deadline(runs));
-        let datagrams = match runs {
-            true => self.next_datagram_at(),
-            false => self.verifier.next_deadline(),
+        let datagrams = if runs {
+            self.next_datagram_at()
+        } else {
+            self.verifier.next_deadline()
         };
         decisions.into_iter().chain(datagrams).min()
     }
@@ -123,9 +124,10 @@ impl Shard {
             self.transactions.hold(id, proposal);
             return true;
         }
-        let appended = match proposal.records().iter().any(Record::ends_transaction) {
-            true => self.storage.append_outcome(turn, id, proposal.batches()),
-            false => self.storage.append_decided(turn, id, proposal.batches()),
+        let appended = if proposal.records().iter().any(Record::ends_transaction) {
+            self.storage.append_outcome(turn, id, proposal.batches())
+        } else {
+            self.storage.append_decided(turn, id, proposal.batches())
         };
         match appended {
             Err(code) => self.transactions.refused(turn, id, proposal, code),

@@ -92,17 +92,14 @@ impl Storage {
         let is_out_of_order =
             sequence == SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
         // The producer's previous batch may have gone to another leader, or may still come.
-        let is_early = match is_out_of_order {
-            true => {
-                (had_other_leader || log.is_shared())
-                    && log.is_behind_refusal(&validated)
-                    && !planted!(turn, OutOfOrderBehindRefusal)
-            }
-            false => {
-                had_other_leader
-                    && log.may_have_overtaken(&validated)
-                    && !planted!(turn, TrustUnknownSequenceAtOnce)
-            }
+        let is_early = if is_out_of_order {
+            (had_other_leader || log.is_shared())
+                && log.is_behind_refusal(&validated)
+                && !planted!(turn, OutOfOrderBehindRefusal)
+        } else {
+            had_other_leader
+                && log.may_have_overtaken(&validated)
+                && !planted!(turn, TrustUnknownSequenceAtOnce)
         };
         // A deposed leader lacks the batches that its successor has taken.
         let may_be_deposed = is_out_of_order && leads_others && !turn.has_lease();
@@ -236,9 +233,10 @@ impl Storage {
         else {
             return;
         };
-        let every_ms = match self.journal.is_much_to_carry(log.tail_bytes() / 2) {
-            true => URGENT_PROBE_EVERY_MS,
-            false => PROBE_EVERY_MS,
+        let every_ms = if self.journal.is_much_to_carry(log.tail_bytes() / 2) {
+            URGENT_PROBE_EVERY_MS
+        } else {
+            PROBE_EVERY_MS
         };
         let tried_at = log.written_behind_at();
         let untried = tried_at.plus_millis(every_ms) <= turn.now.mono || tried_at == Instant(0);

@@ -40,10 +40,8 @@ impl GuardedClock {
         if now.wall_ms.saturating_sub(expected).saturating_abs() > JUMP_MS {
             self.trusted_from = now.mono.plus_millis(DISTRUST_MS);
         }
-        let (early, late) = (
-            self.earliest_ms.saturating_add(passed),
-            self.latest_ms.saturating_add(passed),
-        );
+        let early = self.earliest_ms.saturating_add(passed);
+        let late = self.latest_ms.saturating_add(passed);
         (self.earliest_ms, self.latest_ms) = match self.is_trusted(now) {
             true => (now.wall_ms, now.wall_ms),
             false if planted!(knobs, IgnoreClockSetBack) => (early, late),
@@ -90,7 +88,8 @@ mod tests {
 
     /// What is read every five seconds from `from` on, less the time that has passed, and when that is sure.
     fn read(clock: &mut GuardedClock, from: u64, ahead_ms: i64) -> (Vec<(i64, i64)>, Option<u64>) {
-        let (mut ahead, mut sure_at) = (Vec::new(), None);
+        let mut ahead = Vec::new();
+        let mut sure_at = None;
         for second in (from..from + 400).step_by(5) {
             let now = at(second, ahead_ms);
             clock.read(now, &Knobs::default());

@@ -289,7 +289,8 @@ impl Storage {
     /// The stage and the free journal space, for reports.
     pub fn stage_name(&self) -> String {
         let ring = self.journal.ring();
-        let (free, all) = (ring.free_pages(), ring.capacity());
+        let free = ring.free_pages();
+        let all = ring.capacity();
         format!("{:?}, {free} of {all} pages free", self.lifecycle.stage())
     }
 
@@ -372,8 +373,10 @@ impl Storage {
         let is_busy =
             |log: &&Log| !log.is_idle() || !log.to_drop().is_empty() || !log.to_unlink().is_empty();
         let busy = self.replicas.logs().find(is_busy)?;
-        let (dir, job) = (busy.dir(), busy.job());
-        let (to_drop, to_unlink) = (busy.to_drop(), busy.to_unlink());
+        let dir = busy.dir();
+        let job = busy.job();
+        let to_drop = busy.to_drop();
+        let to_unlink = busy.to_unlink();
         Some(format!(
             "{dir}: {job:?}, to go: {to_drop:?} and {to_unlink:?}"
         ))

@@ -76,9 +76,10 @@ impl Activity {
     pub fn park(&mut self, id: &Arc<str>, request: Parked, resumed: bool) {
         self.parked_bytes += request.command.bytes();
         let parked = &mut self.ids.entry(id.clone()).or_default().parked;
-        match resumed {
-            true => parked.push_front(request),
-            false => parked.push_back(request),
+        if resumed {
+            parked.push_front(request)
+        } else {
+            parked.push_back(request)
         }
     }
 

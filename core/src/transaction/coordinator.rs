@@ -86,7 +86,8 @@ impl Deciding<'_> {
                 let at = self.context.now.plus_millis(value.timeout_ms as u64);
                 self.soft.activity.begin(id, at);
             }
-            let (id, value) = (id.clone(), Some(Arc::new(value)));
+            let id = id.clone();
+            let value = Some(Arc::new(value));
             self.decision.records.push(Record { id, value });
         }
         outcome
@@ -238,13 +239,15 @@ impl Deciding<'_> {
     /// Writes tombstones for old ids. Near the memory bound they expire early: Flink can use a new id for every
     /// checkpoint.
     fn sweep(&mut self) {
-        let (turn, swept) = (self.context.turn, self.soft.swept);
+        let turn = self.context.turn;
+        let swept = self.soft.swept;
         let settings = &turn.config.settings;
-        let kept_ms = match self.lacks_memory() {
-            true => settings
+        let kept_ms = if self.lacks_memory() {
+            settings
                 .transaction_max_timeout_ms
-                .min(settings.transactional_id_expiration_ms),
-            false => settings.transactional_id_expiration_ms,
+                .min(settings.transactional_id_expiration_ms)
+        } else {
+            settings.transactional_id_expiration_ms
         };
         let before_ms = turn
             .now
@@ -257,7 +260,8 @@ impl Deciding<'_> {
                 return;
             }
             room = room.saturating_sub(id.len() as u64 + 32);
-            let (id, value) = (id.clone(), None);
+            let id = id.clone();
+            let value = None;
             self.decision.records.push(Record { id, value });
         }
         (self.soft.sweep_at, self.soft.swept) = (None, turn.now);
@@ -265,9 +269,10 @@ impl Deciding<'_> {
 
     /// Sets the timer of the next sweep.
     fn schedule_sweep(&mut self) {
-        let wait_ms = match self.lacks_memory() {
-            true => RETRY_MS,
-            false => self.context.turn.config.settings.offsets_check_ms,
+        let wait_ms = if self.lacks_memory() {
+            RETRY_MS
+        } else {
+            self.context.turn.config.settings.offsets_check_ms
         };
         let has_ids = self.hard.bytes() > 0 || !self.decision.records.is_empty();
         let at = has_ids.then(|| self.context.now.plus_millis(wait_ms));
@@ -301,7 +306,8 @@ impl Ledger for TransactionCoordinator {
     }
 
     fn lead(hard: &Transactions, turn: &Turn, _: Stream) -> Soft {
-        let (mut activity, now) = (Activity::default(), turn.now.mono);
+        let mut activity = Activity::default();
+        let now = turn.now.mono;
         for (id, value) in hard
             .all()
             .filter(|it| it.1.state == TransactionState::Ongoing)
@@ -356,7 +362,8 @@ impl Ledger for TransactionCoordinator {
         context: &Context,
         records: &[Record],
     ) -> Vec<Ticket> {
-        let (mut ended, retry_at) = (Vec::new(), context.now.plus_millis(RETRY_MS));
+        let mut ended = Vec::new();
+        let retry_at = context.now.plus_millis(RETRY_MS);
         soft.events.clear();
         soft.sweep_at = soft.sweep_at.map(|at| at.max(retry_at));
         for Record { id, .. } in records {

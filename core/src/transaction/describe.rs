@@ -15,9 +15,10 @@ pub fn describe(
 ) -> DescribeTransactionsResponse {
     let each = request.transactional_ids.iter().map(|id| {
         let Some(value) = hard.get(id) else {
-            let error = match id.is_empty() {
-                true => ErrorCode::InvalidRequest,
-                false => ErrorCode::TransactionalIdNotFound,
+            let error = if id.is_empty() {
+                ErrorCode::InvalidRequest
+            } else {
+                ErrorCode::TransactionalIdNotFound
             };
             return DescribedTransaction::failed(id, error);
         };

@@ -72,7 +72,8 @@ pub fn coordinator_of(image: &Image, id: &str) -> Option<PartitionId> {
 
 /// The partition of `__transaction_state` that this position is in.
 pub fn coordinator_at(image: &Image, position: CoordinatorPosition) -> Option<PartitionId> {
-    let ((topic, _), index) = (image.transactions_topic()?, position.index);
+    let (topic, _) = image.transactions_topic()?;
+    let index = position.index;
     Some(PartitionId { topic, index })
 }
 

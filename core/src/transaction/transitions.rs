@@ -152,9 +152,10 @@ impl<'a> Transition<'a> {
     /// Checks that a client of the older protocol has added this partition.
     pub fn verify(&self, producer: ProducerIdAndEpoch, id: PartitionId) -> Result<(), ErrorCode> {
         let value = self.held_by(producer)?;
-        match value.state == Ongoing && value.contains(id) {
-            true => Ok(()),
-            false => Err(ErrorCode::InvalidTxnState),
+        if value.state == Ongoing && value.contains(id) {
+            Ok(())
+        } else {
+            Err(ErrorCode::InvalidTxnState)
         }
     }
 
@@ -184,9 +185,10 @@ impl<'a> Transition<'a> {
             return self.end_again(current, request, spare_id);
         }
         self.held_by(held)?;
-        let mut value = match request.raises_epoch {
-            true => self.raised(current, held),
-            false => current.clone(),
+        let mut value = if request.raises_epoch {
+            self.raised(current, held)
+        } else {
+            current.clone()
         };
         (value.is_forced, value.client_version) = (false, 2 * i16::from(request.raises_epoch));
         let (state, event) = match (current.state, request.committed) {
@@ -244,9 +246,10 @@ impl<'a> Transition<'a> {
     }
 
     fn wait_for_markers(&self) -> Result<(), ErrorCode> {
-        match self.is_behind || self.current.is_some_and(|it| it.state.is_prepared()) {
-            true => Err(ErrorCode::ConcurrentTransactions),
-            false => Ok(()),
+        if self.is_behind || self.current.is_some_and(|it| it.state.is_prepared()) {
+            Err(ErrorCode::ConcurrentTransactions)
+        } else {
+            Ok(())
         }
     }
 
@@ -263,9 +266,10 @@ impl<'a> Transition<'a> {
     }
 
     fn check_memory(&self, more: u64) -> Result<(), ErrorCode> {
-        match self.context.bytes + more <= self.context.turn.config.limits.transaction_bytes {
-            true => Ok(()),
-            false => Err(ErrorCode::CoordinatorNotAvailable),
+        if self.context.bytes + more <= self.context.turn.config.limits.transaction_bytes {
+            Ok(())
+        } else {
+            Err(ErrorCode::CoordinatorNotAvailable)
         }
     }
 

@@ -180,7 +180,8 @@ impl<T> Verifier<T> {
     /// Sends the questions that are due, one for all partitions of a producer. Releases the writes that have waited too
     /// long, and all writes if `__transaction_state` does not exist.
     pub fn send(&mut self, turn: &mut Turn) -> Released<T> {
-        let (mut released, mut questions) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut released = Vec::new();
+        let mut questions = BTreeMap::<_, Vec<_>>::new();
         while let Some(key @ (id, _)) = self.timers.pop_due(turn.now.mono) {
             let has_coordinators = turn.image.transactions_topic().is_some();
             let Some(wait) = self
@@ -228,7 +229,8 @@ impl<T> Verifier<T> {
 
     /// Takes a coordinator's response.
     pub fn answered(&mut self, turn: &mut Turn, response: &Enlisted) -> Released<T> {
-        let (mut released, position) = (Vec::new(), response.position);
+        let mut released = Vec::new();
+        let position = response.position;
         if !is_current(turn.image, position) {
             return released;
         }

@@ -181,7 +181,8 @@ impl<R: Read> Walk<R> {
     fn large_record(&mut self, left: u64, tally: &mut Tally) -> Result<(), Stopped> {
         let mut record = Large { walk: self, left };
         record.skip(1)?;
-        let (time_delta, offset_delta) = (record.varint()?, record.narrow_varint()?);
+        let time_delta = record.varint()?;
+        let offset_delta = record.narrow_varint()?;
         let has_key = record.field()?;
         record.field()?;
         let headers = record.narrow_varint()?;

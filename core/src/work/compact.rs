@@ -31,7 +31,9 @@ fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
 
 /// Collects at most `room` key entries from the map's end on, and reports the offset that it reached.
 pub(super) fn index(batches: &[Bytes], map: &KeyMap, room: usize) -> Option<WorkResult> {
-    let (mut entries, mut end, mut is_full) = (Vec::new(), map.end, false);
+    let mut entries = Vec::new();
+    let mut end = map.end;
+    let mut is_full = false;
     'all: for batch in batches {
         let (head, records) = unpack(batch)?;
         let mut records = &records[..];
@@ -68,7 +70,8 @@ impl Filter {
     /// Compacts the batches, and reports the earliest delete horizon of the remaining tombstones. Returns `None` if a
     /// batch is unreadable, or if the output would exceed [`GROWTH_MAX`].
     pub(super) fn run(&self) -> Option<WorkResult> {
-        let (mut batches, mut horizon_ms) = (Vec::new(), None);
+        let mut batches = Vec::new();
+        let mut horizon_ms = None;
         let read: usize = self.batches.iter().map(|(batch, _)| batch.len()).sum();
         let mut room = read.saturating_mul(GROWTH_MAX.0) + GROWTH_MAX.1;
         for (batch, keeps_head) in &self.batches {
@@ -115,7 +118,8 @@ impl Filter {
         let is_over = horizon
             .is_some_and(|it| it <= self.now_ms && head.next_offset() <= self.cleaned_by_all)
             || self.drops_tombstones_at_once;
-        let (mut kept, mut some) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut some = Vec::new();
         for done in (0..head.record_count).step_by(KEYS_AT_ONCE as usize) {
             some.clear();
             for _ in 0..KEYS_AT_ONCE.min(head.record_count - done) {

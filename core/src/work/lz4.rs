@@ -136,9 +136,10 @@ impl<'a> Lz4<'a> {
         let sum = self.content.finish_32();
         let right = self.flags & CONTENT_CHECKSUM == 0 || self.number()? == sum;
         self.is_over = true;
-        match right && self.rest.is_empty() && self.left.unwrap_or(0) == 0 {
-            true => Ok(()),
-            false => Err(bad()),
+        if right && self.rest.is_empty() && self.left.unwrap_or(0) == 0 {
+            Ok(())
+        } else {
+            Err(bad())
         }
     }
 }
@@ -222,7 +223,8 @@ mod tests {
         let info = info.block_size(BlockSize::Max64KB);
         let frame = packed(b"records", &info);
         let (head, blocks) = frame.split_at(7);
-        let (packed, plain) = ([1, 0, 0, 0, 0], [0, 0, 0, 0x80]);
+        let packed = [1, 0, 0, 0, 0];
+        let plain = [0, 0, 0, 0x80];
         assert!(unpacked(&[head, &packed, blocks].concat()).is_err());
         assert!(unpacked(&[head, &plain, blocks].concat()).is_err());
         assert_eq!(unpacked(&[head, &plain].concat()).expect("a frame").0, b"");

@@ -57,7 +57,8 @@ fn recompress(
     plain_max: u64,
     wanted: &Compression,
 ) -> Option<WorkResult> {
-    let (head, records) = (parse_header(batch).ok()?, batch.slice(HEADER_LEN..));
+    let head = parse_header(batch).ok()?;
+    let records = batch.slice(HEADER_LEN..);
     let checked = match check_batch(&head, &records, rules, plain_max) {
         WorkResult::Checked(checked) => checked,
         refusal => return Some(refusal),
@@ -115,7 +116,8 @@ fn find_timestamp(
         plain: open(head.attributes, records, plain_max)?,
         left: plain_max,
     });
-    let (mut wanted, mut found) = (timestamp, WorkResult::Nothing);
+    let mut wanted = timestamp;
+    let mut found = WorkResult::Nothing;
     for _ in 0..head.record_count {
         let (time_delta, offset_delta) = next_record(&mut plain)?;
         let time = if by_broker {
@@ -145,9 +147,10 @@ fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
     record.read_exact(&mut attributes)?;
     let deltas = (get_varint(&mut record)?, get_varint(&mut record)?);
     let left = record.limit();
-    match io::copy(&mut record, &mut io::sink())? == left {
-        true => Ok(deltas),
-        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    if io::copy(&mut record, &mut io::sink())? == left {
+        Ok(deltas)
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
     }
 }
 
@@ -226,7 +229,8 @@ mod tests {
         let (head, _) = batch();
         let attributes = ATTRIBUTE_LOG_APPEND_TIME | 4;
         let head = BatchHeader { attributes, ..head };
-        let (offset, timestamp) = (102, 1010);
+        let offset = 102;
+        let timestamp = 1010;
         let found = WorkResult::Record { offset, timestamp };
         assert_eq!(look(head, vec![9], 102, 7), found);
         assert_eq!(look(head, vec![9], 0, 1011), WorkResult::Nothing);

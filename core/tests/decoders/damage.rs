@@ -95,7 +95,8 @@ fn damaged(input: &[u8], damage: &[Damage]) -> Vec<u8> {
                 there.for_each(|(byte, with)| *byte = with);
             }
             Damage::Splice(from, to) => {
-                let (from, to) = (from.index(bytes.len()), to.index(bytes.len()));
+                let from = from.index(bytes.len());
+                let to = to.index(bytes.len());
                 let piece = bytes[from..].to_vec();
                 bytes.splice(to.., piece);
             }

@@ -149,7 +149,8 @@ impl Driver {
     /// [`Driver::run`] for a test that expects a shard to fail. That ends the turns of all shards.
     pub fn run_until_halt(&mut self) {
         while self.failure().is_none() {
-            let (now, next) = (self.now, self.inputs.pop_front());
+            let now = self.now;
+            let next = self.inputs.pop_front();
             let is_idle = next.is_none();
             let mut turns = 0..self.shards.len();
             if let Some((at, input)) = next {
@@ -215,9 +216,10 @@ impl Driver {
         }
         self.logins.extend(out.logins);
         for (conn, is_paused) in out.pauses {
-            let is_new = match is_paused {
-                true => self.paused.insert(conn),
-                false => self.paused.remove(&conn),
+            let is_new = if is_paused {
+                self.paused.insert(conn)
+            } else {
+                self.paused.remove(&conn)
             };
             assert!(is_new, "pauses and releases alternate");
         }
@@ -310,7 +312,9 @@ impl Driver {
 
     /// Opens a connection from this origin.
     pub fn connect(&mut self, conn: u64, origin: Origin) {
-        let (at, conn, origin) = (self.shard_of(conn), ConnId(conn), Box::new(origin));
+        let at = self.shard_of(conn);
+        let conn = ConnId(conn);
+        let origin = Box::new(origin);
         self.connected.insert(conn);
         self.inputs
             .push_back((at, Input::ConnectTo { conn, origin }));
@@ -320,7 +324,9 @@ impl Driver {
     /// Queues a request that holds `held` bytes. Its connection is opened on first use.
     pub fn queue(&mut self, conn: u64, request: Request, held: u64) -> RequestId {
         self.requests += 1;
-        let (at, conn, call) = (self.shard_of(conn), ConnId(conn), RequestId(self.requests));
+        let at = self.shard_of(conn);
+        let conn = ConnId(conn);
+        let call = RequestId(self.requests);
         if self.connected.insert(conn) {
             self.inputs.push_back((at, Input::Connect { conn }));
         }
@@ -336,7 +342,8 @@ impl Driver {
 
     /// Closes a connection from the client's side.
     pub fn hang_up(&mut self, conn: u64) {
-        let (at, conn) = (self.shard_of(conn), ConnId(conn));
+        let at = self.shard_of(conn);
+        let conn = ConnId(conn);
         self.connected.remove(&conn);
         self.inputs.push_back((at, Input::Hangup { conn }));
         self.run();

@@ -96,7 +96,8 @@ fn what_no_job_has_begun_with_is_left_when_its_client_is_gone() {
         let mut world = World::start(shards);
         world.topic("a", 1);
         world.rest();
-        let (gone, stays) = (1, 2);
+        let gone = 1;
+        let stays = 2;
         for _ in 0..BEGUN + 4 {
             world.queue(gone, produce("a", 0, 1, packed()), 100);
         }

@@ -81,7 +81,8 @@ fn lookups_of_who_is_gone_are_left() {
         for index in 0..partitions {
             world.ask(0, produce("a", index, -1, batch(10)));
         }
-        let (held, jobs) = (world.held(), world.jobs);
+        let held = world.held();
+        let jobs = world.jobs;
         let of_time = |index| PartitionOffsetQuery {
             index,
             current_leader_epoch: -1,
@@ -101,7 +102,8 @@ fn lookups_of_who_is_gone_are_left() {
         assert_eq!(world.jobs - jobs, partitions as usize, "one for each");
         let jobs = world.jobs;
         world.queue(1, Request::ListOffsets(request), 1_000);
-        let (shard, conn) = (1 % usize::from(shards), ConnId(1));
+        let shard = 1 % usize::from(shards);
+        let conn = ConnId(1);
         world.inputs.push_back((shard, Input::Hangup { conn }));
         world.run();
         let begun = world.jobs - jobs;
@@ -203,7 +205,8 @@ fn a_fetch_that_ends_at_a_segment_is_answered_with_less_than_it_wants() {
     let mut asked = fetch("a", &[0], 64_000, 500);
     asked.min_bytes = 60_000;
     let before = world.now;
-    let (mut offset, mut rounds) = (0, 0);
+    let mut offset = 0;
+    let mut rounds = 0;
     while offset + 6 < count {
         asked.topics[0].partitions[0].fetch_offset = offset;
         let parts = fetched(world.ask(0, Request::Fetch(asked.clone())));
@@ -338,7 +341,8 @@ fn a_fetch_that_waits_before_a_large_request_gives_way_where_nothing_more_may_ar
     let parked = world.queue(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     let other = world.queue(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     world.run();
-    let (conn, whole) = (ConnId(1), true);
+    let conn = ConnId(1);
+    let whole = true;
     let bytes = LIMITS.frame_bytes;
     world
         .inputs
@@ -367,9 +371,10 @@ fn fetches_that_are_woken_or_due_together_wait_for_room() {
         }
         assert!(world.responses.is_empty());
         world.nobody_reads = true;
-        match by_a_record {
-            true => drop(world.ask(1, produce("a", 0, -1, batch(1_000)))),
-            false => world.pass(100),
+        if by_a_record {
+            drop(world.ask(1, produce("a", 0, -1, batch(1_000))))
+        } else {
+            world.pass(100)
         }
         let held = world.shards[0].pools().fetches.held();
         assert!((100_000..=LIMITS.fetch_bytes).contains(&held), "{held}");

@@ -36,11 +36,9 @@ fn level(level: i16) -> Request {
 #[test]
 fn only_a_superuser_who_has_logged_in_enters_or_leaves_enforce() {
     let mut broker = Broker::open(|_| {});
-    let (anonymous, a, b) = (
-        broker.connect(0, Principal::ANONYMOUS),
-        broker.as_user("a"),
-        broker.as_user("b"),
-    );
+    let anonymous = broker.connect(0, Principal::ANONYMOUS);
+    let a = broker.as_user("a");
+    let b = broker.as_user("b");
     let rights = grant(&[allow("b", All, Cluster, CLUSTER_RESOURCE)]);
     let set = |mode| {
         configure(&[
@@ -89,10 +87,8 @@ fn a_lower_level_has_no_users_and_comes_back_once_they_are_deleted() {
     // Named listeners need the same level.
     broker.driver.listeners.clear();
     broker.restart();
-    let (conn, user) = (
-        broker.as_user("a"),
-        Request::AlterUserScramCredentials(password("a", "b")),
-    );
+    let conn = broker.as_user("a");
+    let user = Request::AlterUserScramCredentials(password("a", "b"));
     broker.admin(user.clone());
     assert_eq!(
         broker.error(conn, level(3)),
@@ -133,10 +129,8 @@ fn only_the_broker_bootstraps_and_only_a_reset_replaces_the_password() {
 #[test]
 fn a_peer_port_without_a_key_rules_out_enforce() {
     let mut broker = Broker::open(|it| it.settings.has_keyless_peer_port = true);
-    let (conn, request) = (
-        broker.as_user("a"),
-        configure(&[("authorizer.mode", "enforce"), ("super.users", "User:a")]),
-    );
+    let conn = broker.as_user("a");
+    let request = configure(&[("authorizer.mode", "enforce"), ("super.users", "User:a")]);
     assert_eq!(broker.error(conn, request), InvalidConfig);
 
     let mut broker = Broker::enforcing(|_| {});
@@ -156,7 +150,8 @@ fn a_peer_port_without_a_key_rules_out_enforce() {
 #[test]
 fn acls_are_validated_listed_and_deleted_by_filters() {
     let mut broker = Broker::enforcing(|_| {});
-    let (root, acl) = (broker.as_user("root"), allow("a", Read, Topic, "t"));
+    let root = broker.as_user("root");
+    let acl = allow("a", Read, Topic, "t");
     for bad in [
         AclBinding {
             host: "example.org".into(),

@@ -243,7 +243,8 @@ fn a_full_pool_closes_an_unauthenticated_client_before_a_larger_and_older_holder
         .find(|it| broker.driver.shard_of(*it) == shard);
     let other = other.expect("connections alternate between the shards");
     for (conn, bytes) in [(user, 60_000), (other, 50_000)] {
-        let (conn, whole) = (seedlog_core::ids::ConnId(conn), false);
+        let conn = seedlog_core::ids::ConnId(conn);
+        let whole = false;
         let input = seedlog_core::contract::Input::Receiving { conn, bytes, whole };
         broker.driver.inputs.push_back((shard, input));
         broker.driver.run();

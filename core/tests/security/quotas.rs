@@ -15,7 +15,8 @@ const SECONDS: usize = 20;
 /// Lets each connection send a request whenever it is not paused. Returns the number of requests and their longest
 /// `throttle_time_ms`.
 fn run(broker: &mut Broker, conns: &[u64], request: &Request) -> (usize, i32) {
-    let (mut count, mut longest) = (0, 0);
+    let mut count = 0;
+    let mut longest = 0;
     for _ in 0..SECONDS * 20 {
         for &conn in conns {
             if !broker.driver.paused.contains(&ConnId(conn)) {

@@ -99,7 +99,8 @@ fn about_offsets(name: &str) -> Vec<(AclOperation, Request)> {
 }
 
 fn about_configs(name: &str) -> Vec<(AclOperation, Request)> {
-    let (resource_type, text) = (RESOURCE_TOPIC, || name.to_string());
+    let resource_type = RESOURCE_TOPIC;
+    let text = || name.to_string();
     let described = vec![ConfigQuery {
         resource_type,
         resource_name: text(),
@@ -401,7 +402,8 @@ fn a_revocation_reaches_a_parked_fetch() {
 fn the_controller_checks_by_its_own_acls() {
     finds(Bug::ControllerTrustsGateway, |mut broker| {
         broker.admin(grant(&[allow("a", Create, Cluster, CLUSTER_RESOURCE)]));
-        let (conn, admin) = (broker.as_user("a"), broker.as_user("root"));
+        let conn = broker.as_user("a");
+        let admin = broker.as_user("root");
         broker
             .driver
             .stall_link(2, broker.driver.shard_of(conn) as u16);
@@ -478,7 +480,8 @@ fn a_regular_expression_matches_only_visible_topics_also_after_a_load() {
         broker.admin(grant(&[allow("a", Read, Topic, "t")]));
         let mut member_epoch = 0;
         let mut assigned = |broker: &mut Broker| {
-            let (conn, mut topics) = (broker.as_user("a"), 0);
+            let conn = broker.as_user("a");
+            let mut topics = 0;
             for _ in 0..3 {
                 let it = subscribe_by_expression(broker, conn, member_epoch);
                 (member_epoch, topics) = (
@@ -545,7 +548,8 @@ fn a_hidden_topic_does_not_raise_the_epoch_of_a_member_whose_expression_matches_
         allow("a", Read, Topic, "t"),
         allow("a", Read, Topic, "t3"),
     ]));
-    let (conn, mut member_epoch) = (broker.as_user("a"), 0);
+    let conn = broker.as_user("a");
+    let mut member_epoch = 0;
     let epochs = ["u", "t2", "t3"].map(|topic| {
         broker.admin(create(topic));
         for _ in 0..3 {

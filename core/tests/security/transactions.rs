@@ -218,8 +218,10 @@ fn one_denied_topic_adds_no_partition_and_hidden_ids_and_topics_are_left_out() {
         allow("a", All, TransactionalId, "x"),
         allow("a", Write, Topic, "t"),
     ]));
-    let (producer_id, _) = (producer(&mut broker, "x"), producer(&mut broker, "y"));
-    let (a, root) = (broker.as_user("a"), broker.as_user("root"));
+    let producer_id = producer(&mut broker, "x");
+    let _ = producer(&mut broker, "y");
+    let a = broker.as_user("a");
+    let root = broker.as_user("root");
     let response = broker.call(a, add(producer_id, &["t", "hidden", "absent"]));
     let wanted = [
         OperationNotAttempted,

@@ -228,7 +228,8 @@ impl Broker {
         match self.call(Request::OffsetForLeaderEpoch(request)) {
             Response::OffsetForLeaderEpoch(response) => {
                 let part = response.topics[0].partitions[0];
-                let (epoch, end) = (part.leader_epoch, part.end_offset);
+                let epoch = part.leader_epoch;
+                let end = part.end_offset;
                 vec![format!("{} epoch={epoch} end={end}", part.error.name())]
             }
             other => panic!("{other:?}"),

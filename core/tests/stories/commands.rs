@@ -82,7 +82,9 @@ impl Broker {
         let lines = events.iter().filter_map(|(shard, event)| match event {
             ShardEvent::Resharding => Some(format!("partitions move to {} shards", self.wanted)),
             ShardEvent::SetAside { dir, aside } => {
-                let (now, files, bytes) = (aside.now.join(" "), aside.files, aside.bytes);
+                let now = aside.now.join(" ");
+                let files = aside.files;
+                let bytes = aside.bytes;
                 Some(format!(
                     "{}: {files} files aside, {bytes} bytes, now {now}",
                     name(dir)

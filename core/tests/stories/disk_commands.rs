@@ -84,7 +84,8 @@ impl Broker {
         let mut replicas = self.replicas();
         let replica = replicas.find(|replica| replica.log().dir().contains(folder));
         let replica = replica.expect("a partition");
-        let (mut log, mut rows) = (Vec::new(), BytesMut::new());
+        let mut log = Vec::new();
+        let mut rows = BytesMut::new();
         for batch in replica
             .log()
             .tail()

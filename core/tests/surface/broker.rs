@@ -138,7 +138,8 @@ impl Broker {
 
     /// Half-closes the connection: the client stops sending, but still reads.
     pub fn half_close(&mut self, conn: u64) {
-        let (shard, conn) = (self.shard_of(conn), ConnId(conn));
+        let shard = self.shard_of(conn);
+        let conn = ConnId(conn);
         self.inputs.push_back((shard, Input::Leaving { conn }));
         self.run();
     }

@@ -53,12 +53,14 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
 
 /// Fetches up to `end` as a consumer would. Returns the base offset and record count of each batch, by response.
 fn all_answers(broker: &mut Broker, end: i64) -> Vec<Vec<(i64, i32)>> {
-    let (mut answers, mut next) = (Vec::new(), 0);
+    let mut answers = Vec::new();
+    let mut next = 0;
     while next < end {
         let told = ask!(broker, Fetch, fetch_of("t", &[(0, next)]));
         let records = told.topics[0].partitions[0].records.concat();
         assert!(!records.is_empty(), "nothing at {next}");
-        let (mut rest, mut batches) = (&records[..], Vec::new());
+        let mut rest = &records[..];
+        let mut batches = Vec::new();
         while let Ok(head) = parse_header(rest) {
             batches.push((head.base_offset, head.record_count));
             (rest, next) = (&rest[head.size..], head.next_offset());

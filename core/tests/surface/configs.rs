@@ -235,7 +235,8 @@ fn packed(batch: &Bytes) -> Bytes {
 fn batches_are_written_anew_in_the_compression_of_their_topic() {
     let mut broker = Broker::start();
     broker.create("t", 1, &[]);
-    let (batch, mut next) = (broker.batch(&[Some(b"k"), None], &[7; 500]), 0);
+    let batch = broker.batch(&[Some(b"k"), None], &[7; 500]);
+    let mut next = 0;
     for (name, codecs) in [
         ("producer", [0, 4]),
         ("uncompressed", [0, 0]),
@@ -299,7 +300,8 @@ fn a_compacted_topic_names_the_records_without_a_key_and_takes_none_of_their_bat
 
 #[test]
 fn a_single_broker_follows_its_settings_unless_a_request_overrides_them() {
-    let (mut broker, none): (_, [&str; 0]) = (Broker::start(), []);
+    let mut broker = Broker::start();
+    let none: [&str; 0] = [];
     broker.create("t", 4, &[]);
     let retention = |broker: &mut Broker| value(broker, TOPIC, "retention.ms").0;
     for (hours, ms) in [("1", "3600000"), ("2", "7200000")] {
@@ -360,7 +362,8 @@ fn the_default_replication_factor_counts_for_topics_and_not_for_groups() {
 
 #[test]
 fn a_topic_with_one_replica_is_described_with_the_min_isr_in_force() {
-    let (mut broker, name) = (Broker::start(), "min.insync.replicas");
+    let mut broker = Broker::start();
+    let name = "min.insync.replicas";
     set(&mut broker, BROKERS, name, "2");
     broker.create("t", 1, &[]);
     assert_eq!(value(&mut broker, TOPIC, name).0, "1");

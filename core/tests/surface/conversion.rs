@@ -32,7 +32,8 @@ fn load(root: &Path, dir: &Path, disk: &mut Disk) {
 
 /// Returns a stopped broker whose disk has a copy of this fixture directory.
 fn on_kept(name: &str) -> Driver {
-    let (mut broker, root) = (Driver::new(), Path::new(KEPT).join(name));
+    let mut broker = Driver::new();
+    let root = Path::new(KEPT).join(name);
     load(&root, &root, &mut broker.disk);
     broker.disk.cut_power();
     broker.checks_every_turn = false;
@@ -71,7 +72,8 @@ fn crash_after(broker: &mut Driver, operations: usize) -> bool {
 fn assert_converted(broker: &mut Driver) {
     assert_eq!(broker.failure(), None);
     let quorum = &broker.shards[1];
-    let (image, voters) = (quorum.image().expect("served"), quorum.voters());
+    let image = quorum.image().expect("served");
+    let voters = quorum.voters();
     assert_eq!(voters.map(|it| &it.nodes[..]), Some(&[NodeId(0)][..]));
     assert_eq!((image.level(), image.partitions()), (LEVEL, 21));
     assert!(image.unfenced(NodeId(0)).is_some());

@@ -29,7 +29,8 @@ fn pages_of_any_size_tell_each_partition_once_in_the_order_of_names() {
     let mut broker = three_topics();
     for (names, all) in [(&[][..], "a0a1a2b0b1c0"), (&["c", "a", "c"], "a0a1a2c0")] {
         for limit in 1..8 {
-            let (mut cursor, mut pages) = (None, Vec::new());
+            let mut cursor = None;
+            let mut pages = Vec::new();
             while pages.is_empty() || cursor.is_some() {
                 let told = ask!(
                     broker,

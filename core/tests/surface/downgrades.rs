@@ -62,7 +62,8 @@ fn generations_go_on_when_the_only_member_is_back_with_the_classic_protocol() {
 #[test]
 fn what_a_member_has_not_given_up_is_its_own_through_a_downgrade_and_an_upgrade() {
     let mut broker = coordinator(&[]);
-    let (mut old, mut first) = (Classic::default(), Consumer::new("first", None));
+    let mut old = Classic::default();
+    let mut first = Consumer::new("first", None);
     let all = old.join(&mut broker);
     assert_eq!(first.settle(&mut broker), []);
     // The old member must revoke two partitions, and would learn that from its SyncGroup.

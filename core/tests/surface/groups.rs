@@ -31,7 +31,8 @@ fn each_member_that_leaves_an_unknown_group_gets_its_own_error() {
 #[test]
 fn the_metadata_of_an_offset_is_measured_in_java_characters() {
     let mut broker = coordinator(&[]);
-    let (taken, refused) = (ErrorCode::None, ErrorCode::OffsetMetadataTooLarge);
+    let taken = ErrorCode::None;
+    let refused = ErrorCode::OffsetMetadataTooLarge;
     for (text, count, error) in [
         ("é", 4_096, taken),
         ("é", 4_097, refused),
@@ -68,7 +69,8 @@ fn a_group_that_is_named_twice_is_answered_twice_but_not_without_end() {
 
 #[test]
 fn offsets_of_an_unread_topic_can_be_deleted_during_a_rebalance() {
-    let (mut broker, mut member) = (coordinator(&[]), Classic::default());
+    let mut broker = coordinator(&[]);
+    let mut member = Classic::default();
     broker.create("unread", 1, &[]);
     member.join(&mut broker);
     let mut other = join_of("g", 1);

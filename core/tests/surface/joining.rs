@@ -190,7 +190,8 @@ fn a_member_that_waits_for_others_is_told_to_ask_again_once_its_client_sends_no_
 #[test]
 fn a_static_member_that_is_back_in_a_stable_group_keeps_its_new_id_over_a_restart() {
     let mut broker = coordinator(&[]);
-    let (mut old, mut new) = (Classic::of_instance("i"), Classic::of_instance("i"));
+    let mut old = Classic::of_instance("i");
+    let mut new = Classic::of_instance("i");
     assert_eq!(old.join(&mut broker), new.join(&mut broker));
     assert_eq!(old.generation, new.generation);
     broker.restart();

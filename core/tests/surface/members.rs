@@ -183,7 +183,8 @@ fn a_classic_group_becomes_a_consumer_group_and_a_classic_one_again_while_its_me
             }
             assert_eq!(listed(broker), wanted);
         };
-        let (mut old, mut new) = (Classic::default(), Consumer::new("new", None));
+        let mut old = Classic::default();
+        let mut new = Consumer::new("new", None);
         assert_eq!(old.join(&mut broker), [0, 1, 2, 3]);
         let id = old.id.clone();
         is_listed(&mut broker, "classic Stable");
@@ -285,7 +286,8 @@ fn a_member_that_says_all_of_itself_is_told_its_assignment_again() {
 fn a_member_that_gives_up_nothing_is_removed_in_its_time_also_after_a_restart() {
     assert_finds(Bug::NoRevokeTimeoutAfterLoad, || {
         let mut broker = coordinator(&[]);
-        let (mut slow, mut other) = (Consumer::new("slow", None), Consumer::new("other", None));
+        let mut slow = Consumer::new("slow", None);
+        let mut other = Consumer::new("other", None);
         slow.request.rebalance_timeout_ms = 5_000;
         assert_eq!(slow.settle(&mut broker).len(), 4);
         assert_eq!(other.settle(&mut broker), []);
@@ -329,7 +331,8 @@ fn an_older_epoch_commits_only_partitions_that_the_member_had_then() {
 #[test]
 fn a_heartbeat_that_names_no_partitions_gives_up_none() {
     let mut broker = coordinator(&[]);
-    let (mut first, mut second) = (Consumer::new("first", None), Consumer::new("second", None));
+    let mut first = Consumer::new("first", None);
+    let mut second = Consumer::new("second", None);
     assert_eq!(first.settle(&mut broker).len(), 4);
     assert_eq!(second.settle(&mut broker), []);
     // The first heartbeat tells the member what to revoke. It sends the second while it is still revoking.
@@ -349,7 +352,8 @@ fn a_heartbeat_that_names_no_partitions_gives_up_none() {
 #[test]
 fn a_member_that_has_given_up_partitions_in_time_stays() {
     let mut broker = coordinator(&[]);
-    let (mut first, mut second) = (Consumer::new("first", None), Consumer::new("second", None));
+    let mut first = Consumer::new("first", None);
+    let mut second = Consumer::new("second", None);
     first.request.rebalance_timeout_ms = 5_000;
     assert_eq!(first.settle(&mut broker).len(), 4);
     assert_eq!(second.settle(&mut broker), []);
@@ -361,7 +365,8 @@ fn a_member_that_has_given_up_partitions_in_time_stays() {
 #[test]
 fn a_static_member_keeps_its_instance_id_when_its_group_becomes_a_classic_one_again() {
     let mut broker = coordinator(&[]);
-    let (mut old, mut new) = (Classic::of_instance("i"), Consumer::new("new", None));
+    let mut old = Classic::of_instance("i");
+    let mut new = Consumer::new("new", None);
     old.join(&mut broker);
     new.settle(&mut broker);
     new.leave(&mut broker);
@@ -372,7 +377,8 @@ fn a_static_member_keeps_its_instance_id_when_its_group_becomes_a_classic_one_ag
 #[test]
 fn a_classic_member_is_told_to_join_again_once_what_it_waits_for_is_given_up() {
     let mut broker = coordinator(&[]);
-    let (mut old, mut new) = (Classic::default(), Consumer::new("new", None));
+    let mut old = Classic::default();
+    let mut new = Consumer::new("new", None);
     assert_eq!(new.settle(&mut broker).len(), 4);
     assert_eq!(old.join(&mut broker), [0; 0]);
     assert_eq!(old.beat(&mut broker), ErrorCode::None);

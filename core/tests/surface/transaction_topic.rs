@@ -102,7 +102,8 @@ fn no_client_deletes_grows_or_weakens_the_topic() {
 
 #[test]
 fn a_lower_level_has_no_coordinator_and_cannot_return_once_the_topic_exists() {
-    let (mut broker, lower) = (Broker::start(), TRANSACTIONS_SINCE - 1);
+    let mut broker = Broker::start();
+    let lower = TRANSACTIONS_SINCE - 1;
     assert_eq!(update(&mut broker, FEATURE, lower), None);
     let told = find(&mut broker);
     assert_eq!(told.error, ErrorCode::CoordinatorNotAvailable);

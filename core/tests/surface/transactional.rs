@@ -209,8 +209,10 @@ pub fn read_committed(broker: &mut Broker, index: i32) -> Vec<i64> {
         .partitions
         .remove(0);
     assert_eq!(told.error, ErrorCode::None);
-    let (bytes, mut aborted) = (told.records.concat(), told.aborted.expect("a list"));
-    let (mut rest, mut offsets) = (&bytes[..], Vec::new());
+    let bytes = told.records.concat();
+    let mut aborted = told.aborted.expect("a list");
+    let mut rest = &bytes[..];
+    let mut offsets = Vec::new();
     while let Ok(header) = parse_header(rest) {
         let covers = |it: &AbortedTransaction| {
             it.producer_id == header.producer_id && it.first_offset <= header.base_offset

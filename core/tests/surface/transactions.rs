@@ -77,7 +77,8 @@ fn batches_that_wait_for_a_grant_keep_their_order() {
 fn the_refusal_of_a_late_batch_spares_a_batch_that_follows_an_add() {
     let mut adds = 0;
     for (index, from) in (0..4).flat_map(|it| [(it, 0), (it, 1)]) {
-        let (broker, to) = (&mut broker(), 1 - from);
+        let broker = &mut broker();
+        let to = 1 - from;
         let mut producer = Producer::start(broker, "x", false);
         let batch = Request::Produce(producer.produce_of(broker, index));
         broker.stall_link(from, to);
@@ -257,9 +258,10 @@ fn a_timeout_aborts_and_a_jump_of_the_wall_clock_does_not() {
         broker.pass(1_500);
         assert_eq!(described(broker, "x").state, "CompleteAbort");
         assert_eq!(producer.end(broker, true), ProducerFenced);
-        match is_v2 {
-            true => assert_eq!((producer.end(broker, false), producer.epoch), (OK, 1)),
-            false => assert_eq!(producer.init_again(broker), (OK, producer.id, 1)),
+        if is_v2 {
+            assert_eq!((producer.end(broker, false), producer.epoch), (OK, 1))
+        } else {
+            assert_eq!(producer.init_again(broker), (OK, producer.id, 1))
         }
         assert_eq!(read_committed(broker, 0), [0; 0]);
     }
@@ -273,7 +275,8 @@ fn no_id_and_epoch_is_issued_twice() {
             ..Limits::DEFAULT
         };
         let broker = &mut broker_within(&[], limits);
-        let (mut issued, mut committed) = (BTreeSet::new(), Vec::new());
+        let mut issued = BTreeSet::new();
+        let mut committed = Vec::new();
         for round in 0..24 {
             let mut producer = Producer::start(broker, "x", true);
             for _ in 0..round % 4 {

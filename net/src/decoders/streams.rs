@@ -67,17 +67,20 @@ pub fn server_connection(input: &[u8]) {
     let mut script = Script::new(input);
     let framed = script.byte().is_multiple_of(2);
     let mut cuts = Cuts::new(&mut script);
-    let stream = match framed {
-        true => frames(&mut script),
-        false => script.all().to_vec(),
+    let stream = if framed {
+        frames(&mut script)
+    } else {
+        script.all().to_vec()
     };
-    let (mut one, mut whole) = (server_side(), Heard::default());
+    let mut one = server_side();
+    let mut whole = Heard::default();
     whole.closed = one.arrived(&stream).err();
     // The requests before an invalid frame are decoded first.
     let ended = whole.closed.take();
     whole.decode(&mut one);
     whole.closed = whole.closed.take().or(ended);
-    let (mut other, mut parts) = (server_side(), Heard::default());
+    let mut other = server_side();
+    let mut parts = Heard::default();
     let mut rest = &stream[..];
     while !rest.is_empty() && parts.closed.is_none() {
         let piece = cuts.next(&mut rest);

@@ -133,7 +133,8 @@ impl Producer {
     pub fn submit(&mut self, now: Instant, request: Submission) -> Ticket {
         let deadline = now.plus_millis(self.timeout_ms);
         let ticket = self.requests.add(request.records.len(), deadline);
-        let (count, mut records) = (request.records.len(), request.records.into_iter());
+        let count = request.records.len();
+        let mut records = request.records.into_iter();
         while let [(index, _), others @ ..] = records.as_slice() {
             let target = (request.topic.clone(), *index);
             let first = count - records.len();

@@ -119,7 +119,8 @@ impl Bed {
                 header.base_sequence,
             );
             told.base_offset = *self.batches.entry(key).or_insert_with(|| {
-                let (end, user) = (self.log.len(), identity.principal.name());
+                let end = self.log.len();
+                let user = identity.principal.name();
                 self.log
                     .extend(values.into_iter().map(|it| (user.into(), it)));
                 end as i64
@@ -234,7 +235,8 @@ fn an_invalid_record_fails_alone() {
 #[test]
 fn an_invalid_record_that_has_timed_out_fails_no_other() {
     let bed = &mut Bed::new(Knobs::default());
-    let (_, early) = (bed.submit(&["a"]), bed.submit(&["bad"]));
+    let _ = bed.submit(&["a"]);
+    let early = bed.submit(&["bad"]);
     bed.pass(1_000);
     let late = bed.submit(&["c"]);
     let (attempt, response) = bed.append();
@@ -251,7 +253,8 @@ fn an_invalid_record_that_has_timed_out_fails_no_other() {
 #[test]
 fn a_request_that_times_out_leaves_the_offsets_of_later_ones_right() {
     let bed = &mut Bed::new(Knobs::default());
-    let (_, early) = (bed.submit(&["a"]), bed.submit(&["b"]));
+    let _ = bed.submit(&["a"]);
+    let early = bed.submit(&["b"]);
     bed.pass(1_000);
     let late = bed.submit(&["c"]);
     let (attempt, response) = bed.append();
@@ -301,10 +304,8 @@ fn a_client_with_its_own_sequence_may_repeat_a_request() {
     let bed = &mut Bed::new(Knobs::default());
     bed.submit(&["a"]);
     let first = bed.submit_as("ann", &["b", "c"], Some((70, 0, 0)));
-    let (other, again) = (
-        bed.submit(&["d"]),
-        bed.submit_as("ann", &["b", "c"], Some((70, 0, 0))),
-    );
+    let other = bed.submit(&["d"]);
+    let again = bed.submit_as("ann", &["b", "c"], Some((70, 0, 0)));
     bed.serve_all();
     assert_eq!(
         [first, other, again].map(|it| bed.told(it)).concat(),

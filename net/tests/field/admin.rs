@@ -76,10 +76,13 @@ fn odd_configs_are_judged_as_kafka_does() {
 fn a_bad_topic_fails_alone_and_a_doubled_one_once() {
     let mut broker = Broker::start(2);
     let conn = broker.connect();
-    let (a, b, c) = (New::of("a", 1), New::of("b", 0), New::of("c", 2));
+    let a = New::of("a", 1);
+    let b = New::of("b", 0);
+    let c = New::of("c", 2);
     let outcome = broker.create(conn, &[a, b, c]);
     assert_eq!(outcome, told(&[("a", 0), ("b", 37), ("c", 0)]));
-    let (d, e) = (New::of("d", 1), New::of("e", 1));
+    let d = New::of("d", 1);
+    let e = New::of("e", 1);
     let outcome = broker.create(conn, &[d, New::of("d", 2), e, d]);
     assert_eq!(outcome, told(&[("d", 42), ("e", 0)]));
     assert_eq!(broker.metadata(conn, Some(&["d"]), false)[0].error, 3);
@@ -99,7 +102,8 @@ fn a_bad_topic_fails_alone_and_a_doubled_one_once() {
 #[test]
 fn an_error_text_quotes_no_more_of_a_request_than_an_answer_can_bear() {
     // These are the longest strings of a request. An error message has the same 16-bit length, and adds its own words.
-    let (long, wide) = ("x".repeat(32_767), "\u{4e16}".repeat(10_922));
+    let long = "x".repeat(32_767);
+    let wide = "\u{4e16}".repeat(10_922);
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     for word in [&long[..], &wide] {
@@ -205,7 +209,8 @@ fn doubled_topics_are_not_counted_among_the_partitions_of_a_request() {
     // `ControllerApis.createTopics` removes duplicates before it applies the limit of 10,000 partitions.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
-    let (d, e) = (New::of("d", 6_000), New::of("e", 2));
+    let d = New::of("d", 6_000);
+    let e = New::of("e", 2);
     let outcome = broker.create(conn, &[d, e, d]);
     assert_eq!(outcome, told(&[("d", 42), ("e", 0)]));
     let outcome = broker.create(conn, &[d, New::of("f", 6_000)]);
@@ -376,7 +381,8 @@ fn metadata_names_each_topic_once_and_judges_its_name() {
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));
     broker.topic(conn, New::of("x.y", 1));
-    let (long, fine) = ("n".repeat(250), "n".repeat(249));
+    let long = "n".repeat(250);
+    let fine = "n".repeat(249);
     let names = ["", ".", "..", "a b", "a/b", &long, &fine, "x_y"];
     let described = broker.metadata(conn, Some(&names), true);
     let errors: Vec<i16> = described.iter().map(|topic| topic.error).collect();

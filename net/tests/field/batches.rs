@@ -197,10 +197,7 @@ pub fn stored(bytes: &[u8]) -> Vec<Stored> {
 }
 
 fn int(bytes: &[u8], at: usize, len: usize) -> i64 {
-    let sign = match bytes[at] >= 0x80 {
-        true => -1,
-        false => 0,
-    };
+    let sign = if bytes[at] >= 0x80 { -1 } else { 0 };
     let bytes = bytes[at..at + len].iter();
     bytes.fold(sign, |value, byte| (value << 8) | i64::from(*byte))
 }

@@ -29,9 +29,12 @@ pub fn produce(version: i16, acks: i16, (topic, index): (&str, i32), records: &[
 pub fn produced(version: i16, (topic, index): (&str, i32), mut answer: In) -> Produced {
     assert_eq!((answer.i32(), answer.str()), (1, Some(topic.to_string())));
     assert_eq!((answer.i32(), answer.i32()), (1, index));
-    let (error, base, time) = (answer.i16(), answer.i64(), answer.i64());
+    let error = answer.i16();
+    let base = answer.i64();
+    let time = answer.i64();
     let log_start = if version >= 5 { answer.i64() } else { -1 };
-    let (mut named, mut message) = (Vec::new(), false);
+    let mut named = Vec::new();
+    let mut message = false;
     if version >= 8 {
         named = answer.list(false, |answer| {
             let index = answer.i32();
@@ -120,9 +123,12 @@ pub const PATIENT: Patience = Patience {
 /// Builds a Fetch without a session, at any version from 4 on.
 pub fn fetch(version: i16, patience: Patience, topics: &[(Topic, &[Wanted])]) -> Out {
     let flexible = version >= 12;
-    let list_len = |out: Out, len: usize| match flexible {
-        true => out.varint(len as u64 + 1),
-        false => out.i32(len as i32),
+    let list_len = |out: Out, len: usize| {
+        if flexible {
+            out.varint(len as u64 + 1)
+        } else {
+            out.i32(len as i32)
+        }
     };
     let tags = |out: Out| if flexible { out.u8(0) } else { out };
     let mut out = tags(Out::request(1, version));
@@ -162,9 +168,10 @@ pub fn fetch(version: i16, patience: Patience, topics: &[(Topic, &[Wanted])]) ->
         out = list_len(out, 0);
     }
     if version >= 11 {
-        out = match flexible {
-            true => out.compact(Some("")),
-            false => out.str(Some("")),
+        out = if flexible {
+            out.compact(Some(""))
+        } else {
+            out.str(Some(""))
         };
     }
     tags(out)
@@ -203,12 +210,15 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
             _ => answer.string(flexible).expect("a name").into_bytes(),
         };
         let parts = answer.list(flexible, |answer| {
-            let (index, error) = (answer.i32(), answer.i16());
-            let (high_watermark, last_stable) = (answer.i64(), answer.i64());
+            let index = answer.i32();
+            let error = answer.i16();
+            let high_watermark = answer.i64();
+            let last_stable = answer.i64();
             let log_start = if version >= 5 { answer.i64() } else { -1 };
-            let aborted = match flexible {
-                true => answer.varint() as i32 - 1,
-                false => answer.i32(),
+            let aborted = if flexible {
+                answer.varint() as i32 - 1
+            } else {
+                answer.i32()
             };
             assert!(aborted <= 0, "no aborted transactions");
             if version >= 11 {
@@ -222,7 +232,8 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
             } else {
                 Vec::new()
             };
-            let (mut diverging, mut leader) = (None, None);
+            let mut diverging = None;
+            let mut leader = None;
             for (tag, bytes) in tags {
                 let mut field = In::new(bytes);
                 match tag {
@@ -250,12 +261,8 @@ pub fn fetched_topics(version: i16, mut answer: In) -> Vec<(Vec<u8>, Vec<Fetched
         (name, parts)
     });
     // A response that names a leader also has its endpoint.
-    let tags = if flexible {
-        answer.tagged()
-    } else {
-        Vec::new()
-    };
-    assert!(tags.iter().map(|(tag, _)| *tag).eq(led.then_some(0)));
+    let tags = flexible.then(|| answer.tagged()).into_iter().flatten();
+    assert!(tags.map(|(tag, _)| tag).eq(led.then_some(0)));
     answer.end();
     topics
 }
@@ -274,18 +281,20 @@ pub fn list_offsets(version: i16, topic: &str, asked: &[(i32, i64)]) -> Out {
     if version >= 2 {
         out = out.u8(0);
     }
-    out = match flexible {
-        true => out.varint(2).compact(Some(topic)),
-        false => out.i32(1).str(Some(topic)),
+    out = if flexible {
+        out.varint(2).compact(Some(topic))
+    } else {
+        out.i32(1).str(Some(topic))
     };
     let part = |out: Out, (index, time): &(i32, i64)| {
         let out = out.i32(*index);
         let out = if version >= 4 { out.i32(-1) } else { out };
         out.i64(*time)
     };
-    out = match flexible {
-        true => out.compact_list(asked, part),
-        false => out.list(asked, part),
+    out = if flexible {
+        out.compact_list(asked, part)
+    } else {
+        out.list(asked, part)
     };
     out = tags(out);
     if version >= 10 {
@@ -307,8 +316,10 @@ pub fn listed(version: i16, topic: &str, mut answer: In) -> Vec<Listed> {
     assert_eq!(answer.count(flexible), 1);
     assert_eq!(answer.string(flexible).as_deref(), Some(topic));
     let parts = answer.list(flexible, |answer| {
-        let (index, error) = (answer.i32(), answer.i16());
-        let (time, offset) = (answer.i64(), answer.i64());
+        let index = answer.i32();
+        let error = answer.i16();
+        let time = answer.i64();
+        let offset = answer.i64();
         let epoch = if version >= 4 { answer.i32() } else { -1 };
         answer.tags(flexible);
         (index, error, time, offset, epoch)
@@ -361,7 +372,8 @@ impl Broker {
         assert_eq!((answer.i32(), answer.i32()), (0, 1));
         assert_eq!(answer.str().as_deref(), Some(topic));
         assert_eq!((answer.i32(), answer.i32()), (1, index));
-        let (low, error) = (answer.i64(), answer.i16());
+        let low = answer.i64();
+        let error = answer.i16();
         answer.end();
         (error, low)
     }

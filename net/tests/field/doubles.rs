@@ -37,7 +37,8 @@ fn a_produce_that_names_a_partition_twice_appends_the_last_records_once() {
         .to_vec();
     assert_eq!(ends, [6, 4, 0, 1]);
     // Only the last batch for a partition counts, so the sequence gap between these two is no error.
-    let (first, second) = (sequenced(7, 0, 1), sequenced(7, 5, 2));
+    let first = sequenced(7, 0, 1);
+    let second = sequenced(7, 5, 2);
     let topics: [(&str, &[(i32, &[u8])]); 1] = [("a", &[(2, &first), (2, &second)])];
     let answer = broker.ask(conn, &produce_all(-1, None, &topics));
     assert_eq!(produced_all(answer), rows(&[("a", &[(2, 0)])]));

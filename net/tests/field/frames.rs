@@ -55,9 +55,10 @@ impl Out {
 
     /// Writes an unsigned varint: seven bits a byte, the lowest first.
     pub fn varint(self, value: u64) -> Out {
-        match value < 0x80 {
-            true => self.u8(value as u8),
-            false => self.u8(value as u8 | 0x80).varint(value >> 7),
+        if value < 0x80 {
+            self.u8(value as u8)
+        } else {
+            self.u8(value as u8 | 0x80).varint(value >> 7)
         }
     }
 
@@ -130,9 +131,10 @@ impl In {
     pub fn varint(&mut self) -> u64 {
         let byte = self.u8();
         let low = u64::from(byte & 0x7f);
-        match byte < 0x80 {
-            true => low,
-            false => low | (self.varint() << 7),
+        if byte < 0x80 {
+            low
+        } else {
+            low | (self.varint() << 7)
         }
     }
 
@@ -159,7 +161,8 @@ impl In {
     pub fn tagged(&mut self) -> Vec<(u64, Vec<u8>)> {
         let count = self.varint();
         let mut field = |_| {
-            let (tag, len) = (self.varint(), self.varint());
+            let tag = self.varint();
+            let len = self.varint();
             (tag, self.take(len as usize))
         };
         (0..count).map(&mut field).collect()
@@ -174,17 +177,19 @@ impl In {
 
     /// Reads a string, which is compact if `flexible`.
     pub fn string(&mut self, flexible: bool) -> Option<String> {
-        match flexible {
-            true => self.compact(),
-            false => self.str(),
+        if flexible {
+            self.compact()
+        } else {
+            self.str()
         }
     }
 
     /// Reads the count of an array that must not be null.
     pub fn count(&mut self, flexible: bool) -> usize {
-        let count = match flexible {
-            true => self.varint().checked_sub(1),
-            false => u64::try_from(self.i32()).ok(),
+        let count = if flexible {
+            self.varint().checked_sub(1)
+        } else {
+            u64::try_from(self.i32()).ok()
         };
         count.expect("no array of an answer is null") as usize
     }

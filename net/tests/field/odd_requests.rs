@@ -312,7 +312,9 @@ fn acknowledgements_that_kafka_does_not_have_are_refused_where_there_is_a_partit
         assert_eq!(produced_all(answer), wanted, "{acks}");
     }
     // Malformed framing (`ProduceRequest.validateRecords`) is reported before invalid acks, but a bad CRC is not.
-    let (mut old, mut strange, mut broken) = (good.clone(), good.clone(), good.clone());
+    let mut old = good.clone();
+    let mut strange = good.clone();
+    let mut broken = good.clone();
     (old[16], strange[16]) = (1, 3);
     *broken.last_mut().expect("bytes") ^= 1;
     let two = [&good[..], &good[..]].concat();
@@ -417,7 +419,8 @@ fn describe(
     assert_eq!((answer.compact().is_some(), answer.i32()), (true, 0));
     let topics = answer.list(true, |answer| {
         let error = answer.i16();
-        let (name, id) = (answer.compact().expect("never null"), answer.uuid());
+        let name = answer.compact().expect("never null");
+        let id = answer.uuid();
         assert_eq!(answer.u8(), 0, "not internal");
         let partitions = answer.list(true, |answer| {
             answer.take(14);
@@ -483,7 +486,8 @@ fn where_metadata_is_asked_for_an_id_only_ids_count() {
     let (mut broker, conn) = start();
     let [a] = broker.ids(conn, ["a"]);
     let no = [7; 16];
-    let (known, unknown) = ((0, Some("a".to_string()), a), (100, None, no));
+    let known = (0, Some("a".to_string()), a);
+    let unknown = (100, None, no);
     for (refs, wanted) in [
         (&[(Some("b"), NONE), (None, a)][..], vec![&known]),
         (&[(Some("a"), NONE), (Some("b"), a)], vec![&known]),

@@ -20,12 +20,13 @@ fn asked(
 ) -> (Vec<(i16, i32)>, Option<i32>) {
     let flexible = version >= 9;
     let has_cluster = version <= 10;
-    let mut out = match flexible {
-        true => Out::flexible(3, version).compact_list(topics, |out, (name, id)| match version {
+    let mut out = if flexible {
+        Out::flexible(3, version).compact_list(topics, |out, (name, id)| match version {
             9 => out.compact(*name),
             _ => out.raw(id).compact(*name),
-        }),
-        false => Out::request(3, version).list(topics, |out, (name, _)| out.str(*name)),
+        })
+    } else {
+        Out::request(3, version).list(topics, |out, (name, _)| out.str(*name))
     };
     out = out.u8(0);
     if has_cluster {

@@ -66,7 +66,8 @@ fn a_batch_that_no_segment_would_hold_takes_no_sequence() {
         let value = Some(vec![b'0'; size - 72]);
         of(&[Record { value, ..at(time) }])
     };
-    let (limit, late) = (1_048_576, NOW + 7_200_000);
+    let limit = 1_048_576;
+    let late = NOW + 7_200_000;
     let large = of_size(limit + 1, NOW);
     assert_eq!(large.len(), limit + 1);
     let refused = produced(8, A, broker.ask(conn, &produce(8, -1, A, &large)));

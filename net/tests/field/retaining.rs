@@ -72,9 +72,10 @@ fn a_head_that_lies_about_its_youngest_record_keeps_and_removes_nothing() {
                 max_time: says,
                 ..Head::default()
             };
-            let sent = match packed {
-                true => batch(head, &gzip(&records)),
-                false => batch(head, &records),
+            let sent = if packed {
+                batch(head, &gzip(&records))
+            } else {
+                batch(head, &records)
             };
             assert_eq!(broker.append(conn, A, &sent), (0, 0));
             let mut start_at = |seconds: u64| {

@@ -68,7 +68,8 @@ impl Broker {
         let mut answer = self.ask(conn, asked);
         assert_eq!(answer.i32(), 0, "no throttling");
         let topics = answer.list(false, |answer| {
-            let (name, error) = (answer.str().expect("a name"), answer.i16());
+            let name = answer.str().expect("a name");
+            let error = answer.i16();
             assert_eq!(answer.str().is_some(), error != 0, "why");
             (name, error)
         });
@@ -110,7 +111,9 @@ impl Broker {
         answer.tags(true);
         assert_eq!(answer.i32(), 0, "no throttling");
         let topics = answer.list(true, |answer| {
-            let (name, id, error) = (answer.compact(), answer.uuid(), answer.i16());
+            let name = answer.compact();
+            let id = answer.uuid();
+            let error = answer.i16();
             assert_eq!(answer.compact().is_some(), error != 0, "why");
             answer.tags(true);
             (name, id, error)
@@ -144,7 +147,8 @@ impl Broker {
         assert_eq!(answer.str().map(|id| id.len()), Some(22));
         assert_eq!(answer.i32(), 0, "the controller");
         let topics = answer.list(false, |answer| {
-            let (error, name) = (answer.i16(), answer.str());
+            let error = answer.i16();
+            let name = answer.str();
             assert_eq!(answer.u8(), 0, "not internal");
             let mut epoch = -1;
             let partitions = answer.list(false, |answer| {
@@ -188,7 +192,9 @@ impl Broker {
         assert_eq!(answer.compact().map(|id| id.len()), Some(22));
         assert_eq!(answer.i32(), 0, "the controller");
         let topics = answer.list(true, |answer| {
-            let (error, name, id) = (answer.i16(), answer.compact(), answer.uuid());
+            let error = answer.i16();
+            let name = answer.compact();
+            let id = answer.uuid();
             assert_eq!(answer.u8(), 0, "not internal");
             answer.list(true, |answer| {
                 assert_eq!(answer.i16(), 0);

@@ -30,7 +30,8 @@ impl Form {
         if !self.flexible {
             return (count as i32).to_be_bytes().to_vec();
         }
-        let (mut rest, mut out) = (count + 1, Vec::new());
+        let mut rest = count + 1;
+        let mut out = Vec::new();
         while rest >= 0x80 {
             out.push(rest as u8 | 0x80);
             rest >>= 7;
@@ -46,17 +47,19 @@ impl Form {
 
     /// Encodes a null string.
     fn null(self) -> Vec<u8> {
-        match self.flexible {
-            true => vec![0],
-            false => vec![0xff; 2],
+        if self.flexible {
+            vec![0]
+        } else {
+            vec![0xff; 2]
         }
     }
 
     /// Encodes null records or a null array.
     fn no_bytes(self) -> Vec<u8> {
-        match self.flexible {
-            true => vec![0],
-            false => vec![0xff; 4],
+        if self.flexible {
+            vec![0]
+        } else {
+            vec![0xff; 4]
         }
     }
 
@@ -71,9 +74,10 @@ impl Form {
 
     /// Encodes a topic by name, or by id from version `by_id` on.
     fn topic(self, by_id: i16) -> Vec<u8> {
-        match self.version >= by_id {
-            true => vec![7; 16],
-            false => self.text(),
+        if self.version >= by_id {
+            vec![7; 16]
+        } else {
+            self.text()
         }
     }
 }
@@ -90,7 +94,9 @@ fn shape(what: &'static str, before: &[&[u8]], element: &[&[u8]], after: &[&[u8]
 
 /// Returns three shapes: many empty topics, one topic of many partitions, and many topics of one partition.
 fn topics(form: Form, head: &[u8], name: &[u8], part: &[u8], foot: &[u8]) -> Vec<Shape> {
-    let (none, one, tags) = (form.count(0), form.count(1), form.tags());
+    let none = form.count(0);
+    let one = form.count(1);
+    let tags = form.tags();
     let part = [part, &tags].concat();
     vec![
         shape("topics", &[head], &[name, &none, &tags], &[foot]),
@@ -110,7 +116,8 @@ fn topics(form: Form, head: &[u8], name: &[u8], part: &[u8], foot: &[u8]) -> Vec
 /// Returns the shapes of this API's request: listed here, or else derived from its schema.
 pub fn shapes(api: &Api, version: i16) -> Vec<Shape> {
     let form = Form::of(api, version);
-    let (text, tags) = (form.text(), form.tags());
+    let text = form.text();
+    let tags = form.tags();
     match api.key {
         0 => {
             let head = [&form.null()[..], &[0; 6]].concat();
@@ -218,7 +225,9 @@ fn described(form: Form, what: &'static str, of: &Type) -> Vec<Shape> {
 }
 
 fn fetch(form: Form) -> Vec<Shape> {
-    let (none, one, tags) = (form.count(0), form.count(1), form.tags());
+    let none = form.count(0);
+    let one = form.count(1);
+    let tags = form.tags();
     let replica = if form.version <= 14 { 4 } else { 0 };
     let head = [&vec![0; replica][..], &[0; 13], &form.since(7, 8)].concat();
     let name = form.topic(13);
@@ -256,7 +265,9 @@ fn fetch(form: Form) -> Vec<Shape> {
 }
 
 fn create_topics(form: Form) -> Vec<Shape> {
-    let (none, one, tags) = (form.count(0), form.count(1), form.tags());
+    let none = form.count(0);
+    let one = form.count(1);
+    let tags = form.tags();
     let text = form.text();
     let start = [&text[..], &[0; 6]].concat();
     let foot = [&[0; 5], &tags[..]].concat();
@@ -295,7 +306,9 @@ fn create_topics(form: Form) -> Vec<Shape> {
 }
 
 fn create_partitions(form: Form) -> Vec<Shape> {
-    let (none, one, tags) = (form.count(0), form.count(1), form.tags());
+    let none = form.count(0);
+    let one = form.count(1);
+    let tags = form.tags();
     let start = [&form.text()[..], &[0; 4]].concat();
     let foot = [&[0; 5], &tags[..]].concat();
     let row = [&none[..], &tags].concat();

@@ -87,9 +87,12 @@ pub struct Comparison {
 impl Comparison {
     /// Returns the number of values compared, or the first difference.
     pub fn of(&self, of: &Type, ours: &Tree, theirs: &Tree) -> Result<usize, String> {
-        let same = |ours: &str, theirs: &str| match ours == theirs {
-            true => Ok(1),
-            false => Err(format!("ours is {ours}, theirs {theirs}")),
+        let same = |ours: &str, theirs: &str| {
+            if ours == theirs {
+                Ok(1)
+            } else {
+                Err(format!("ours is {ours}, theirs {theirs}"))
+            }
         };
         match of {
             _ if theirs.text == "None" => same(&ours.text, "None"),
@@ -139,9 +142,10 @@ impl Comparison {
         };
         if field.path.is_empty() {
             let is_neutral = neutral(field.name).contains(&&*theirs.text);
-            return match self.written_by_us && is_in && !is_neutral {
-                true => Err(format!("unused, but written as {}", theirs.text)),
-                false => Ok(0),
+            return if self.written_by_us && is_in && !is_neutral {
+                Err(format!("unused, but written as {}", theirs.text))
+            } else {
+                Ok(0)
             };
         }
         let float;
@@ -173,9 +177,10 @@ impl Comparison {
             .inside
             .iter()
             .all(|it| it.text == "-1" || it.text == "{}");
-        match is_tagged && ours.text == "None" && is_unset {
-            true => Ok(1),
-            false => self.of(&field.of, ours, theirs),
+        if is_tagged && ours.text == "None" && is_unset {
+            Ok(1)
+        } else {
+            self.of(&field.of, ours, theirs)
         }
     }
 }

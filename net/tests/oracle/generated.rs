@@ -97,7 +97,8 @@ impl Generator {
     }
 
     fn number(&mut self, bytes: usize) {
-        let (any, lowest) = (self.draw() as i64, -1 << (8 * bytes - 1));
+        let any = self.draw() as i64;
+        let lowest = -1 << (8 * bytes - 1);
         // Adjacent fields differ even in the plain case, so that swapped fields are detected.
         let number = self.one_of(&[self.draws as i64, any, any, 0, -1, lowest, !lowest]);
         self.out.put_int(number, bytes);

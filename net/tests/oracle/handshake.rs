@@ -10,7 +10,8 @@ use super::{answer_body, generated, read_theirs, server, their_frame};
 
 /// Returns the response. The request is sent twice, to check that the connection stays usable.
 fn ask<R: Request>(version: i16, request: &R) -> R::Response {
-    let (mut server, mut body) = (server(), BytesMut::new());
+    let mut server = server();
+    let mut body = BytesMut::new();
     request.encode(&mut body, version).expect("a request");
     let [first, second] = [(); 2].map(|()| {
         server
@@ -62,7 +63,9 @@ fn the_table_is_advertised_by_rising_keys_and_beside_it_only_the_version_of_grou
 #[test]
 fn the_version_of_transactions_is_told_from_feature_level_5_on() {
     let told = |level, version| {
-        let (mut server, mut image, mut body) = (server(), Image::default(), BytesMut::new());
+        let mut server = server();
+        let mut image = Image::default();
+        let mut body = BytesMut::new();
         let controller = Record::Controller(ControllerRecord::default());
         image.apply(&[controller, Record::Level(LevelRecord { level })], 1);
         server.set_feature_level(&image);

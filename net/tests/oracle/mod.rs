@@ -139,7 +139,8 @@ fn answer_body<R: protocol::Request>(server: &mut server::Connection, version: i
 /// Relays a plain request through our server and then our client, as a proxy would, and this response back. Returns
 /// both relayed bodies.
 fn relayed<R: protocol::Request>(api: &Api, version: i16, response: Bytes) -> (Bytes, Bytes) {
-    let (mut server, mut client) = (server(), client::Connection::new("тест"));
+    let mut server = server();
+    let mut client = client::Connection::new("тест");
     let asked = body(api.request, version, version >= api.flexible, PLAIN);
     server
         .receive(their_frame::<R>(version, &asked))

@@ -92,11 +92,12 @@ pub fn limit() -> u64 {
 /// Checks that an allocation fits in memory. A damaged file may claim any size, and a failed allocation aborts the
 /// process.
 pub fn check_fits(bytes: usize) -> io::Result<()> {
-    match bytes >= 1 << 30 && bytes as u64 > limit() {
-        true => Err(io::Error::other(format!(
+    if bytes >= 1 << 30 && bytes as u64 > limit() {
+        Err(io::Error::other(format!(
             "{bytes} bytes do not fit in the available memory"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

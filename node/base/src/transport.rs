@@ -181,9 +181,10 @@ impl Transport {
         if self.must_yield.take() {
             tokio::task::yield_now().await;
         }
-        match self.may_hold_plaintext.get() {
-            true => Ok(()),
-            false => self.tcp.readable().await,
+        if self.may_hold_plaintext.get() {
+            Ok(())
+        } else {
+            self.tcp.readable().await
         }
     }
 

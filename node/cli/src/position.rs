@@ -90,9 +90,10 @@ impl FromStr for Position {
             Position::Time(passed.as_millis() as i64)
         };
         if let Ok(offset) = text.parse::<i64>() {
-            return Ok(match text.starts_with('-') {
-                true => Position::BeforeEnd(offset.saturating_neg()),
-                false => Position::Offset(offset),
+            return Ok(if text.starts_with('-') {
+                Position::BeforeEnd(offset.saturating_neg())
+            } else {
+                Position::Offset(offset)
             });
         }
         match text {

@@ -209,9 +209,12 @@ pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
         Some('[') => return Err(JsonError::Array),
         _ => return Err(JsonError::NotAnObject),
     }
-    let object: Object = serde_json::from_str(line).map_err(|error| match error.is_eof() {
-        true => JsonError::Unterminated,
-        false => JsonError::Fields(error),
+    let object: Object = serde_json::from_str(line).map_err(|error| {
+        if error.is_eof() {
+            JsonError::Unterminated
+        } else {
+            JsonError::Fields(error)
+        }
     })?;
     let record = Record {
         key: decoded(object.key, object.key_encoding)?,

@@ -74,9 +74,10 @@ impl Printer<'_> {
     }
 
     fn write(&self, out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
-        match self.is_terminal {
-            true => out.write_all(escape::bytes(bytes).as_bytes()),
-            false => out.write_all(bytes),
+        if self.is_terminal {
+            out.write_all(escape::bytes(bytes).as_bytes())
+        } else {
+            out.write_all(bytes)
         }
     }
 }

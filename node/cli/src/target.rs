@@ -87,8 +87,9 @@ fn addresses(text: &str) -> Result<String, &'static str> {
             .rsplit_once(':')
             .is_some_and(|it| it.1.parse::<u16>().is_ok())
     };
-    match !text.contains('/') && text.split(',').all(has_port) {
-        true => Ok(text.into()),
-        false => Err("expected HOST or HOST:PORT"),
+    if !text.contains('/') && text.split(',').all(has_port) {
+        Ok(text.into())
+    } else {
+        Err("expected HOST or HOST:PORT")
     }
 }

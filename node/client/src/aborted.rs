@@ -32,9 +32,10 @@ impl Aborted {
         {
             self.open.insert(begun.producer_id);
         }
-        match header.is_control() {
-            true => self.open.remove(&header.producer_id),
-            false => header.is_transactional() && self.open.contains(&header.producer_id),
+        if header.is_control() {
+            self.open.remove(&header.producer_id)
+        } else {
+            header.is_transactional() && self.open.contains(&header.producer_id)
         }
     }
 }

@@ -244,9 +244,10 @@ impl ClientError {
 
     /// Marks a lost connection as temporary, for callers that can wait for a restart or for another leader.
     pub fn retriable_if_unreachable(self) -> ClientError {
-        match self.is_unreachable() {
-            true => self.retriable(),
-            false => self,
+        if self.is_unreachable() {
+            self.retriable()
+        } else {
+            self
         }
     }
 }

@@ -84,20 +84,20 @@ fn has_error(response: &Response) -> bool {
 
 /// A broker's address, as `--bootstrap` takes it.
 pub fn join_host_port(host: &str, port: i32) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 
 impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
     pub fn connect(addresses: &str, security: &Security) -> Result<Client, ClientError> {
-        match addresses.contains(',') {
-            true => Client::connect_quickly(addresses, security),
-            false => {
-                BrokerConnection::connect(addresses, REQUEST_TIMEOUT, security).map(Client::new)
-            }
+        if addresses.contains(',') {
+            Client::connect_quickly(addresses, security)
+        } else {
+            BrokerConnection::connect(addresses, REQUEST_TIMEOUT, security).map(Client::new)
         }
     }
 
@@ -186,9 +186,10 @@ impl Client {
 
     /// Sends a request to this broker, which must not be fenced.
     pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
-        match self.brokers.is_empty() {
-            true => self.bootstrap.call(request),
-            false => self.call_node(node, request),
+        if self.brokers.is_empty() {
+            self.bootstrap.call(request)
+        } else {
+            self.call_node(node, request)
         }
     }
 

@@ -66,13 +66,11 @@ pub fn describe_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, 
 /// This protects fetches and commits on brokers without topic ids, and explains an unknown id to the user.
 pub fn check_topic_id(client: &mut Client, topic: &TopicRef) -> Result<(), ClientError> {
     let name = &topic.name;
-    match describe_topic(client, name)?.id == topic.id {
-        true => Ok(()),
-        false => Err(ClientErrorKind::TopicRecreated {
-            topic: name.clone(),
-        }
-        .into()),
+    if describe_topic(client, name)?.id == topic.id {
+        return Ok(());
     }
+    let topic = name.clone();
+    Err(ClientErrorKind::TopicRecreated { topic }.into())
 }
 
 /// Requests the metadata of a topic that must exist, limited to one partition if that is given.

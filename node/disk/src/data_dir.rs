@@ -251,9 +251,10 @@ impl DataDir {
     }
 
     fn check_lock_present(&self) -> Result<(), DataDirError> {
-        match leads_to(&self.path.join(LOCK), &self.lock) {
-            true => Ok(()),
-            false => Err(error_at(&self.path, Problem::LockRemoved)),
+        if leads_to(&self.path.join(LOCK), &self.lock) {
+            Ok(())
+        } else {
+            Err(error_at(&self.path, Problem::LockRemoved))
         }
     }
 
@@ -378,9 +379,10 @@ fn make(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(path)?;
     // The new directory entries must survive a power cut, or the next start would format an empty directory.
     for parent in parents {
-        let parent = match parent == Path::new("") {
-            true => Path::new("."),
-            false => parent,
+        let parent = if parent == Path::new("") {
+            Path::new(".")
+        } else {
+            parent
         };
         File::open(parent)?.sync_all()?;
     }

@@ -88,12 +88,13 @@ impl Executor {
         };
         let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
         let syncs = shared.spawn(format!("syncs-{shard}"), 1)?;
-        let background = match is_quorum {
+        let background = if is_quorum {
             // The metadata shard has only one small log.
-            true => vec![syncs.clone()],
-            false => (0..BACKGROUND)
+            vec![syncs.clone()]
+        } else {
+            (0..BACKGROUND)
                 .map(|n| shared.spawn(format!("disk-{shard}-{n}"), files))
-                .collect::<io::Result<_>>()?,
+                .collect::<io::Result<_>>()?
         };
         Ok(Executor {
             journal,

@@ -171,9 +171,10 @@ impl Reader {
 
     /// How long the thread may wait for a job before it must call [`Reader::idle`]. `None` means forever.
     pub fn idle_after(&self) -> Option<Duration> {
-        match self.planned.is_empty() {
-            true => self.has_windows.then_some(KEPT_FOR),
-            false => Some(Duration::ZERO),
+        if self.planned.is_empty() {
+            self.has_windows.then_some(KEPT_FOR)
+        } else {
+            Some(Duration::ZERO)
         }
     }
 

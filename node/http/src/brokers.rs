@@ -88,9 +88,10 @@ impl Brokers {
 
     /// Fails once the broker has begun to stop.
     pub fn check_running(&self) -> Result<(), ApiError> {
-        match self.handle.status.stops.load(Relaxed) {
-            true => Err(ApiError::unavailable("the broker is shutting down")),
-            false => Ok(()),
+        if self.handle.status.stops.load(Relaxed) {
+            Err(ApiError::unavailable("the broker is shutting down"))
+        } else {
+            Ok(())
         }
     }
 

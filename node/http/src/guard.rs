@@ -46,12 +46,13 @@ pub fn check_host<'a>(
         || own.iter().any(|it| it.eq_ignore_ascii_case(&host))
         || options.hosts.contains(&host)
         || (options.hosts.is_empty() && !listener.mechanisms.is_empty());
-    match is_known {
-        true => Ok(text),
-        false => Err(ApiError::new(
+    if is_known {
+        Ok(text)
+    } else {
+        Err(ApiError::new(
             421,
             format!("the listener's option hosts does not list {host}"),
-        )),
+        ))
     }
 }
 
@@ -73,15 +74,16 @@ pub fn check_origin(listener: &Listener, host: &str, head: &Parts) -> Result<(),
     };
     let is_link = head.method == Method::GET && ["/", "/ui", "/ui/"].contains(&head.uri.path());
     let site = header(&head.headers, "sec-fetch-site");
-    match is_own && (is_link || matches!(site, None | Some("same-origin" | "none"))) {
-        true => Ok(()),
-        false => Err(ApiError::new(
+    if is_own && (is_link || matches!(site, None | Some("same-origin" | "none"))) {
+        Ok(())
+    } else {
+        Err(ApiError::new(
             ApiError::FORBIDDEN,
             format!(
                 "the listener's option origins does not list this page's origin{}",
                 origin_advice(listener, head)
             ),
-        )),
+        ))
     }
 }
 
@@ -109,12 +111,13 @@ pub fn check_deliberate(head: &Parts) -> Result<(), ApiError> {
     let tells = ["origin", "sec-fetch-site", "authorization"]
         .iter()
         .any(|it| head.headers.contains_key(*it));
-    match is_browser(head) && !is_json && !tells {
-        true => Err(ApiError::new(
+    if is_browser(head) && !is_json && !tells {
+        Err(ApiError::new(
             ApiError::FORBIDDEN,
             "a browser must send this poll with Content-Type: application/json",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

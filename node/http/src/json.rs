@@ -163,9 +163,10 @@ impl Scanner {
     /// The number of these next bytes that lie within a string, and need not be taken.
     #[inline(always)]
     fn skippable(&self, bytes: &[u8]) -> usize {
-        match self.is_in_string && !self.is_escaped {
-            true => memchr::memchr2(b'"', b'\\', bytes).unwrap_or(bytes.len()),
-            false => 0,
+        if self.is_in_string && !self.is_escaped {
+            memchr::memchr2(b'"', b'\\', bytes).unwrap_or(bytes.len())
+        } else {
+            0
         }
     }
 
@@ -192,13 +193,13 @@ pub fn compact(text: &str) -> Option<Cow<'_, [u8]>> {
             return None;
         }
     }
-    Some(match has_space {
-        true => text
-            .iter()
+    Some(if has_space {
+        text.iter()
             .copied()
             .filter(|it| !scanner.take(*it))
-            .collect(),
-        false => text.into(),
+            .collect()
+    } else {
+        text.into()
     })
 }
 

@@ -295,11 +295,12 @@ impl Router {
 
     fn check_health(&self) -> Result<(), ApiError> {
         self.brokers.check_running()?;
-        match self.brokers.handle().status.cannot_proxy.load(Relaxed) {
-            true => Err(ApiError::unavailable(
+        if self.brokers.handle().status.cannot_proxy.load(Relaxed) {
+            Err(ApiError::unavailable(
                 "the HTTP API needs feature level 5; run `seedlog cluster upgrade`",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -111,11 +111,12 @@ async fn serve(router: Rc<Router>, accepted: Accepted, has_room: bool) -> io::Re
     tls.iter_mut()
         .for_each(|it| it.set_buffer_limit(Some(BUFFER_BYTES)));
     let (socket, progress) = Socket::new(Stream { tcp, tls });
-    let admitted = match has_room {
-        true => router.admit(&origin).await,
-        false => Err(ApiError::unavailable(format!(
+    let admitted = if has_room {
+        router.admit(&origin).await
+    } else {
+        Err(ApiError::unavailable(format!(
             "the broker has {CONNECTIONS_MAX} HTTP connections"
-        ))),
+        )))
     };
     if let Err(error) = admitted {
         return close(socket, Some(error)).await;

@@ -27,12 +27,13 @@ pub fn cluster_id(call: &Call) -> String {
 }
 
 pub fn check_cluster(call: &Call, id: &str) -> Result<(), ApiError> {
-    match id == cluster_id(call) {
-        true => Ok(()),
-        false => Err(ApiError::new(
+    if id == cluster_id(call) {
+        Ok(())
+    } else {
+        Err(ApiError::new(
             404,
             format!("this is the cluster {}", cluster_id(call)),
-        )),
+        ))
     }
 }
 

@@ -313,9 +313,10 @@ impl Shards {
     }
 
     fn name_of(&self, shard: ShardId) -> String {
-        match usize::from(shard.0) + 1 == self.senders.len() {
-            true => "the metadata shard".into(),
-            false => format!("shard {}", shard.0),
+        if usize::from(shard.0) + 1 == self.senders.len() {
+            "the metadata shard".into()
+        } else {
+            format!("shard {}", shard.0)
         }
     }
 

@@ -157,21 +157,22 @@ mod tests {
         let batch = build_batch(BatchSpec::plain(5), &[(None, &b"x"[..])]);
         let head = parse_header(&batch).expect("a head");
         let records = batch;
-        let request = match lookup {
-            true => WorkRequest::FindTimestamp {
+        let request = if lookup {
+            WorkRequest::FindTimestamp {
                 head,
                 records,
                 from: 0,
                 timestamp: 5,
                 youngest: false,
                 plain_max: 100,
-            },
-            false => WorkRequest::CheckBatch {
+            }
+        } else {
+            WorkRequest::CheckBatch {
                 head,
                 records,
                 bounds: RecordRules::NONE,
                 plain_max: 100,
-            },
+            }
         };
         WorkJob {
             id: WorkId(id),

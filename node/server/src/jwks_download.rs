@@ -90,9 +90,10 @@ impl Endpoint {
             .ok()
             .filter(|it| it.scheme_str() == Some("https"))?;
         let authority = url.authority().filter(|it| !it.as_str().contains('@'))?;
-        let address = match authority.as_str() == authority.host() {
-            true => format!("{authority}:443"),
-            false => authority.to_string(),
+        let address = if authority.as_str() == authority.host() {
+            format!("{authority}:443")
+        } else {
+            authority.to_string()
         };
         let address = HostPort::parse(&address).ok()?;
         let name = address.host.clone().try_into().ok()?;
@@ -165,9 +166,10 @@ impl Endpoint {
                 line.with("count", new.len()).log();
             }
             Err(error) => {
-                let effect = match keys.borrow().is_empty() {
-                    true => "refuses all tokens until it has keys",
-                    false => "keeps the previous keys",
+                let effect = if keys.borrow().is_empty() {
+                    "refuses all tokens until it has keys"
+                } else {
+                    "keeps the previous keys"
                 };
                 let cause = error.source().map_or(String::new(), |it| format!(": {it}"));
                 let text = format!("{url}: {error}{cause}; the broker {effect}");
@@ -183,9 +185,10 @@ async fn schedule(mut refresh: impl AsyncFnMut() -> bool, interval: Duration, de
     let (mut backoff, mut demand_from) = (BACKOFF_MIN, Instant::now());
     loop {
         let pause;
-        (pause, backoff) = match refresh().await {
-            true => (interval, BACKOFF_MIN),
-            false => (backoff, BACKOFF_MAX.min(2 * backoff)),
+        (pause, backoff) = if refresh().await {
+            (interval, BACKOFF_MIN)
+        } else {
+            (backoff, BACKOFF_MAX.min(2 * backoff))
         };
         let demanded = async {
             sleep_until(demand_from).await;

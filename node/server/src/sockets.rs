@@ -323,9 +323,10 @@ pub fn serve(
         permit,
     });
     let tasks = Tasks {
-        reader: match awaits_login {
-            true => tokio::task::spawn_local(read_until_evicted(socket.clone())),
-            false => tokio::task::spawn_local(read_all(socket.clone())),
+        reader: if awaits_login {
+            tokio::task::spawn_local(read_until_evicted(socket.clone()))
+        } else {
+            tokio::task::spawn_local(read_all(socket.clone()))
         },
         writer: tokio::task::spawn_local(write_rest(socket.clone())),
     };
@@ -650,9 +651,10 @@ async fn wait_after_eof(socket: Rc<ClientSocket>) {
         socket.poll_closed().await;
         // Waiting for memory or for the client to read does not count as idle. The core has its own timeouts for both.
         let waits = socket.unsent() > 0 || socket.codec.borrow().has_frame();
-        quiet = match socket.has_progressed.take() || waits {
-            true => 0,
-            false => quiet + 1,
+        quiet = if socket.has_progressed.take() || waits {
+            0
+        } else {
+            quiet + 1
         };
     }
     socket.lose();

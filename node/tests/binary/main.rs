@@ -268,21 +268,19 @@ fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
         assert_eq!(stop(&mut broker, "-KILL"), None);
         let journals = data.join("journal");
         let journal = journals.join("shard-0.ring");
-        match gone {
-            true => fs::remove_dir_all(&journals).expect("removed"),
-            false => {
-                let file = fs::OpenOptions::new().write(true).open(&journal);
-                file.and_then(|file| file.set_len(65_536)).expect("cut");
-            }
+        if gone {
+            fs::remove_dir_all(&journals).expect("removed")
+        } else {
+            let file = fs::OpenOptions::new().write(true).open(&journal);
+            file.and_then(|file| file.set_len(65_536)).expect("cut");
         }
         let output = refused(&output_of(&mut dev(&data)));
-        match gone {
-            true => assert!(output.contains("journal: no journal found"), "{output}"),
-            false => {
-                assert!(output.contains("shard-0.ring"), "{output}");
-                assert!(output.contains("its end is missing"), "{output}");
-                assert_eq!(fs::metadata(&journal).expect("there").len(), 65_536);
-            }
+        if gone {
+            assert!(output.contains("journal: no journal found"), "{output}")
+        } else {
+            assert!(output.contains("shard-0.ring"), "{output}");
+            assert!(output.contains("its end is missing"), "{output}");
+            assert_eq!(fs::metadata(&journal).expect("there").len(), 65_536);
         }
         // Every later start is refused too.
         refused(&output_of(&mut dev(&data)));

@@ -117,9 +117,10 @@ fn references(text: &str) -> (Vec<Named>, Vec<Vec<String>>) {
             at += 1;
             let mut found = Vec::new();
             tree(&words, &mut at, &[], &mut found);
-            match public {
-                true => passed.extend(found),
-                false => used.extend(found.into_iter().map(|(path, _)| path)),
+            if public {
+                passed.extend(found)
+            } else {
+                used.extend(found.into_iter().map(|(path, _)| path))
             }
         } else if word == "in" && at > 1 && words[at - 2] == "pub" {
             // A visibility names a module without importing it.
@@ -162,9 +163,10 @@ impl Crate {
             "self" => Some([&module[..], rest].concat()),
             "super" => {
                 let up = module[..module.len().saturating_sub(1)].to_vec();
-                match rest.first().is_some_and(|next| next == "super") {
-                    true => self.absolute(&up, rest),
-                    false => Some([&up[..], rest].concat()),
+                if rest.first().is_some_and(|next| next == "super") {
+                    self.absolute(&up, rest)
+                } else {
+                    Some([&up[..], rest].concat())
                 }
             }
             _ if self.modules.contains(&child) => Some([&module[..], path].concat()),

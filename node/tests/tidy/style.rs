@@ -13,9 +13,10 @@ const FUNCTION_LINES_MAX: usize = 70;
 fn too_long(path: &str, text: &str) -> Vec<String> {
     let lines: Vec<&str> = text.lines().collect();
     let mut faults = Vec::new();
-    let most = match path.starts_with("sim/src/") {
-        true => SIM_FILE_LINES_MAX,
-        false => FILE_LINES_MAX,
+    let most = if path.starts_with("sim/src/") {
+        SIM_FILE_LINES_MAX
+    } else {
+        FILE_LINES_MAX
     };
     if lines.len() > most {
         faults.push(format!("{path}: {} lines", lines.len()));
@@ -95,12 +96,12 @@ fn banned(path: &str, text: &str) -> Vec<String> {
             .find(|name| line.contains(**name))
             .map(|name| name.to_string())
     };
-    match inside {
-        true => code
-            .filter_map(hit)
+    if inside {
+        code.filter_map(hit)
             .map(|name| format!("{path}: names {name}"))
-            .collect(),
-        false => Vec::new(),
+            .collect()
+    } else {
+        Vec::new()
     }
 }
 

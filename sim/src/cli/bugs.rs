@@ -11,7 +11,9 @@ pub fn list() -> ExitCode {
     say("| bug | name | found by | what |\n|---|---|---|---|\n");
     for bug in Bug::ALL {
         let finders = Vec::from_iter(bug.finders().iter().map(|it| format!("{it:?}")));
-        let (label, finders, what) = (bug.label(), finders.join(", "), bug.description());
+        let label = bug.label();
+        let finders = finders.join(", ");
+        let what = bug.description();
         say(&format!("| {label} | {bug:?} | {finders} | {what} |\n"));
     }
     ExitCode::SUCCESS

@@ -121,9 +121,10 @@ pub fn range(text: &str) -> Result<(u64, u64), String> {
 }
 
 pub fn mode(plain: bool) -> Mode {
-    match plain {
-        true => Mode::Plain,
-        false => Mode::Madsim,
+    if plain {
+        Mode::Plain
+    } else {
+        Mode::Madsim
     }
 }
 

@@ -145,7 +145,8 @@ impl SimDisk {
     /// Cuts the power. Unsynced writes survive in part, in any order, and torn at sector boundaries.
     pub fn power_loss(&mut self, draws: &mut Draws) {
         self.names_lost(draws);
-        let (mut first_lost, mut last_kept) = (u64::MAX, 0);
+        let mut first_lost = u64::MAX;
+        let mut last_kept = 0;
         for (path, file) in &mut self.store.files {
             let file = Arc::make_mut(file);
             for (number, change) in std::mem::take(&mut file.unsynced) {
@@ -447,7 +448,8 @@ mod tests {
                 .expect("written");
             let dir = "journal".into();
             disk.run(&DiskRequest::SyncDir { dir }).expect("named");
-            let (from, to) = ("journal/b".into(), "journal/a".into());
+            let from = "journal/b".into();
+            let to = "journal/a".into();
             disk.run(&DiskRequest::Rename { from, to })
                 .expect("renamed");
             disk.power_loss(&mut Draws::new(seed));

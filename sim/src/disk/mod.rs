@@ -446,8 +446,9 @@ mod tests {
 
     #[test]
     fn every_call_fails_as_often_as_armed_and_does_nothing_then() {
-        let (dir, file, to): (Arc<str>, Arc<str>, Arc<str>) =
-            ("d".into(), "d/f".into(), "d/g".into());
+        let dir: Arc<str> = "d".into();
+        let file: Arc<str> = "d/f".into();
+        let to: Arc<str> = "d/g".into();
         let calls = [
             (FaultKind::ListError, DiskRequest::List { dir: dir.clone() }),
             (
@@ -530,7 +531,8 @@ mod tests {
 
     #[test]
     fn one_file_system_is_full_and_the_other_has_room() {
-        let (ring, segment) = ("journal/shard-0.ring", "topics/t/0.log");
+        let ring = "journal/shard-0.ring";
+        let segment = "topics/t/0.log";
         for (full, on_it, other) in [
             (FileSystem::Journals, ring, segment),
             (FileSystem::Data, segment, ring),

@@ -74,7 +74,8 @@ impl Pages {
 
     /// Returns the bytes `from..to`, cut at the end of the content.
     pub fn read(&self, from: usize, to: usize) -> Bytes {
-        let (from, to) = (from.min(self.len), to.min(self.len));
+        let from = from.min(self.len);
+        let to = to.min(self.len);
         if from >= to {
             return Bytes::new();
         }
@@ -90,7 +91,8 @@ impl Pages {
         let mut bytes = Vec::with_capacity(to - from);
         let mut next = from;
         while next < to {
-            let (start, end) = (next % PAGE, PAGE.min(to - next / PAGE * PAGE));
+            let start = next % PAGE;
+            let end = PAGE.min(to - next / PAGE * PAGE);
             match &self.pages[next / PAGE] {
                 Some(page) => bytes.extend_from_slice(&page[start..end]),
                 None => bytes.resize(bytes.len() + end - start, 0),
@@ -135,7 +137,8 @@ mod tests {
     #[test]
     fn pages_hold_what_a_vector_holds() {
         let mut choices = Choices::new(3, "pages", 0);
-        let (mut pages, mut plain) = (Pages::default(), Vec::<u8>::new());
+        let mut pages = Pages::default();
+        let mut plain = Vec::<u8>::new();
         for round in 0..2_000u64 {
             let at = choices.below(20_000) as usize;
             let len = choices.below(9_000) as usize;
@@ -159,7 +162,8 @@ mod tests {
                     }
                 }
                 _ => {
-                    let (from, to) = (at.min(plain.len()), (at + len).min(plain.len()));
+                    let from = at.min(plain.len());
+                    let to = (at + len).min(plain.len());
                     assert_eq!(pages.read(at, at + len)[..], plain[from..to]);
                 }
             }

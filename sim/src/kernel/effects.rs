@@ -33,7 +33,9 @@ impl super::Machine {
 
 pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     let machine = host.machine();
-    let (life, key, actor) = (machine.life, machine.key(shard), machine.actor(shard));
+    let life = machine.life;
+    let key = machine.key(shard);
+    let actor = machine.actor(shard);
     if out != Effects::default() {
         host.parts()
             .trace
@@ -60,7 +62,8 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
         }
     }
     for (to, message) in out.neighbours {
-        let (from, shard) = (ShardId(shard as u16), usize::from(to.0));
+        let from = ShardId(shard as u16);
+        let shard = usize::from(to.0);
         let link = link_between(from, to);
         let at_us = host.in_order("neighbour", (link, true), (1, 60));
         let input = Input::Neighbour { from, message };
@@ -93,7 +96,8 @@ fn disk_done_us(host: &mut impl Host, request: &DiskRequest) -> u64 {
     if let Some(done_us) = host.overtaken_until(request) {
         return done_us;
     }
-    let (now_us, path) = (host.now_us(), number_of(path_of(request)));
+    let now_us = host.now_us();
+    let path = number_of(path_of(request));
     let Parts { machine, draws, .. } = host.parts();
     let times = if now_us < machine.slow.0 {
         machine.slow.1
@@ -142,10 +146,8 @@ fn reply(host: &mut impl Host, (conn, call): (ConnId, CallId), response: Respons
     let Some(link) = machine.links.get_mut(&conn) else {
         return;
     };
-    let (held, said) = (
-        response.held_bytes(),
-        trace.keeps().then(|| words::told(&response)),
-    );
+    let held = response.held_bytes();
+    let said = trace.keeps().then(|| words::told(&response));
     link.server.reply(call, response);
     let bytes = Bytes::from(link.server.take_output().concat());
     let client = Actor::Client(link.client as u16);

@@ -29,7 +29,8 @@ impl Placement {
         let log = logs[choices.below(logs.len() as u64) as usize];
         // While a manifest is being written, the journal may soon list segments up to the log end.
         let front = log.tail().front().filter(|_| log.is_idle());
-        let (first, end) = (front.map_or(log.end(), |it| it.row.base), log.end());
+        let first = front.map_or(log.end(), |it| it.row.base);
+        let end = log.end();
         let base = match choices.below(4) {
             0 => first,
             1 => end,

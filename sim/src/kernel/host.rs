@@ -97,10 +97,8 @@ pub trait Host: Sized {
 /// Queues an input for a shard, and schedules a turn unless one is already scheduled.
 pub fn queue_input(host: &mut impl Host, shard: usize, input: Input) {
     let Parts { machine, draws, .. } = host.parts();
-    let (life, delay_us) = (
-        machine.life,
-        draws.of("wake", machine.key(shard)).below(200),
-    );
+    let life = machine.life;
+    let delay_us = draws.of("wake", machine.key(shard)).below(200);
     let Some(thread) = machine.threads.get_mut(shard) else {
         return;
     };

@@ -118,9 +118,10 @@ impl Link {
     pub fn take_for_client(&mut self, choice: &mut Choices) -> Bytes {
         self.carries_down = false;
         let all = self.to_client.len();
-        let some = match choice.chance(2, 3) {
-            true => all,
-            false => choice.between(1, all.max(1) as u64) as usize,
+        let some = if choice.chance(2, 3) {
+            all
+        } else {
+            choice.between(1, all.max(1) as u64) as usize
         };
         self.to_client.split_to(some.min(all)).freeze()
     }
@@ -139,9 +140,10 @@ impl Link {
                 .extend_from_slice(&answer.bytes.split_to(taken));
             self.unsent -= taken;
             let whole = answer.bytes.is_empty();
-            let told = match whole {
-                true => answer.held,
-                false => answer.held.min(taken as u64),
+            let told = if whole {
+                answer.held
+            } else {
+                answer.held.min(taken as u64)
             };
             answer.held -= told;
             *sent.get_or_insert(0) += told;

@@ -103,7 +103,8 @@ pub fn take(host: &mut impl Host, event: Event) {
             host.deliver(shard, Input::Work { id: job.id, result });
         }
         Event::Login { life, shard, job } if life == present => {
-            let (conn, result) = (job.conn, logins::run(job.check));
+            let conn = job.conn;
+            let result = logins::run(job.check);
             host.deliver(shard, Input::Login { conn, result });
         }
         _ => {}
@@ -111,26 +112,27 @@ pub fn take(host: &mut impl Host, event: Event) {
 }
 
 fn turn_or_owe(host: &mut impl Host, shard: usize) {
-    match host.machine().has_tasks {
-        true => drop(host.parts().machine.owed.insert(shard)),
-        false => turn(host, shard),
+    if host.machine().has_tasks {
+        drop(host.parts().machine.owed.insert(shard))
+    } else {
+        turn(host, shard)
     }
 }
 
 /// Runs one turn: the shard handles some inputs, settles, and is checked. Then its effects are carried out.
 pub fn turn(host: &mut impl Host, shard: usize) {
-    let (machine, now_us) = (host.machine(), host.now_us());
+    let machine = host.machine();
+    let now_us = host.now_us();
     let Some(thread) = machine.threads.get(shard).filter(|it| !it.has_halted) else {
         return;
     };
-    let (life, paused_until) = (machine.life, thread.paused_until.max(machine.paused_until));
+    let life = machine.life;
+    let paused_until = thread.paused_until.max(machine.paused_until);
     if paused_until > now_us {
         return host.schedule(paused_until, Event::Turn { life, shard });
     }
-    let (had_no_input, was_stalled) = (
-        thread.inbox.is_empty(),
-        machine.shards[shard].waits_for_room(),
-    );
+    let had_no_input = thread.inbox.is_empty();
+    let was_stalled = machine.shards[shard].waits_for_room();
     let out = handle_inputs(host, shard);
     if !was_stalled && host.machine().shards[shard].waits_for_room() {
         host.count("ring-stalled");
@@ -148,15 +150,18 @@ pub fn turn(host: &mut impl Host, shard: usize) {
 }
 
 fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
-    let (now, now_us) = (host.now(), host.now_us());
+    let now = host.now();
+    let now_us = host.now_us();
     let Parts { machine, draws, .. } = host.parts();
-    let (actor, mut draw) = (machine.actor(index), draws.of("turn", machine.key(index)));
+    let actor = machine.actor(index);
+    let mut draw = draws.of("turn", machine.key(index));
     let size = if draw.chance(1, 3) {
         1
     } else {
         draw.between(1, 16)
     };
-    let (thread, shard) = (&mut machine.threads[index], &machine.shards[index]);
+    let thread = &mut machine.threads[index];
+    let shard = &machine.shards[index];
     thread.is_scheduled = false;
     machine.prompt.look(now_us, index, shard);
     if shard.appetite().large_bytes.contains(&0) {
@@ -180,9 +185,11 @@ fn handle_inputs(host: &mut impl Host, index: usize) -> Effects {
 
 /// Checks the shard's own invariants, and that nothing in the shard waits needlessly.
 fn check(host: &mut impl Host, index: usize, out: &Effects) {
-    let (now_us, looks_inside) = (host.now_us(), host.looks_inside());
+    let now_us = host.now_us();
+    let looks_inside = host.looks_inside();
     let machine = host.parts().machine;
-    let (thread, shard) = (&mut machine.threads[index], &machine.shards[index]);
+    let thread = &mut machine.threads[index];
+    let shard = &machine.shards[index];
     machine.prompt.look(now_us, index, shard);
     thread.turns += 1;
     if looks_inside {
@@ -211,7 +218,8 @@ fn schedule_next(host: &mut impl Host, shard: usize, was_idle: bool) {
     let machine = host.parts().machine;
     let deadline = machine.shards[shard].next_deadline();
     let deadline_us = deadline.map(|at| machine.clock.when_us(at).max(now_us + 1));
-    let (life, thread) = (machine.life, &mut machine.threads[shard]);
+    let life = machine.life;
+    let thread = &mut machine.threads[shard];
     let spins = was_idle && deadline_us.is_some_and(|at| at < now_us + SPIN_US);
     thread.spins = if spins { thread.spins + 1 } else { 0 };
     if thread.spins == SPINS_MAX {

@@ -89,12 +89,14 @@ fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> 
         let bytes: u64 = told.records.iter().map(|piece| piece.len() as u64).sum();
         let of = |max: i32| u64::try_from(max).unwrap_or(0);
         let over = bytes > of(asked.max_bytes) || total + bytes > of(request.max_bytes);
-        let (before, first) = (total, total == 0);
+        let before = total;
+        let first = total == 0;
         total += bytes;
         let one =
             || parse_header(&told.records.concat()).is_ok_and(|head| head.size as u64 == bytes);
         (over && !(first && one())).then(|| {
-            let (index, limit) = (asked.index, asked.max_bytes);
+            let index = asked.index;
+            let limit = asked.max_bytes;
             format!(
                 "partition {index}: {bytes} of {limit} bytes, after {before} of {}",
                 request.max_bytes
@@ -192,12 +194,13 @@ fn due_since(
     begun: u64,
 ) -> Option<u64> {
     let machine = host.machine();
-    let visible = match request.min_bytes > 1 {
-        false => asked(request, response)
+    let visible = if request.min_bytes > 1 {
+        enough_at(host, request, response, begun)
+            .or_else(|| enough_there_at(host, request, response, begun))
+    } else {
+        asked(request, response)
             .filter_map(|at| host.readable_us(request.isolation, at, begun))
-            .min(),
-        true => enough_at(host, request, response, begun)
-            .or_else(|| enough_there_at(host, request, response, begun)),
+            .min()
     };
     // A fetch does not watch a topic that was created after it began.
     let removed = unknown(request, response)
@@ -290,7 +293,8 @@ mod tests {
     #[test]
     fn a_fetch_is_begun_when_nothing_before_it_is_left() {
         let mut prompt = Prompt::default();
-        let (conn, shard) = (ConnId(7), 1);
+        let conn = ConnId(7);
+        let shard = 1;
         let given = |call| Input::Client {
             conn,
             call: CallId(call),

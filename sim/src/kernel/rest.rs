@@ -26,7 +26,8 @@ pub fn unrest(machine: &Machine) -> Option<String> {
         if let Some(reason) = shard.unrest() {
             return Some(format!("shard {index}: {reason}"));
         }
-        let (known, links) = (shard.connections(), machine.links.values());
+        let known = shard.connections();
+        let links = machine.links.values();
         let open = links.filter(|link| link.shard == index).count();
         if known != open {
             return Some(format!(

@@ -17,7 +17,8 @@ pub fn check(host: &mut impl Host, shard: usize) {
     let Some(thread) = thread.filter(|it| it.inbox.is_empty()) else {
         return;
     };
-    let (files, machine) = (std::mem::take(&mut thread.rows_given), host.machine());
+    let files = std::mem::take(&mut thread.rows_given);
+    let machine = host.machine();
     let wrong = files
         .iter()
         .filter_map(|it| kept_rows(&machine.shards[shard], it))
@@ -61,14 +62,12 @@ fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Optio
         // So do deleted records that a replica has never had, or that a repair has left out.
         let may_have_gap = log.config().compacts || head.base_offset <= log.start();
         let is_after_gap = may_have_gap && row.base < head.base_offset;
-        let (id, base) = (
-            log.id(),
-            if is_after_gap {
-                row.base
-            } else {
-                head.base_offset
-            },
-        );
+        let id = log.id();
+        let base = if is_after_gap {
+            row.base
+        } else {
+            head.base_offset
+        };
         let is = (
             base,
             head.next_offset(),

@@ -49,9 +49,10 @@ pub trait Sockets: Host {
         };
         link.carries_up = false;
         let all = link.to_server.len();
-        let some = match choice.chance(2, 3) || all == 0 {
-            true => all,
-            false => choice.between(1, all as u64) as usize,
+        let some = if choice.chance(2, 3) || all == 0 {
+            all
+        } else {
+            choice.between(1, all as u64) as usize
         };
         let bytes = link.to_server.split_to(some);
         let has_more = !link.to_server.is_empty();
@@ -93,7 +94,8 @@ pub trait Sockets: Host {
         let Some(link) = self.link(conn) else {
             return;
         };
-        let (shard, sent) = (link.shard, link.flush());
+        let shard = link.shard;
+        let sent = link.flush();
         let carries = !link.to_client.is_empty() && !link.carries_down;
         link.carries_down |= carries;
         if let Some(bytes) = sent {
@@ -172,7 +174,8 @@ fn budget(machine: &Machine, conn: ConnId) -> Option<(usize, Appetite)> {
     let unreported = |link: &Link| link.server.buffered_bytes().saturating_sub(link.told);
     let of_shard = links.values().filter(|link| link.shard == index);
     let unreported: usize = of_shard.map(unreported).sum();
-    let (shard, inbox) = (&machine.shards[index], &machine.threads[index].inbox);
+    let shard = &machine.shards[index];
+    let inbox = &machine.threads[index].inbox;
     let mut room = shard.appetite();
     room.frame_bytes = room.frame_bytes.saturating_sub(unreported as u64);
     for input in inbox {
@@ -195,7 +198,8 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
     while read(host, conn) == Some(true) && decode(host, conn) == Some(true) {}
     let machine = host.parts().machine;
     let link = machine.links.get_mut(&conn)?;
-    let (shard, buffered) = (link.shard, link.server.buffered_bytes());
+    let shard = link.shard;
+    let buffered = link.server.buffered_bytes();
     let whole = link.server.has_frame();
     if !whole {
         // This connection's request is decoded, so another connection may get the permit to read without budget.
@@ -220,19 +224,19 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
 
 /// Takes bytes from the socket if the connection may be read. Returns whether there is something to decode.
 fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
-    let ((shard, room), now_us) = (budget(host.machine(), conn)?, host.now_us());
+    let (shard, room) = budget(host.machine(), conn)?;
+    let now_us = host.now_us();
     let machine = host.parts().machine;
-    let (link, lent) = (
-        machine.links.get_mut(&conn)?,
-        &mut machine.threads[shard].lent,
-    );
+    let link = machine.links.get_mut(&conn)?;
+    let lent = &mut machine.threads[shard].lent;
     if link.server.has_frame() {
         return Some(true);
     }
     if link.server.is_paused() {
         return Some(false);
     }
-    let (missing, buffered) = (link.server.missing(), link.server.buffered_bytes());
+    let missing = link.server.missing();
+    let buffered = link.server.buffered_bytes();
     let most = if room.frame_bytes > 0 {
         room.frame_bytes as usize
     } else if missing > 0 && lent.is_none_or(|it| it.to == conn || it.is_left(now_us)) {
@@ -289,7 +293,8 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
             host.count("paused-by-unsent");
             return Some(false);
         }
-        let (decoded, client_id) = (link.server.decode(), link.server.take_client_id());
+        let decoded = link.server.decode();
+        let client_id = link.server.take_client_id();
         // Only quotas need the client id, and only a broker with named listeners gets quotas.
         if let Some(id) = client_id.filter(|_| !host.machine().listeners.is_empty()) {
             host.deliver(shard, Input::ClientId { conn, id });

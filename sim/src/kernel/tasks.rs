@@ -133,8 +133,10 @@ pub(crate) fn run<W: Tasked, R>(
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     runtime.add_simulator::<Lives>();
     runtime.block_on(async move {
-        let (world, waiting) = (world(), BTreeMap::new());
-        let (nodes, mut processes) = (world.nodes(), Processes::default());
+        let world = world();
+        let waiting = BTreeMap::new();
+        let nodes = world.nodes();
+        let mut processes = Processes::default();
         let cell = Arc::new(Mutex::new(Shared { world, waiting }));
         loop {
             let step = with(&cell, |shared| shared.world.step());
@@ -146,10 +148,8 @@ pub(crate) fn run<W: Tasked, R>(
             }
             give_way().await;
         }
-        let (killed, reset) = (
-            processes.killed,
-            simulator::<Lives>().reset.load(Ordering::Relaxed),
-        );
+        let killed = processes.killed;
+        let reset = simulator::<Lives>().reset.load(Ordering::Relaxed);
         with(&cell, |shared| {
             // Break the reference cycle: a waker keeps its task alive, and each task keeps the world alive.
             shared.waiting.clear();

@@ -45,9 +45,10 @@ impl Run {
         }
         self.deliver()?;
         self.fire_timer()?;
-        match self.choices.chance(2, 3) {
-            true => self.settle(),
-            false => Ok(()),
+        if self.choices.chance(2, 3) {
+            self.settle()
+        } else {
+            Ok(())
         }
     }
 
@@ -69,7 +70,8 @@ impl Run {
 
     /// Begins a new leader epoch. If another broker leads, this replica may have to truncate uncommitted batches.
     fn elect(&mut self, index: usize, leads: bool) -> Result<(), Broken> {
-        let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[index]);
+        let Process { lanes, storage, .. } = &mut self.process;
+        let model = &mut self.models[index];
         (model.epoch, model.told, model.leads_from) =
             (model.epoch + 1, [0; 2], leads.then(|| model.end()));
         if leads {
@@ -109,7 +111,8 @@ impl Run {
     /// Delivers a follower's progress or the leader's high watermark. Some reports come from the previous epoch.
     fn hear(&mut self, index: usize) {
         let model = &mut self.models[index];
-        let (from, late) = (self.choices.below(2) as usize, self.choices.chance(1, 8));
+        let from = self.choices.below(2) as usize;
+        let late = self.choices.chance(1, 8);
         let offset = model.boundary(model.durable - self.choices.below(3) as i64);
         if !late {
             model.told[from] = model.told[from].max(offset);
@@ -193,7 +196,8 @@ impl Run {
             return self.ask(request);
         }
         let batch = self.batch(index);
-        let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[index]);
+        let Process { lanes, storage, .. } = &mut self.process;
+        let model = &mut self.models[index];
         let gap = i64::from(model.leads_from.is_none() && self.choices.chance(1, 4)) * 3;
         let stored = placed(&batch, model.end() + gap, model.epoch);
         let refused = match model.leads_from {
@@ -235,7 +239,8 @@ impl Run {
 
     fn ask(&mut self, (op, key): (Op, u8)) -> Result<(), Broken> {
         let leads = self.models[LEDGER].leads_from.is_some();
-        let (mut history, model) = (self.history(key), &self.models[LEDGER]);
+        let mut history = self.history(key);
+        let model = &self.models[LEDGER];
         let at_once = op == Op::Get && history.iter().all(|(end, _)| *end <= model.watermark);
         // A snapshot repeats a value without changing it.
         history.dedup_by_key(|(_, value)| *value);
@@ -245,7 +250,8 @@ impl Run {
             Op::Add => (model.end() + 1, value + 1),
             Op::Expire => (model.end() + 1, 0),
         };
-        let (epoch, before) = (model.epoch, self.process.unanswered);
+        let epoch = model.epoch;
+        let before = self.process.unanswered;
         let Process {
             lanes,
             ledgers,
@@ -302,15 +308,13 @@ impl Run {
     }
 
     fn append(&mut self, proposal: Proposal<Counters>) -> Result<(), Broken> {
-        let (
-            Process {
-                lanes,
-                storage,
-                ledgers,
-                ..
-            },
-            model,
-        ) = (&mut self.process, &mut self.models[LEDGER]);
+        let Process {
+            lanes,
+            storage,
+            ledgers,
+            ..
+        } = &mut self.process;
+        let model = &mut self.models[LEDGER];
         if !storage.has_room_for(proposal.bytes(), false) {
             ledgers.refused(
                 &lanes.turn(),
@@ -360,19 +364,17 @@ impl Run {
         if !self.drain()? {
             return Ok(());
         }
-        let (begun, facts) = (
-            self.models.each_ref().map(|it| it.empty_epoch),
-            |run: &Run| {
-                [0, 1, 2].map(|index| {
-                    let log = run.replica(index).log();
-                    let faulty = log
-                        .faulty()
-                        .iter()
-                        .flat_map(|it| it.from.max(log.start())..it.to);
-                    (log.start(), log.position(), Vec::from_iter(faulty))
-                })
-            },
-        );
+        let begun = self.models.each_ref().map(|it| it.empty_epoch);
+        let facts = |run: &Run| {
+            [0, 1, 2].map(|index| {
+                let log = run.replica(index).log();
+                let faulty = log
+                    .faulty()
+                    .iter()
+                    .flat_map(|it| it.from.max(log.start())..it.to);
+                (log.start(), log.position(), Vec::from_iter(faulty))
+            })
+        };
         let before = facts(self);
         self.crash(true);
         self.drain()?;
@@ -392,7 +394,8 @@ impl Run {
         (0..3).try_for_each(|index| self.elect(index, false))?;
         for _ in 0..3 {
             for (index, model) in self.models.iter_mut().enumerate() {
-                let (epoch, offset) = (model.epoch, model.durable.min(model.end()));
+                let epoch = model.epoch;
+                let offset = model.durable.min(model.end());
                 model.told[0] = offset;
                 self.process
                     .storage

@@ -20,9 +20,10 @@ pub fn same<T: PartialEq + std::fmt::Debug>(
     is: T,
     wanted: T,
 ) -> Result<(), Broken> {
-    match is == wanted {
-        true => Ok(()),
-        false => Err((rule, format!("{is:?}, not {wanted:?}"))),
+    if is == wanted {
+        Ok(())
+    } else {
+        Err((rule, format!("{is:?}, not {wanted:?}")))
     }
 }
 
@@ -137,7 +138,8 @@ impl Model {
     /// Checks that a recovered log has all that was durable, and is a prefix of a version that a crash may leave.
     pub fn recovered(&mut self, replica: &Replica, disk: &SimDisk) -> Result<(), Broken> {
         let log = replica.log();
-        let (start, end) = (log.start(), log.end());
+        let start = log.start();
+        let end = log.end();
         let found = read_all(log.clone(), disk.clone())
             .ok_or(("replica-lost", "it cannot be read".to_string()))?;
         let versions = std::mem::take(&mut self.uncut).into_iter().map(|it| it.1);
@@ -176,7 +178,8 @@ impl Model {
 /// Reads all batches of a log, and returns their bytes.
 fn read_all(mut log: Log, mut disk: SimDisk) -> Option<Vec<u8>> {
     disk.heal();
-    let (mut offset, mut found) = (log.start(), Vec::new());
+    let mut offset = log.start();
+    let mut found = Vec::new();
     loop {
         match log.below(log.end()).read(offset, usize::MAX, true).ok()? {
             ReadPlan::Empty => return Some(found),

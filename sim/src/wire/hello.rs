@@ -57,9 +57,10 @@ impl Hello {
         let served: Vec<_> = served
             .map(|api| (api.key, api.advertised_min, api.max))
             .collect();
-        let wanted = match self.too_new {
-            true => ErrorCode::UnsupportedVersion,
-            false => ErrorCode::None,
+        let wanted = if self.too_new {
+            ErrorCode::UnsupportedVersion
+        } else {
+            ErrorCode::None
         };
         let same = (correlation, error) == (CORRELATION, wanted.code());
         Some(same && rows == served && answer.is_empty())

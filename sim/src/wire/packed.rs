@@ -68,7 +68,8 @@ pub fn repeated(batch: &Bytes) -> Bytes {
     let from = (PERIOD..middle).rev().take_while(again).last();
     let from = from.unwrap_or(middle);
     let to = from + (from..records.len() - 12).take_while(again).count();
-    let (first, last) = (&records[..from], &records[to..]);
+    let first = &records[..from];
+    let last = &records[to..];
     let mut block = literals(first.len());
     block[0] |= 15;
     block.extend_from_slice(first);

@@ -161,7 +161,8 @@ impl Gateway {
         let Some((_, request, _)) = connection.waiting().front() else {
             return self.forget_if_done(conn);
         };
-        let (produce, gone) = (is_produce(request), connection.gone);
+        let produce = is_produce(request);
+        let gone = connection.gone;
         // The connection is scheduled again when a request ends or its socket makes progress.
         let in_turn = connection.running == 0 || (produce && connection.running_produce);
         let in_turn = in_turn || planted!(turn, RequestsOvertakeOnConnection);

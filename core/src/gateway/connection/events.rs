@@ -32,7 +32,8 @@ impl Gateway {
             return self.watch(turn, conn);
         }
         if has_certificate {
-            let (mechanism, is_renewal) = (None, false);
+            let mechanism = None;
+            let is_renewal = false;
             self.audit(
                 turn,
                 conn,
@@ -66,9 +67,10 @@ impl Gateway {
 
     /// The pool that a request of this kind is charged to.
     pub fn request_pool(&mut self, produce: bool) -> &mut Pool {
-        match produce {
-            true => &mut self.pools.produces,
-            false => &mut self.pools.requests,
+        if produce {
+            &mut self.pools.produces
+        } else {
+            &mut self.pools.requests
         }
     }
 
@@ -114,15 +116,14 @@ impl Gateway {
         connection.received = whole;
         (connection.heard_at, connection.received_at) = (turn.now.mono, turn.now.mono);
         let begins = connection.is_receiving() && !receiving;
-        match begins || bytes < before {
-            true => connection.pace_in = Pace::new(turn.now.mono),
-            false => {
-                // A connection that holds more must send faster.
-                let least = least.max(bytes / PACE_PART);
-                connection
-                    .pace_in
-                    .moved(turn.now.mono, bytes - before, least);
-            }
+        if begins || bytes < before {
+            connection.pace_in = Pace::new(turn.now.mono)
+        } else {
+            // A connection that holds more must send faster.
+            let least = least.max(bytes / PACE_PART);
+            connection
+                .pace_in
+                .moved(turn.now.mono, bytes - before, least);
         }
         if whole {
             self.purgatory.queued_behind(&connection.open);
@@ -236,7 +237,8 @@ impl Gateway {
         self.sessions.close(conn);
         self.pauses
             .shift(connection.paused_until.take(), None, conn);
-        let (receiving, unsent) = (connection.receiving, connection.unsent);
+        let receiving = connection.receiving;
+        let unsent = connection.unsent;
         (connection.receiving, connection.unsent) = (0, [0; LANES]);
         let open = planted!(turn, ClosedConnectionStaysParked => Default::default(), else connection.open.clone());
         let check_at = connection.check_at;

@@ -201,9 +201,10 @@ impl Connection {
 
     /// Whether a Produce request, or a request of another kind, is queued.
     pub fn has_waiting(&self, produce: bool) -> bool {
-        match produce {
-            true => self.waiting_produces > 0,
-            false => self.waiting.len() > self.waiting_produces,
+        if produce {
+            self.waiting_produces > 0
+        } else {
+            self.waiting.len() > self.waiting_produces
         }
     }
 
@@ -243,10 +244,10 @@ impl Connection {
         let reader = (self.unsent() > 0).then_some((reader, CloseReason::StalledReader));
         let early = self.idle_at.map(|at| (at, CloseReason::Idle));
         let first = [early, login, request, reader].into_iter().flatten();
-        first.fold(idle, |first, next| match next.0 < first.0 {
-            true => next,
-            false => first,
-        })
+        first.fold(
+            idle,
+            |first, next| if next.0 < first.0 { next } else { first },
+        )
     }
 }
 

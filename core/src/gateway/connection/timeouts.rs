@@ -75,9 +75,10 @@ impl Gateway {
         let at = at
             .max(self.timeouts.sparing_until)
             .max(self.timeouts.recheck_at);
-        match self.timeouts.turned_at.plus_millis(AWAY_MS) < at {
-            true => at.minus_millis(AWAKE_MS),
-            false => at,
+        if self.timeouts.turned_at.plus_millis(AWAY_MS) < at {
+            at.minus_millis(AWAKE_MS)
+        } else {
+            at
         }
     }
 
@@ -99,9 +100,10 @@ impl Gateway {
             };
             connection.check_at = Instant(u64::MAX);
             let (at, why) = connection.deadline(&limits);
-            match at <= turn.now.mono {
-                true => self.close(turn, conn, why),
-                false => self.watch(turn, conn),
+            if at <= turn.now.mono {
+                self.close(turn, conn, why)
+            } else {
+                self.watch(turn, conn)
             }
         }
         self.close_stalled_holders(turn);

@@ -48,9 +48,10 @@ pub struct Capacity {
 
 impl Capacity {
     pub fn of(self, proven: bool) -> bool {
-        match proven {
-            true => self.proven,
-            false => self.others,
+        if proven {
+            self.proven
+        } else {
+            self.others
         }
     }
 }
@@ -68,9 +69,10 @@ pub struct Waiting {
 
 impl Waiting {
     pub fn push(&mut self, conn: ConnId, proven: bool) {
-        match proven {
-            true => self.proven.push_back(conn),
-            false => self.others.push_back(conn),
+        if proven {
+            self.proven.push_back(conn)
+        } else {
+            self.others.push_back(conn)
         }
     }
 
@@ -82,14 +84,16 @@ impl Waiting {
         self.others_next = proven && !others;
         if others {
             self.newest = !self.newest;
-            return match self.newest {
-                true => self.others.pop_back(),
-                false => self.others.pop_front(),
+            return if self.newest {
+                self.others.pop_back()
+            } else {
+                self.others.pop_front()
             };
         }
-        match proven {
-            true => self.proven.pop_front(),
-            false => None,
+        if proven {
+            self.proven.pop_front()
+        } else {
+            None
         }
     }
 

@@ -128,7 +128,9 @@ pub fn deduplicated(api: PartitionApi, topics: Topics) -> Deduplicated {
         return once;
     }
     // Topics are numbered, to avoid copying a name for each partition.
-    let (mut numbers, mut places, mut seen) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut numbers = BTreeMap::new();
+    let mut places = BTreeMap::new();
+    let mut seen = BTreeMap::new();
     let all = &mut once.topics;
     for (topic, parts) in topics {
         let next = numbers.len();

@@ -130,7 +130,8 @@ impl Gateway {
 
     /// Reserves memory for a round of the fetch, and sends the parts to their shards.
     pub fn start_fetch_round(&mut self, turn: &mut Turn, token: u64) {
-        let (spare, held) = (self.pools.fetches.spare(), self.pools.fetches.held());
+        let spare = self.pools.fetches.spare();
+        let held = self.pools.fetches.held();
         let small = turn.config.limits.small_answer_bytes;
         let Some(InFlight {
             awaits: Awaited::Fetch(fetch),
@@ -141,9 +142,10 @@ impl Gateway {
         };
         // The previous round's reservation is available to this one.
         let all = spare.saturating_add(fetch.reserved);
-        let share = match held == fetch.reserved {
-            true => all - all / KEPT_SPARE,
-            false => all / SHARE_OF_SPARE,
+        let share = if held == fetch.reserved {
+            all - all / KEPT_SPARE
+        } else {
+            all / SHARE_OF_SPARE
         };
         let share = share.max(small);
         let wanted = wanted_bytes(&fetch.parts);

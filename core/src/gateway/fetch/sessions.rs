@@ -90,15 +90,16 @@ impl Session {
 
     /// Records what the client receives, and drops the unchanged partitions unless `all`.
     fn filter_unchanged(&mut self, topic: &mut TopicFetched, all: bool, turn: &Turn) {
-        let key = match self.by_id {
-            true => TopicRef {
+        let key = if self.by_id {
+            TopicRef {
                 name: String::new(),
                 id: topic.topic.id,
-            },
-            false => TopicRef {
+            }
+        } else {
+            TopicRef {
                 name: topic.topic.name.clone(),
                 id: Uuid::ZERO,
-            },
+            }
         };
         let Some(cached) = self.topics.get_mut(&key) else {
             return;

@@ -40,9 +40,10 @@ impl FetchState {
     /// The bytes that the fetch waits for. With a grant below the client's limit, half the grant is enough, since a
     /// read ends at a batch boundary.
     pub fn wanted_least(&self) -> usize {
-        match self.granted < self.max_bytes {
-            true => self.min_bytes.min((self.granted / 2).max(1)),
-            false => self.min_bytes,
+        if self.granted < self.max_bytes {
+            self.min_bytes.min((self.granted / 2).max(1))
+        } else {
+            self.min_bytes
         }
     }
 }
@@ -80,13 +81,12 @@ impl PartialResponse {
             let size = fetched.bytes();
             let of_partition = usize::try_from(part.max_bytes).unwrap_or(0);
             let left = max_bytes.saturating_sub(total).min(of_partition);
-            total += match size <= left || total == 0 {
-                true => size,
-                false => {
-                    let kept = cut_at_batch(&mut fetched.records, left);
-                    cut_aborted(fetched);
-                    kept
-                }
+            total += if size <= left || total == 0 {
+                size
+            } else {
+                let kept = cut_at_batch(&mut fetched.records, left);
+                cut_aborted(fetched);
+                kept
             };
         }
     }
@@ -132,7 +132,8 @@ fn cut_aborted(fetched: &mut PartitionFetched) {
 /// Keeps the leading batches that fit in `max_bytes`, and returns their size. If they are the smaller part they are
 /// copied, because they would keep the whole read buffer alive without a pool counting it.
 fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
-    let (mut kept, mut size) = (0, 0);
+    let mut kept = 0;
+    let mut size = 0;
     while let Some(head) = pieces.get(kept).and_then(|piece| piece.get(8..12)) {
         let length = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize + 12;
         if size + length > max_bytes {

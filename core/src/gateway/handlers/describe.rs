@@ -211,7 +211,8 @@ impl Cluster<'_> {
             let next = from + partitions.len();
             if left > 0 {
                 left -= partitions.len();
-                let (is_internal, operations) = (is_internal(name), TOPIC_OPERATIONS);
+                let is_internal = is_internal(name);
+                let operations = TOPIC_OPERATIONS;
                 reported.topics.push(DescribedTopic {
                     id,
                     is_internal,

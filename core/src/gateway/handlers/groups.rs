@@ -175,9 +175,10 @@ impl Gateway {
         if groups.open.values().all(|it| id_of(it).is_none()) {
             self.drop_deadline(token);
         }
-        match self.is_leaving(conn) {
-            true => self.respond_now(turn, token),
-            false => self.park(turn, token),
+        if self.is_leaving(conn) {
+            self.respond_now(turn, token)
+        } else {
+            self.park(turn, token)
         }
     }
 }

@@ -48,9 +48,10 @@ impl Cluster<'_> {
         ) {
             return None;
         }
-        let topic = match named.id.is_zero() {
-            true => *self.image.names().get(&named.name)?,
-            false => named.id,
+        let topic = if named.id.is_zero() {
+            *self.image.names().get(&named.name)?
+        } else {
+            named.id
         };
         let state = self.image.partition(PartitionId {
             topic,

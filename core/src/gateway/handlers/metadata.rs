@@ -29,9 +29,10 @@ const UNKNOWN_BYTES: u64 = 256 << 10;
 
 /// The key by which topics are deduplicated: the id if there is one, else the name.
 fn one_name(topic: &TopicRef) -> TopicRef {
-    let name = match topic.id.is_zero() {
-        true => topic.name.clone(),
-        false => String::new(),
+    let name = if topic.id.is_zero() {
+        topic.name.clone()
+    } else {
+        String::new()
     };
     TopicRef { name, id: topic.id }
 }
@@ -129,13 +130,14 @@ impl<'a> Cluster<'a> {
 
     /// The address of an unfenced broker. This broker always has one, because some clients give up on an empty list.
     pub fn endpoint(&self, node: NodeId) -> Option<Endpoint> {
-        let address = match node == self.config.node {
-            true => self.config.advertised.clone(),
-            false => Some(
+        let address = if node == self.config.node {
+            self.config.advertised.clone()
+        } else {
+            Some(
                 self.image
                     .unfenced(node)
                     .map(|it| (it.host.clone(), it.port))?,
-            ),
+            )
         };
         let (host, port) = address.unzip();
         Some(Endpoint {
@@ -195,23 +197,29 @@ impl<'a> Cluster<'a> {
         // A topic is listed once, even if its id comes with different names.
         let mut reported = BTreeSet::new();
         let by_id = request.is_by_id();
-        let allowed = |asked: bool, all| match asked && !request.badly_named {
-            true => all,
-            false => OPERATIONS_OMITTED,
+        let allowed = |asked: bool, all| {
+            if asked && !request.badly_named {
+                all
+            } else {
+                OPERATIONS_OMITTED
+            }
         };
         let topics = wanted
             .into_iter()
             .filter(|topic| !by_id || !topic.id.is_zero())
             .filter(|topic| reported.insert(one_name(topic)))
-            .map(|topic| match request.badly_named {
-                // Kafka also omits the brokers here, but there is no reason to.
-                true => TopicMetadata {
-                    error: ErrorCode::InvalidRequest,
-                    name: Some(topic.name),
-                    id: topic.id,
-                    ..TopicMetadata::default()
-                },
-                false => self.describe_topic(topic),
+            .map(|topic| {
+                if request.badly_named {
+                    // Kafka also omits the brokers here, but there is no reason to.
+                    TopicMetadata {
+                        error: ErrorCode::InvalidRequest,
+                        name: Some(topic.name),
+                        id: topic.id,
+                        ..TopicMetadata::default()
+                    }
+                } else {
+                    self.describe_topic(topic)
+                }
             })
             .map(|topic| TopicMetadata {
                 // An unknown id gets no authorized operations.
@@ -257,9 +265,12 @@ impl<'a> Cluster<'a> {
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
         // A fenced broker is not in the response, and is about to lose its leaderships.
-        let reachable = |leader| match image.is_up(leader) {
-            true => leader,
-            false => NodeId::NONE,
+        let reachable = |leader| {
+            if image.is_up(leader) {
+                leader
+            } else {
+                NodeId::NONE
+            }
         };
         partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
             error: match reachable(state.leader) {

@@ -59,14 +59,15 @@ impl Gateway {
         };
         let awaited = std::mem::replace(&mut in_flight.awaits, Awaited::TimedOut);
         if let Awaited::Prerequisite(request) = awaited {
-            match self.is_gone(in_flight.conn) {
+            if self.is_gone(in_flight.conn) {
                 // Its client may have retried by now, and must not be fenced by its own earlier request.
-                true => self.finish(
+                self.finish(
                     turn,
                     in_flight,
                     request.refusal(ErrorCode::NotCoordinator, ""),
-                ),
-                false => self.send_to_transaction_coordinators(turn, in_flight, *request),
+                )
+            } else {
+                self.send_to_transaction_coordinators(turn, in_flight, *request)
             }
         }
     }

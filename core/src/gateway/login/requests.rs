@@ -90,9 +90,10 @@ impl Gateway {
             return;
         };
         if login.is_at_rest() {
-            let why = match login.is_exempt() {
-                true => "this listener does not use SASL",
-                false => "the connection has logged in already",
+            let why = if login.is_exempt() {
+                "this listener does not use SASL"
+            } else {
+                "the connection has logged in already"
             };
             return self.finish(turn, in_flight, refusal(ErrorCode::IllegalSaslState, why));
         }
@@ -131,7 +132,8 @@ impl Gateway {
         let Some(login) = self.conns.get(&conn).map(|it| &it.login) else {
             return;
         };
-        let (mechanism, address) = (login.mechanism(), login.identity().address);
+        let mechanism = login.mechanism();
+        let address = login.identity().address;
         let response = match step {
             Ok(Step::Challenge(auth_bytes)) => SaslAuthenticateResponse {
                 auth_bytes,
@@ -190,7 +192,8 @@ impl Gateway {
             return;
         };
         login.fail();
-        let (mechanism, Failure { why, user }) = (login.mechanism(), failure);
+        let mechanism = login.mechanism();
+        let Failure { why, user } = failure;
         self.audit(
             turn,
             in_flight.conn,

@@ -261,7 +261,8 @@ impl Login {
                     password,
                 } = Plain::parse(message)?;
                 let claim = Claim::of_plain(security, user, authorization_id);
-                let (hash, credential) = (claim.hash, claim.credential.clone());
+                let hash = claim.hash;
+                let credential = claim.credential.clone();
                 self.stage = Stage::ChecksPassword(Box::new(claim));
                 Ok(Step::Check(LoginCheck::Password {
                     hash,

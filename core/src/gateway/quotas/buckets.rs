@@ -50,7 +50,8 @@ impl ClientQuotas {
         principal: &Principal,
         kind: QuotaKind,
     ) -> Option<Arc<QuotaBucket>> {
-        let (security, offset): (&Security, _) = (turn.image.security(), turn.image.offset());
+        let security: &Security = turn.image.security();
+        let offset = turn.image.offset();
         if security.quotas().all().is_empty() || *principal == Principal::BROKER {
             return None;
         }
@@ -94,13 +95,14 @@ fn owner(turn: &Turn, bucket: &QuotaBucket) -> ShardId {
 impl Buckets {
     /// The bucket that stands in for `bucket`: itself, unless the table has no room for it.
     fn admitted(&self, bucket: &Arc<QuotaBucket>) -> Arc<QuotaBucket> {
-        match self.full_at.len() < BUCKETS_MAX || self.full_at.contains_key(bucket) {
-            true => bucket.clone(),
-            false => Arc::new(QuotaBucket {
+        if self.full_at.len() < BUCKETS_MAX || self.full_at.contains_key(bucket) {
+            bucket.clone()
+        } else {
+            Arc::new(QuotaBucket {
                 user: None,
                 client: None,
                 ..**bucket
-            }),
+            })
         }
     }
 
@@ -139,10 +141,8 @@ impl Buckets {
     /// Tells the owners what this turn has taken.
     pub fn report(&mut self, turn: &mut Turn) {
         while let Some((bucket, amount)) = self.unreported.pop_first() {
-            let (to, full_at) = (
-                owner(turn, &bucket),
-                self.full_at.get(&bucket).copied().unwrap_or_default(),
-            );
+            let to = owner(turn, &bucket);
+            let full_at = self.full_at.get(&bucket).copied().unwrap_or_default();
             turn.send_to_shard(
                 to,
                 ShardMessage::QuotaUsed(QuotaUse {

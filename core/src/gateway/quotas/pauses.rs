@@ -49,9 +49,10 @@ impl Gateway {
         let Some(bucket) = address.and_then(|it| quotas.of_address(it)).map(Arc::new) else {
             return;
         };
-        match self.buckets.solvent_at(&bucket) < turn.now.mono.plus_millis(CONNECT_PAUSE_MAX_MS) {
-            true => self.charge(turn, conn, &bucket, 1),
-            false => self.close(turn, conn, CloseReason::ConnectionRate),
+        if self.buckets.solvent_at(&bucket) < turn.now.mono.plus_millis(CONNECT_PAUSE_MAX_MS) {
+            self.charge(turn, conn, &bucket, 1)
+        } else {
+            self.close(turn, conn, CloseReason::ConnectionRate)
         }
     }
 

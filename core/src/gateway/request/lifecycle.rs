@@ -293,9 +293,10 @@ impl Gateway {
             Awaited::ProducerIds | Awaited::Coordinators(_) | Awaited::Prerequisite(_)
         );
         let client = self.identity(in_flight.conn).cloned().unwrap_or_default();
-        let part = match is_own {
-            true => ShardRequest::Admin(request.into()),
-            false => ShardRequest::ClientAdmin(client.into(), request.into()),
+        let part = if is_own {
+            ShardRequest::Admin(request.into())
+        } else {
+            ShardRequest::ClientAdmin(client.into(), request.into())
         };
         let token = self.open_request(InFlight {
             pending: 1,
@@ -382,7 +383,8 @@ impl Gateway {
             let parts = by_shard.entry(shard_of(part.1, turn.config.shards));
             parts.or_default().push(part);
         }
-        let (mut is_read_committed, mut transaction) = (false, None);
+        let mut is_read_committed = false;
+        let mut transaction = None;
         if let Some(in_flight) = self.in_flight.get_mut(&token) {
             in_flight.pending = by_shard.len();
             (is_read_committed, transaction) = match &mut in_flight.awaits {
@@ -516,9 +518,10 @@ impl Gateway {
                     self.close(turn, conn, CloseReason::UnansweredFailure);
                     return self.drop_request(turn, token);
                 }
-                let response = match silent {
-                    true => Response::Nothing,
-                    false => partial.take(),
+                let response = if silent {
+                    Response::Nothing
+                } else {
+                    partial.take()
                 };
                 self.reply(turn, token, response);
             }
@@ -588,7 +591,8 @@ impl Gateway {
             }),
             Awaited::Prerequisite(it) => it.refusal(ErrorCode::CoordinatorLoadInProgress, ""),
             Awaited::FailedLogin(response) => {
-                let (conn, response) = (in_flight.conn, Response::clone(response));
+                let conn = in_flight.conn;
+                let response = Response::clone(response);
                 self.reply(turn, token, response);
                 return self.close(turn, conn, CloseReason::LoginFailed);
             }

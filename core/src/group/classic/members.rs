@@ -273,11 +273,10 @@ pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(),
     {
         return Err(ErrorCode::InvalidSessionTimeout);
     }
-    match request.protocol_type.is_empty()
-        || !(1..=PROTOCOLS_MAX).contains(&request.protocols.len())
-    {
-        true => Err(ErrorCode::InconsistentGroupProtocol),
-        false => Ok(()),
+    if request.protocol_type.is_empty() || !(1..=PROTOCOLS_MAX).contains(&request.protocols.len()) {
+        Err(ErrorCode::InconsistentGroupProtocol)
+    } else {
+        Ok(())
     }
 }
 

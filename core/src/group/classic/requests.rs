@@ -34,22 +34,25 @@ fn stated(request: &JoinGroupRequest, member_id: String) -> Member {
 impl ClassicGroup {
     /// Handles JoinGroup.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
-        let (id, instance) = (&request.member_id, request.group_instance_id.as_deref());
+        let id = &request.member_id;
+        let instance = request.group_instance_id.as_deref();
         let shares = request.protocols.iter().any(|it| self.all_offer(&it.name));
         if !self.members.is_empty() && (self.protocol_type != request.protocol_type || !shares) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let replaced = instance.and_then(|it| self.instances.get(it)).cloned();
         let is_pending = self.pending.contains(id) && replaced.is_none();
-        let before = match id.is_empty() || is_pending {
-            true => replaced.as_ref().and_then(|it| self.members.get(it)),
-            false => Some(self.check_member(id, instance)?),
+        let before = if id.is_empty() || is_pending {
+            replaced.as_ref().and_then(|it| self.members.get(it))
+        } else {
+            Some(self.check_member(id, instance)?)
         };
         let member = stated(
             request,
-            match id.is_empty() {
-                true => step.new_member_id(instance.unwrap_or(&request.client.id)),
-                false => id.clone(),
+            if id.is_empty() {
+                step.new_member_id(instance.unwrap_or(&request.client.id))
+            } else {
+                id.clone()
             },
         );
         let more = member
@@ -116,9 +119,10 @@ impl ClassicGroup {
             self.refresh(step, &id);
             return step.answer(Response::JoinGroup(self.generation_for(&id)));
         }
-        let cause = match is_same {
-            true => RebalanceCause::LeaderRejoined,
-            false => RebalanceCause::Resubscribed,
+        let cause = if is_same {
+            RebalanceCause::LeaderRejoined
+        } else {
+            RebalanceCause::Resubscribed
         };
         step.note_cause(cause, &id);
         if let Some(before) = self.take(&id) {
@@ -169,9 +173,10 @@ impl ClassicGroup {
         generation: i32,
     ) -> Result<(), ErrorCode> {
         self.check_member(id, instance_id)?;
-        match generation == self.generation {
-            true => Ok(()),
-            false => Err(ErrorCode::IllegalGeneration),
+        if generation == self.generation {
+            Ok(())
+        } else {
+            Err(ErrorCode::IllegalGeneration)
         }
     }
 
@@ -282,9 +287,10 @@ impl ClassicGroup {
             .iter()
             .map(|it| self.leave_one(step, it).err().unwrap_or_default())
             .collect();
-        match self.members.len() < before && !planted!(step, LeaveStartsNoRebalance) {
-            true => self.rebalance(step),
-            false => self.complete_if_joined(step),
+        if self.members.len() < before && !planted!(step, LeaveStartsNoRebalance) {
+            self.rebalance(step)
+        } else {
+            self.complete_if_joined(step)
         }
         outcomes
     }

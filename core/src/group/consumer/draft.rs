@@ -153,10 +153,8 @@ impl<'a> Draft<'a> {
 
     /// Moves a returning static member's metadata and partitions to its new member id.
     pub(super) fn replace(&mut self, step: &mut Step, old: &str, new: &str) {
-        let (member, target) = (
-            self.group.members.get(old).cloned(),
-            self.group.target_of(old),
-        );
+        let member = self.group.members.get(old).cloned();
+        let target = self.group.target_of(old);
         let assigned = self
             .group
             .current_of(old)
@@ -199,13 +197,15 @@ impl<'a> Draft<'a> {
 
     /// Raises the group epoch if members or topics have changed, and computes a target assignment when one is due.
     pub(super) fn update(&mut self, step: &mut Step) {
-        let (image, changed) = (step.image(), std::mem::take(&mut self.changed));
+        let image = step.image();
+        let changed = std::mem::take(&mut self.changed);
         let resolved = self.subscribed.resolve(step, &self.group);
         if changed || self.subscribed.checked != Some((image.offset(), self.group.epoch())) {
             let before = self.group.epoch.unwrap_or_default();
-            let topics_hash = match resolved && !planted!(step, NewPartitionsKeepGroupEpoch) {
-                true => self.subscribed.hash(step, &self.group),
-                false => before.topics_hash,
+            let topics_hash = if resolved && !planted!(step, NewPartitionsKeepGroupEpoch) {
+                self.subscribed.hash(step, &self.group)
+            } else {
+                before.topics_hash
             };
             if changed || topics_hash != before.topics_hash {
                 let epoch = before.epoch.max(FIRST_EPOCH).saturating_add(1);
@@ -272,10 +272,8 @@ impl<'a> Draft<'a> {
         id: &str,
         owned: Option<&Partitions>,
     ) -> Arc<Current> {
-        let (before, epoch) = (
-            self.group.current_of(id),
-            self.group.target_epoch().max(FIRST_EPOCH),
-        );
+        let before = self.group.current_of(id);
+        let epoch = self.group.target_epoch().max(FIRST_EPOCH);
         let has_some = |held: &Held| {
             !held.is_empty() && owned.is_none_or(|it| held.keys().any(|one| it.contains(one)))
         };
@@ -304,18 +302,20 @@ impl<'a> Draft<'a> {
             (next.progress, next.revoking) = (Progress::Stable, Held::new());
             for partition in target.iter().filter(|it| !before.assigned.contains_key(it)) {
                 let others = self.group.owners.get(partition).copied().unwrap_or(0);
-                match others == u32::from(before.revoking.contains_key(partition))
+                if others == u32::from(before.revoking.contains_key(partition))
                     || planted!(step, AssignBeforeRevoke)
                 {
-                    true => drop(next.assigned.insert(*partition, epoch)),
-                    false => next.progress = Progress::Unreleased,
+                    drop(next.assigned.insert(*partition, epoch))
+                } else {
+                    next.progress = Progress::Unreleased
                 }
             }
         }
         (next.epoch, next.previous_epoch) =
-            match next.progress == Progress::Unrevoked || epoch == before.epoch {
-                true => (before.epoch, before.previous_epoch),
-                false => (epoch, before.epoch),
+            if next.progress == Progress::Unrevoked || epoch == before.epoch {
+                (before.epoch, before.previous_epoch)
+            } else {
+                (epoch, before.epoch)
             };
         if next != *before {
             step.write(Change::Current(id.into(), Some(next.value())));

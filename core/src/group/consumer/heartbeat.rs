@@ -19,7 +19,8 @@ const UNKNOWN: Refusal = (ErrorCode::UnknownMemberId, "the group has no such mem
 /// Validates the fields of a heartbeat that do not depend on its group (`GroupCoordinatorService.java`).
 pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|it| it.trim().is_empty());
-    let (epoch, joins) = (request.member_epoch, request.member_epoch == 0);
+    let epoch = request.member_epoch;
+    let joins = request.member_epoch == 0;
     let faults = [
         (request.group_id.trim().is_empty(), "the group id is empty"),
         (
@@ -61,16 +62,17 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
             "the server assignor must be uniform or range",
         ));
     }
-    match request
+    if request
         .topic_regex
         .as_deref()
         .is_some_and(|it| !it.is_empty() && compile(it).is_none())
     {
-        true => Err((
+        Err((
             ErrorCode::InvalidRegularExpression,
             "the regular expression is invalid or too large",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -134,14 +136,15 @@ fn restated(
 fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
     let has_only_its_own =
         || owned.is_some_and(|it| it.iter().all(|one| current.assigned.contains_key(one)));
-    match epoch == current.epoch
+    if epoch == current.epoch
         || (epoch == current.previous_epoch && epoch < current.epoch && has_only_its_own())
     {
-        true => Ok(()),
-        false => Err((
+        Ok(())
+    } else {
+        Err((
             ErrorCode::FencedMemberEpoch,
             "the member must give up its partitions and rejoin",
-        )),
+        ))
     }
 }
 
@@ -169,12 +172,13 @@ impl Draft<'_> {
         };
         let has_left = self.group.current_of(known).epoch == LEAVES_FOR_NOW;
         // A static member of the classic protocol does not announce that it leaves.
-        match has_left || known == id || self.group.members[known].classic.is_some() {
-            true => Ok(Some(known.into())),
-            false => Err((
+        if has_left || known == id || self.group.members[known].classic.is_some() {
+            Ok(Some(known.into()))
+        } else {
+            Err((
                 ErrorCode::UnreleasedInstanceId,
                 "the member that has this instance id has not left",
-            )),
+            ))
         }
     }
 
@@ -187,13 +191,12 @@ impl Draft<'_> {
         if request.member_epoch < 0 {
             return self.leave(step, request);
         }
-        let (instance_id, owned) = (
-            request.instance_id.as_deref(),
-            request.owned.as_deref().map(partitions_of),
-        );
-        let id = match request.member_id.is_empty() {
-            true => step.draws.uuid().to_base64(),
-            false => request.member_id.clone(),
+        let instance_id = request.instance_id.as_deref();
+        let owned = request.owned.as_deref().map(partitions_of);
+        let id = if request.member_id.is_empty() {
+            step.draws.uuid().to_base64()
+        } else {
+            request.member_id.clone()
         };
         let mut old = None;
         if request.member_epoch == 0 {
@@ -223,10 +226,8 @@ impl Draft<'_> {
             .into_iter()
             .for_each(|member| self.set_member(step, &id, member));
         self.update(step);
-        let (before, current) = (
-            self.group.current_of(&id),
-            self.reconcile(step, &id, owned.as_ref()),
-        );
+        let before = self.group.current_of(&id);
+        let current = self.reconcile(step, &id, owned.as_ref());
         self.refresh(step, &id);
         // After an error a client sends a full heartbeat, and gets its full assignment.
         let names_topics = request.topic_names.is_some() || request.topic_regex.is_some();

@@ -77,12 +77,14 @@ impl Draft<'_> {
                 "this classic group is too large to become a consumer group",
             ));
         }
-        let (epoch, mut changes) = (classic.generation, vec![Change::Classic(None)]);
+        let epoch = classic.generation;
+        let mut changes = vec![Change::Classic(None)];
         let mut taken = assigned_in(classic, step.image());
         for (id, member) in &classic.members {
-            let assignment = match member.saved.assignment.is_empty() {
-                true => Some(Assignment::default()),
-                false => embedded::read(&member.saved.assignment),
+            let assignment = if member.saved.assignment.is_empty() {
+                Some(Assignment::default())
+            } else {
+                embedded::read(&member.saved.assignment)
             };
             // Refuse an assignment with user data, because the client's assignor would not get that data back.
             let assignment = assignment
@@ -211,11 +213,9 @@ impl Draft<'_> {
         let stated = stated(&saved, &request.protocols)
             .filter(|_| shares && request.protocol_type == CONSUMER);
         let (member, subscription) = stated.ok_or(ErrorCode::InconsistentGroupProtocol)?;
-        let (mut id, instance, mut old) = (
-            request.member_id.clone(),
-            saved.instance_id.as_deref(),
-            None,
-        );
+        let mut id = request.member_id.clone();
+        let instance = saved.instance_id.as_deref();
+        let mut old = None;
         // An evicted cooperative member must learn that it has lost its partitions. Nothing records the ids of
         // MEMBER_ID_REQUIRED, so a new member that claims partitions skips that round.
         let claims_partitions = subscription
@@ -322,7 +322,8 @@ impl Draft<'_> {
             .rebalance_ms;
         self.update(step);
         self.refresh(step, id);
-        let (current, target) = (self.group.current_of(id), self.group.target_of(id));
+        let current = self.group.current_of(id);
+        let target = self.group.target_of(id);
         let has_step = match current.progress {
             _ if current.epoch < self.group.target_epoch() => true,
             Progress::Stable => false,

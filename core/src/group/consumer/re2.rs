@@ -33,7 +33,8 @@ enum Atom<'a> {
 
 /// Rewrites an expression into the syntax of `regex_lite`. Returns `None` if the rewrite finds it invalid.
 pub fn rewrite(pattern: &str) -> Option<String> {
-    let (mut rest, mut out) = (pattern, String::new());
+    let mut rest = pattern;
+    let mut out = String::new();
     while let Some(next) = rest.chars().next() {
         if let Some(quoted) = rest.strip_prefix(r"\Q") {
             let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
@@ -78,9 +79,10 @@ fn take_argument<'a>(rest: &mut &'a str, length: usize) -> Option<&'a str> {
 }
 
 fn push_literal(out: &mut String, literal: char) {
-    match literal.is_ascii_alphanumeric() {
-        true => out.push(literal),
-        false => out.push_str(&format!(r"\x{{{:X}}}", u32::from(literal))),
+    if literal.is_ascii_alphanumeric() {
+        out.push(literal)
+    } else {
+        out.push_str(&format!(r"\x{{{:X}}}", u32::from(literal)))
     }
 }
 
@@ -95,7 +97,8 @@ fn repetition(rest: &str) -> Option<usize> {
 }
 
 fn atom<'a>(rest: &mut &'a str) -> Option<Atom<'a>> {
-    let (start, first) = (*rest, take_char(rest)?);
+    let start = *rest;
+    let first = take_char(rest)?;
     if first != '\\' {
         return Some(Atom::Literal(first));
     }

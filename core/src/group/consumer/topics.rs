@@ -95,7 +95,8 @@ pub struct Subscribed {
 impl Subscribed {
     /// Continues matching the group's expressions. Returns true if each has a result, even one from older metadata.
     pub(in crate::group) fn resolve(&mut self, step: &mut Step, group: &ConsumerGroup) -> bool {
-        let (image, mut work) = (step.image(), WORK_MAX);
+        let image = step.image();
+        let mut work = WORK_MAX;
         self.patterns
             .retain(|pattern, _| group.patterns.contains_key(pattern));
         for pattern in group.patterns.keys() {
@@ -158,10 +159,8 @@ impl Subscribed {
 
     /// Returns the topics that match this member's regular expression, and that the member may describe.
     fn visible_matches(&self, step: &Step, member: &MemberValue) -> BTreeMap<Uuid, u32> {
-        let (image, identity) = (
-            step.image(),
-            Identity::from_texts(&member.principal, &member.address),
-        );
+        let image = step.image();
+        let identity = Identity::from_texts(&member.principal, &member.address);
         let authorizer = Authorizer::new(image.security(), &identity, step.knobs());
         let mut topics = self.topics(image, [], &member.topic_regex);
         if authorizer.is_enforced() && !planted!(step, RegexIgnoresRights) {
@@ -176,7 +175,8 @@ impl Subscribed {
     /// Hashes the subscribed topics, to detect that one is created, deleted or given more partitions. A topic that no
     /// member may describe must not change the hash, because the new epoch would reveal that topic.
     pub(super) fn hash(&self, step: &Step, group: &ConsumerGroup) -> i64 {
-        let (image, mut hasher) = (step.image(), SipHasher13::new());
+        let image = step.image();
+        let mut hasher = SipHasher13::new();
         let mut add = |topics: BTreeMap<Uuid, u32>| {
             for (id, partitions) in topics {
                 hasher.write(&id.0);

@@ -35,10 +35,10 @@ impl Log {
             - usize::from(self.segments.last().is_some_and(|it| !is_closed(it)));
         let is_ripe =
             |it: &&Segment| ripe_ms(it) <= now_ms || planted!(self, IgnoreMinCompactionLag);
-        let stable = match self.has_transactions() && !planted!(self, CompactionPassesStableOffset)
-        {
-            true => self.last_stable_offset(self.stable_end()),
-            false => i64::MAX,
+        let stable = if self.has_transactions() && !planted!(self, CompactionPassesStableOffset) {
+            self.last_stable_offset(self.stable_end())
+        } else {
+            i64::MAX
         };
         let closed = self.segments[..closed].partition_point(|it| it.end <= stable);
         let ripe = &self.segments[..self.segments[..closed].iter().take_while(is_ripe).count()];

@@ -40,7 +40,8 @@ impl Log {
         to: i64,
     ) -> Option<(Segment, Vec<SegmentName>, i64)> {
         let later = &self.segments[self.segments.partition_point(|it| it.end <= from)..];
-        let (first, mut size) = (later.first().filter(|it| it.base < to)?, 0);
+        let first = later.first().filter(|it| it.base < to)?;
+        let mut size = 0;
         // Retention deletes whole segments, so old records must not be merged with much newer ones.
         let is_near = |it: &Segment| {
             self.config.keeps_all
@@ -79,7 +80,9 @@ impl Log {
         batches: Vec<Bytes>,
         rows_per_page: u64,
     ) -> Option<Vec<DiskRequest>> {
-        let (name, at, first_entry) = (segment.name(), segment.size, segment.row_count);
+        let name = segment.name();
+        let at = segment.size;
+        let first_entry = segment.row_count;
         let mut index = BytesMut::new();
         for batch in &batches {
             self.add_compacted(segment, batch, &mut index, rows_per_page)?;
@@ -90,16 +93,17 @@ impl Log {
             pieces,
             sync: false,
         };
-        Some(match batches.is_empty() {
-            true => Vec::new(),
-            false => vec![
+        Some(if batches.is_empty() {
+            Vec::new()
+        } else {
+            vec![
                 write(self.segment_path(name), at, batches),
                 write(
                     self.index_path(name),
                     first_entry * ENTRY_LEN as u64,
                     vec![index.freeze()],
                 ),
-            ],
+            ]
         })
     }
 
@@ -197,9 +201,10 @@ impl Log {
 
     /// [`Log::cleaned_to`] as it is reported to peers: 0 while a crash or a repair could take it back.
     pub(crate) fn durable_cleaned_to(&self) -> i64 {
-        match self.has_unproved_swap() || !self.faulty().is_empty() {
-            true => 0,
-            false => self.cleaner.cleaned_to,
+        if self.has_unproved_swap() || !self.faulty().is_empty() {
+            0
+        } else {
+            self.cleaner.cleaned_to
         }
     }
 

@@ -31,7 +31,8 @@ impl Log {
 
     /// Encodes a record of this log as a frame.
     pub fn frame(&self, record: JournalRecord) -> Bytes {
-        let (partition, generation) = (self.id, self.generation);
+        let partition = self.id;
+        let generation = self.generation;
         Frame {
             partition,
             generation,

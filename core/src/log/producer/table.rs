@@ -61,9 +61,10 @@ impl Producers {
         };
         // The batch leaves a gap, repeats a forgotten batch, or is partly new. A client would take a partly new
         // "duplicate" as written.
-        match fits {
-            true => SequenceCheck::Next,
-            false => SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber),
+        if fits {
+            SequenceCheck::Next
+        } else {
+            SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
         }
     }
 
@@ -300,9 +301,10 @@ impl Producers {
         for id in forgotten {
             self.table.remove(id);
         }
-        match changed.len() > self.table.len() / 8 {
-            true => self.table.append(&mut changed),
-            false => self.table.extend(changed),
+        if changed.len() > self.table.len() / 8 {
+            self.table.append(&mut changed)
+        } else {
+            self.table.extend(changed)
         }
     }
 
@@ -446,7 +448,9 @@ mod tests {
 
     #[test]
     fn too_many_producers_are_forgotten_oldest_first_and_a_replay_forgets_the_same() {
-        let (mut live, mut replayed, mut offset) = (Producers::default(), Producers::default(), 0);
+        let mut live = Producers::default();
+        let mut replayed = Producers::default();
+        let mut offset = 0;
         for round in 0..300 {
             // Producer 1 goes on all the time; each other appends twice, and a while later once more.
             let headers = [1, 1_000 + round, 1_000 + round, 997 + round].map(|producer_id| {

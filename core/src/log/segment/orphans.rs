@@ -299,7 +299,8 @@ impl OrphanScan {
             if orphan.verdict == Verdict::Unknown {
                 // Both files of a segment stay together.
                 if let Some((name, _)) = orphan.files.get(orphan.file) {
-                    let (from, to) = (path(name), path(&free_name(&self.names, name)));
+                    let from = path(name);
+                    let to = path(&free_name(&self.names, name));
                     self.step = Step::Renaming;
                     return Some(DiskRequest::Rename { from, to });
                 }

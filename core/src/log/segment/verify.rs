@@ -111,9 +111,10 @@ impl SegmentVerifier {
             }
         };
         self.failures = self.failures.saturating_add(1);
-        match self.failures < TRIES {
-            true => Verified::Nothing,
-            false => Verified::Faulty(OffsetRange { from, to }),
+        if self.failures < TRIES {
+            Verified::Nothing
+        } else {
+            Verified::Faulty(OffsetRange { from, to })
         }
     }
 }

@@ -49,9 +49,13 @@ impl Log {
         }
         self.writer.job_number += 1;
         self.writer.before_job = self.segments.last().cloned();
-        let (mut requests, mut files, mut created) = (Vec::new(), Vec::new(), false);
-        let (mut gathered, mut end) = (Gathered::default(), 0);
-        let (mut block, mut block_ms) = (u64::MAX, 0);
+        let mut requests = Vec::new();
+        let mut files = Vec::new();
+        let mut created = false;
+        let mut gathered = Gathered::default();
+        let mut end = 0;
+        let mut block = u64::MAX;
+        let mut block_ms = 0;
         let owner = Owner::of(self.cluster, self.id);
         for at in 0..count {
             let batch = &self.tail[at];
@@ -59,7 +63,8 @@ impl Log {
             if block != batch.seq {
                 (block, block_ms) = (batch.seq, written(batch.seq));
             }
-            let (mut entry, at_ms) = (batch.row, self.tail.appended_ms(batch, block_ms));
+            let mut entry = batch.row;
+            let at_ms = self.tail.appended_ms(batch, block_ms);
             self.writer.rolls = *rolled < most;
             if self.must_roll(&entry, at_ms, 0) {
                 if one_segment && !gathered.data.is_empty() {

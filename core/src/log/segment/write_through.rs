@@ -134,7 +134,8 @@ impl Log {
         if !self.may_write_through(is_proved) {
             return None;
         }
-        let (first, ahead) = (self.through_count(), self.through_bytes());
+        let first = self.through_count();
+        let ahead = self.through_bytes();
         let size = |it: &TailBatch| u64::from(it.row.size);
         let staged = self.tail.range(first..).rev().take_while(|it| it.seq == 0);
         let staged: u64 = staged.map(size).sum();
@@ -160,10 +161,14 @@ impl Log {
         ahead: u64,
     ) -> Option<[DiskRequest; 2]> {
         let segment = self.segments.last()?;
-        let (name, offset) = (segment.name(), segment.size + ahead);
+        let name = segment.name();
+        let offset = segment.size + ahead;
         let first_entry = segment.row_count + batches.start as u64;
-        let (owner, mut position) = (Owner::of(self.cluster, self.id), offset);
-        let (mut pieces, mut index, mut end) = (Vec::new(), BytesMut::new(), None);
+        let owner = Owner::of(self.cluster, self.id);
+        let mut position = offset;
+        let mut pieces = Vec::new();
+        let mut index = BytesMut::new();
+        let mut end = None;
         for batch in self.tail.range_mut(batches) {
             batch.row.position = position;
             batch.row.encode_with(batch.aborted(), owner, &mut index);
@@ -208,7 +213,8 @@ impl Log {
 
     /// Adjusts the write-through state after a truncation.
     pub(in crate::log) fn cut_through(&mut self) {
-        let (through, end) = (&mut self.writer.through, self.log_end);
+        let through = &mut self.writer.through;
+        let end = self.log_end;
         if let Some(writing) = through
             .writing
             .as_mut()

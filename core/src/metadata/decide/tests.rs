@@ -220,7 +220,8 @@ fn topics_take_a_sixteenth_of_the_journal_and_no_more() {
     let long = "x".repeat((budget - topic_bytes(&new("a", 1)) - topic_bytes(&new("", 1))) as usize);
     let mut image = image(&[(&long, 1)]);
     assert_eq!(create(&image, &[new("a", 1)], false).0, [0]);
-    let (a, b) = (new("a", 1), new("b", 1));
+    let a = new("a", 1);
+    let b = new("b", 1);
     assert_eq!(create(&image, &[a.clone(), b], false).0, [0, 44]);
     let configs = vec![NewConfig::new("retention.ms", "1")];
     assert_eq!(create(&image, &[NewTopic { configs, ..a }], false).0, [44]);
@@ -274,13 +275,11 @@ fn delete_with(
     };
     let rows = response.topics.into_iter();
     let rows = rows.map(|row| {
-        let (topic, code) = (
-            TopicRef {
-                name: row.name.unwrap_or_default(),
-                id: row.id,
-            },
-            row.error,
-        );
+        let topic = TopicRef {
+            name: row.name.unwrap_or_default(),
+            id: row.id,
+        };
+        let code = row.error;
         assert_eq!(row.error_message.is_some(), code != ErrorCode::None);
         (topic, code.code())
     });
@@ -316,7 +315,8 @@ fn a_deletion_removes_no_topic_twice_and_none_that_it_names_twice() {
     assert_eq!(told, (refused, vec![]));
     let told = delete(&image, &[by_name("a"), by_name("a"), by_id(1)]);
     assert_eq!(told, (vec![(by_name("a"), 42), done("a", 1)], vec![id(1)]));
-    let (none, two) = (TopicRef::default(), both("b", 2));
+    let none = TopicRef::default();
+    let two = both("b", 2);
     let topics = [none.clone(), none.clone(), two.clone(), two.clone()];
     let told = delete_with(&image, &topics, &[0, 1]);
     let refused = vec![
@@ -378,7 +378,8 @@ fn no_partition_is_assigned_to_fenced_brokers_only() {
     });
     image.apply(&members, 1);
     for (node, error) in [(1, None), (2, Some(ErrorCode::InvalidReplicaAssignment))] {
-        let (mut topic, brokers) = (new("b", -1), vec![NodeId(node)]);
+        let mut topic = new("b", -1);
+        let brokers = vec![NodeId(node)];
         topic.assignments.push(Default::default());
         topic.assignments[0].brokers.clone_from(&brokers);
         let created = check_new_topic(&image, &config, &topic, &BTreeSet::new());
@@ -396,7 +397,8 @@ fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
         voters: vec![NodeId(0)],
         ..config()
     };
-    let (mut image, mut topic) = (Image::default(), new("a", 1));
+    let mut image = Image::default();
+    let mut topic = new("a", 1);
     topic.configs.push(NewConfig::new("preallocate", "true"));
     assert!(check_configs(&image, &config, &topic).is_err());
     image.apply(&[Record::Level(crate::image::LevelRecord { level: 4 })], 1);
@@ -406,7 +408,8 @@ fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
 
 #[test]
 fn a_topic_that_an_older_build_has_named_like_the_coordinators_stays_its_users() {
-    let (config, mut image) = (config(), image(&[(TRANSACTIONS_TOPIC, 1)]));
+    let config = config();
+    let mut image = image(&[(TRANSACTIONS_TOPIC, 1)]);
     let level = TRANSACTIONS_SINCE;
     image.apply(&[Record::Level(crate::image::LevelRecord { level })], 1);
     assert!(image.transactions_topic().is_none());

@@ -49,9 +49,10 @@ fn validate(acl: &AclBinding) -> Result<(), Refusal> {
 }
 
 fn validate_filter(filter: &AclFilter) -> Result<(), Refusal> {
-    match filter.is_valid() {
-        true => Ok(()),
-        false => Err(invalid_request("the filter has an unknown code")),
+    if filter.is_valid() {
+        Ok(())
+    } else {
+        Err(invalid_request("the filter has an unknown code"))
     }
 }
 
@@ -96,8 +97,10 @@ pub fn delete(
     request: &DeleteAclsRequest,
     records: &mut Vec<Record>,
 ) -> Result<DeleteAclsResponse, Refusal> {
-    let (mut deleted, mut results) = (BTreeSet::new(), Vec::new());
-    let (mut comparisons, mut bytes) = (0, 0);
+    let mut deleted = BTreeSet::new();
+    let mut results = Vec::new();
+    let mut comparisons = 0;
+    let mut bytes = 0;
     for filter in &request.filters {
         let (error, error_message) = split(validate_filter(filter));
         let mut matching = Vec::new();

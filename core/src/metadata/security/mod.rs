@@ -63,7 +63,8 @@ pub(super) fn decide(
     if let Some(refusal) = unavailable(image, request) {
         return Some((Vec::new(), refusal));
     }
-    let (security, mut records) = (image.security(), Vec::new());
+    let security = image.security();
+    let mut records = Vec::new();
     let decided = match request {
         Request::CreateAcls(it) => {
             acls::create(budget, security, it, &mut records).map(Response::CreateAcls)

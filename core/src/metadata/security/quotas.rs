@@ -158,9 +158,10 @@ fn check_filters(filters: &[QuotaFilter]) -> Result<(), Refusal> {
             ));
         }
     }
-    match types.len() > 1 && types.contains(ENTITY_IP) {
-        true => Err(invalid_request(IP_ALONE)),
-        false => Ok(()),
+    if types.len() > 1 && types.contains(ENTITY_IP) {
+        Err(invalid_request(IP_ALONE))
+    } else {
+        Ok(())
     }
 }
 

@@ -35,7 +35,8 @@ fn checked_credential(
         )));
     }
     if !SALT_BYTES.contains(&new.salt.len()) || new.salted_password.len() != hash.output_len() {
-        let (most, exact) = (SALT_BYTES.end(), hash.output_len());
+        let most = SALT_BYTES.end();
+        let exact = hash.output_len();
         return Err(unacceptable(format!(
             "a salt has 1 to {most} bytes, and the salted password {exact}"
         )));
@@ -67,7 +68,9 @@ fn alter_user(
             "a credential is named twice".into(),
         ));
     }
-    let (mut records, mut before, mut after) = (Vec::new(), 0, 0);
+    let mut records = Vec::new();
+    let mut before = 0;
+    let mut after = 0;
     for &(mechanism, new) in changes {
         let unknown = || {
             (
@@ -116,7 +119,8 @@ pub fn alter(
     random: &mut dyn FnMut() -> Uuid,
     records: &mut Vec<Record>,
 ) -> Result<AlterUserScramCredentialsResponse, Refusal> {
-    let (security, mut results) = (image.security(), Vec::new());
+    let security = image.security();
+    let mut results = Vec::new();
     if request.bootstrap == BOOTSTRAP_ONCE && *security.authorizer() != AuthorizerRecord::default()
     {
         return Ok(AlterUserScramCredentialsResponse { results });

@@ -58,7 +58,8 @@ impl Requests {
         mut awaiting: AwaitsAborted,
     ) {
         if let Some(read) = awaiting.search.advance(log) {
-            let (id, purpose) = (log.id(), ReadFor::Aborted(fetch, Box::new(awaiting)));
+            let id = log.id();
+            let purpose = ReadFor::Aborted(fetch, Box::new(awaiting));
             return self.start_read(turn, DiskRead { id, purpose, read });
         }
         let AwaitsAborted {

@@ -48,7 +48,8 @@ impl Requests {
         pending: DiskRead,
         replica: &Replica,
     ) -> Option<(OffsetRange, bool)> {
-        let (file, range) = (pending.read.file().clone(), pending.read.range(1));
+        let file = pending.read.file().clone();
+        let range = pending.read.range(1);
         match pending.purpose {
             // Retention may have removed the file meanwhile. Then the offset is out of range, and nothing is damaged.
             ReadFor::Fetch(fetch) | ReadFor::Aborted(fetch, _)
@@ -202,12 +203,14 @@ impl Requests {
 
     /// Serves a fetch from memory or starts its next read. It has only empty batches before `reached`.
     fn plan_fetch(&mut self, turn: &mut Turn, fetch: FetchRead, reached: i64, replica: &Replica) {
-        let (log, visible) = (replica.log(), fetch.isolation.visible(replica));
+        let log = replica.log();
+        let visible = fetch.isolation.visible(replica);
         let visible = planted!(turn, ColdReadEndsAtWatermark => replica.committed(), else visible);
         let from = visible.skip_empty(reached);
         let (records, more) = match visible.read(from, fetch.limit, fetch.whole) {
             Ok(ReadPlan::Cold(read)) => {
-                let (id, purpose) = (log.id(), ReadFor::Fetch(fetch));
+                let id = log.id();
+                let purpose = ReadFor::Fetch(fetch);
                 return self.start_read(turn, DiskRead { id, purpose, read });
             }
             Ok(ReadPlan::Empty) => (Vec::new(), from < visible.end()),

@@ -85,10 +85,12 @@ impl Requests {
         }
         let wanted = usize::try_from(fetch.max_bytes).unwrap_or(0);
         // The first partition with data always returns a whole batch. The others return only what fits.
-        let (limit, whole) = (wanted.min(pending.budget), !pending.served);
-        let by = match pending.budget < wanted {
-            true => Limit::Request,
-            false => Limit::Partition(wanted),
+        let limit = wanted.min(pending.budget);
+        let whole = !pending.served;
+        let by = if pending.budget < wanted {
+            Limit::Request
+        } else {
+            Limit::Partition(wanted)
         };
         let wanted = FetchRead {
             at,
@@ -98,7 +100,8 @@ impl Requests {
             by,
             isolation: pending.isolation,
         };
-        let (log, visible) = (replica.log(), pending.isolation.visible(replica));
+        let log = replica.log();
+        let visible = pending.isolation.visible(replica);
         let from = visible.skip_empty(fetch.fetch_offset);
         match visible.read(from, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
@@ -117,7 +120,8 @@ impl Requests {
                 let expected = read.expected_bytes(limit);
                 pending.budget = pending.budget.saturating_sub(expected);
                 pending.served = true;
-                let (id, purpose) = (log.id(), ReadFor::Fetch(wanted));
+                let id = log.id();
+                let purpose = ReadFor::Fetch(wanted);
                 self.start_read(turn, DiskRead { id, purpose, read });
             }
         }

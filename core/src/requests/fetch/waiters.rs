@@ -100,9 +100,10 @@ impl FetchWaiters {
             if watched.is_held && interest.isolation == Isolation::ReadCommitted {
                 continue;
             }
-            match interest.missing <= 0 {
-                true => due.push(*fetch),
-                false => interest.moved |= !interest.read,
+            if interest.missing <= 0 {
+                due.push(*fetch)
+            } else {
+                interest.moved |= !interest.read
             }
         }
         due

@@ -136,7 +136,8 @@ impl Requests {
 
     /// Responds with the result of an append, once the batch is committed.
     pub fn produced(&mut self, turn: &mut Turn, batch: &Batch, appending: AppendOutcome) {
-        let (id, at) = (batch.id, batch.at);
+        let id = batch.id;
+        let at = batch.at;
         let appended = match appending {
             AppendOutcome::Appended(appended) => appended,
             AppendOutcome::Refused(error, log_start) => {

@@ -22,9 +22,10 @@ pub struct BlockedBatches {
 
 impl BlockedBatches {
     fn of(&mut self, large: bool) -> &mut FairQueue<Batch> {
-        match large {
-            true => &mut self.large_requests,
-            false => &mut self.small_requests,
+        if large {
+            &mut self.large_requests
+        } else {
+            &mut self.small_requests
         }
     }
 

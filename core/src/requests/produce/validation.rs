@@ -112,9 +112,10 @@ impl Lane {
             let id = self.turn.pop_front()?;
             let waiting = self.waiting.get_mut(&id)?;
             let number = waiting.pop_first();
-            match waiting.is_empty() {
-                true => drop(self.waiting.remove(&id)),
-                false => self.turn.push_back(id),
+            if waiting.is_empty() {
+                drop(self.waiting.remove(&id))
+            } else {
+                self.turn.push_back(id)
             }
             if let Some(number) = number {
                 return Some((id, number));
@@ -152,7 +153,8 @@ impl Validator {
         let id = queued.batch.id;
         let queue = self.queues.entry(id).or_default();
         let number = queue.first + queue.batches.len() as u64;
-        let (request, commit_waiters) = (queued.batch.at.request, queued.to_check.is_some());
+        let request = queued.batch.at.request;
+        let commit_waiters = queued.to_check.is_some();
         queue.batches.push_back(queued);
         if commit_waiters {
             self.wait(request, (id, number), Weight::Light);
@@ -299,7 +301,8 @@ impl Validator {
                 queued.is_shed = true;
             }
         }
-        let (mut refused, mut kept) = (Vec::new(), BTreeSet::new());
+        let mut refused = Vec::new();
+        let mut kept = BTreeSet::new();
         for (id, number) in self.by_request.remove(&request).unwrap_or_default() {
             let [light, heavy] = &mut self.lanes;
             let leaves = heavy.remove(id, number) || (all && light.remove(id, number));
@@ -431,7 +434,8 @@ mod tests {
 
     #[test]
     fn partitions_take_turns() {
-        let (mut validator, mut next) = (Validator::default(), 0);
+        let mut validator = Validator::default();
+        let mut next = 0;
         (0..20).for_each(|_| push(&mut validator, 0));
         (0..3).for_each(|_| push(&mut validator, 1));
         let begun = start(&mut validator, &mut next);
@@ -442,7 +446,8 @@ mod tests {
 
     #[test]
     fn of_batches_that_hold_much_one_is_looked_into_at_a_time_and_others_go_on() {
-        let (mut validator, mut next) = (Validator::default(), 0);
+        let mut validator = Validator::default();
+        let mut next = 0;
         (0..3).for_each(|index| push(&mut validator, index));
         for (work, index, heavy) in start(&mut validator, &mut next) {
             assert!(!heavy, "{index}");

@@ -40,7 +40,8 @@ impl Requests {
             self.unknown(turn, at, id, &PartitionRequest::Delete(offset));
             return None;
         };
-        let (log, high_watermark) = (replica.log(), replica.high_watermark());
+        let log = replica.log();
+        let high_watermark = replica.high_watermark();
         let target = match offset {
             -1 if planted!(turn, DeleteToEndDoesNothing) => log.start(),
             -1 => high_watermark,

@@ -125,19 +125,19 @@ impl Requests {
             }
             return self.fail_lookup(turn, lookup, code);
         };
-        let place = match lookup.max_timestamp {
-            true => {
-                let (place, at_least) = replica.committed().locate_max_timestamp(&mut lookup.from);
-                lookup.timestamp = at_least;
-                place
-            }
-            false => replica
+        let place = if lookup.max_timestamp {
+            let (place, at_least) = replica.committed().locate_max_timestamp(&mut lookup.from);
+            lookup.timestamp = at_least;
+            place
+        } else {
+            replica
                 .committed()
-                .locate_time(lookup.timestamp, &mut lookup.from),
+                .locate_time(lookup.timestamp, &mut lookup.from)
         };
         match place {
             TimeLookup::Cold(read) => {
-                let (id, purpose) = (lookup.id, ReadFor::Time(lookup));
+                let id = lookup.id;
+                let purpose = ReadFor::Time(lookup);
                 self.start_read(turn, DiskRead { id, purpose, read });
             }
             place => self.search_batch(turn, lookup, place),

@@ -23,7 +23,8 @@ impl Requests {
         replica: &Replica,
         storage: &Storage,
     ) {
-        let (log, me) = (replica.log(), turn.config.node);
+        let log = replica.log();
+        let me = turn.config.node;
         let (Some(topic), Some(state)) = (
             turn.image.topic_of(log.id()),
             turn.image.partition(log.id()),
@@ -80,10 +81,15 @@ fn held_back_by(
     min_isr: usize,
     ends: &[(NodeId, i64)],
 ) -> Vec<String> {
-    let (in_sync, epoch, end) = (state.isr.len(), state.leader_epoch, replica.log().end());
-    let isr = replica.is_under_min_isr().then(|| match in_sync < min_isr {
-        true => format!("min.insync.replicas is {min_isr}, and the ISR has {in_sync}"),
-        false => "the controller has yet to empty the ELR".into(),
+    let in_sync = state.isr.len();
+    let epoch = state.leader_epoch;
+    let end = replica.log().end();
+    let isr = replica.is_under_min_isr().then(|| {
+        if in_sync < min_isr {
+            format!("min.insync.replicas is {min_isr}, and the ISR has {in_sync}")
+        } else {
+            "the controller has yet to empty the ELR".into()
+        }
     });
     let behind = ends
         .iter()

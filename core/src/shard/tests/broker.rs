@@ -174,18 +174,19 @@ impl Broker {
         let is_odd = choice % 2 == 1;
         if !out.work.is_empty() && (is_odd || out.disk.is_empty()) {
             let job = out.work.remove(0);
-            let (turn, result) = (&mut self.context.turn(), crate::work::run(&job.request));
-            match Storage::owns_work(job.id) {
-                true => self.storage.work_done(turn, job.id, result),
-                false => {
-                    (self.requests).lookup_done(turn, job.id, result, self.storage.replica(ID))
-                }
+            let turn = &mut self.context.turn();
+            let result = crate::work::run(&job.request);
+            if Storage::owns_work(job.id) {
+                self.storage.work_done(turn, job.id, result)
+            } else {
+                (self.requests).lookup_done(turn, job.id, result, self.storage.replica(ID))
             }
         } else if !out.disk.is_empty() {
             let is_read = |op| is_odd && self.requests.reads(op).is_some();
             let at = out.disk.iter().rposition(|it| is_read(it.op));
             let op = out.disk.remove(at.unwrap_or(0));
-            let (turn, result) = (&mut self.context.turn(), self.disk.run(op.request));
+            let turn = &mut self.context.turn();
+            let result = self.disk.run(op.request);
             if self.requests.reads(op.op).is_some() {
                 let replica = self.storage.replica_mut(ID);
                 self.requests.read_done(turn, op.op, result, replica);
@@ -242,7 +243,8 @@ impl Broker {
 
     /// Starts a request. [`Broker::response`] completes it.
     pub fn ask(&mut self, what: PartitionRequest, isolation: Isolation, interest: Option<u64>) {
-        let (turn, requests) = (&mut self.context.turn(), &mut self.requests);
+        let turn = &mut self.context.turn();
+        let requests = &mut self.requests;
         let replica = self.storage.replica(ID).expect("it is hosted");
         if let Some(enough) = interest {
             requests.register_fetch(turn, CALLER, vec![ID], enough, isolation, |_| Some(replica));
@@ -291,7 +293,8 @@ impl Broker {
 
     /// Up to about `most` durable batches from this offset on, as a peer gets them.
     pub fn batches(&mut self, mut offset: i64, most: usize) -> Vec<Bytes> {
-        let (mut log, mut batches) = (self.log().clone(), Vec::new());
+        let mut log = self.log().clone();
+        let mut batches = Vec::new();
         while batches.len() < most {
             let plan = log.below(log.durable_end()).read(offset, usize::MAX, true);
             let mut bytes = match plan.expect("the offset is in the log") {

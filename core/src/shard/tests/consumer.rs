@@ -30,7 +30,8 @@ pub fn fetched(result: PartitionResult) -> PartitionFetched {
 pub fn delivered(part: &PartitionFetched, position: &mut i64) -> Vec<i64> {
     assert_eq!(part.error, ErrorCode::None);
     let mut listed = Vec::from_iter(part.aborted.iter().flatten());
-    let (mut bytes, mut aborting) = (Bytes::from(part.records.concat()), BTreeSet::new());
+    let mut bytes = Bytes::from(part.records.concat());
+    let mut aborting = BTreeSet::new();
     let mut offsets = Vec::new();
     while !bytes.is_empty() {
         let header = verify(&bytes).expect("a whole batch");

@@ -45,7 +45,8 @@ struct Derived {
 }
 
 fn derive(entries: &[Entry]) -> Derived {
-    let (mut all, mut pending) = (Derived::default(), BTreeMap::<i64, Vec<_>>::new());
+    let mut all = Derived::default();
+    let mut pending = BTreeMap::<i64, Vec<_>>::new();
     for (entry, offset) in entries.iter().zip(0..) {
         match entry {
             Entry::Plain { key } => _ = all.committed.insert(offset, *key),
@@ -62,9 +63,10 @@ fn derive(entries: &[Entry]) -> Derived {
                 let next = all.next.entry(marker.producer_id).or_default();
                 *next = (marker.producer_epoch, 0).max(*next);
                 let records = pending.remove(&marker.producer_id).unwrap_or_default();
-                match marker.is_commit {
-                    true => all.committed.extend(records),
-                    false => all.aborted.extend(records.iter().map(|it| it.0)),
+                if marker.is_commit {
+                    all.committed.extend(records)
+                } else {
+                    all.aborted.extend(records.iter().map(|it| it.0))
                 }
             }
         }
@@ -178,7 +180,8 @@ impl History {
     }
 
     fn produce(&mut self) {
-        let (id, key) = (self.below(5) as i64, self.below(6) as u8);
+        let id = self.below(5) as i64;
+        let key = self.below(6) as u8;
         let (epoch, base_sequence) = (derive(&self.entries).next.remove(&id)).unwrap_or_default();
         let value = vec![0; [1, 1, 400][self.below(3) as usize]];
         let spec = BatchSpec::plain(self.leader.context.now.wall_ms);
@@ -261,7 +264,8 @@ impl History {
     }
 
     fn replicate(&mut self) {
-        let (start, most) = (self.leader.log().start(), 1 + self.below(12) as usize);
+        let start = self.leader.log().start();
+        let most = 1 + self.below(12) as usize;
         let follower = &mut self.follower;
         if follower.log().end() < start {
             follower.rest();
@@ -271,12 +275,14 @@ impl History {
         }
         let from = follower.log().end().max(start);
         for batch in self.leader.batches(from, most) {
-            let (end, turn) = (follower.log().end(), follower.context.turn());
+            let end = follower.log().end();
+            let turn = follower.context.turn();
             if (follower.storage.append_replicated(&turn, ID, end, &batch)).is_err() {
                 break;
             }
         }
-        let (epoch, durable_end) = (self.epoch, follower.log().durable_end());
+        let epoch = self.epoch;
+        let durable_end = follower.log().durable_end();
         let at = |offset| Watermark { epoch, offset };
         (self.leader.storage).receive_watermark(ID, PEER, at(durable_end));
         let high_watermark = self.leader.replica().high_watermark();
@@ -301,9 +307,10 @@ impl History {
     }
 
     fn cut_power(&mut self, of_leader: bool) {
-        match of_leader {
-            true => self.leader.restart(),
-            false => self.follower.restart(),
+        if of_leader {
+            self.leader.restart()
+        } else {
+            self.follower.restart()
         }
         self.begin_epoch();
     }
@@ -325,21 +332,23 @@ impl History {
 
     /// Damages a segment or its index, and serves the repair from the other replica.
     fn repair(&mut self, of_leader: bool) {
-        let (choice, byte) = (self.draws.number() as usize, self.draws.number() as usize);
-        let (broker, peer) = match of_leader {
-            true => (&mut self.leader, &mut self.follower),
-            false => (&mut self.follower, &mut self.leader),
+        let choice = self.draws.number() as usize;
+        let byte = self.draws.number() as usize;
+        let (broker, peer) = if of_leader {
+            (&mut self.leader, &mut self.follower)
+        } else {
+            (&mut self.follower, &mut self.leader)
         };
         broker.rest();
-        let (log, held) = (
-            broker.log(),
-            peer.log().start()..=peer.replica().high_watermark(),
-        );
+        let log = broker.log();
+        let held = peer.log().start()..=peer.replica().high_watermark();
         let closed = log.segments().len().saturating_sub(1);
         let Some(segment) = log.segments()[..closed].get(choice % closed.max(1)) else {
             return;
         };
-        let (name, from, to) = (segment.name(), segment.base, segment.end);
+        let name = segment.name();
+        let from = segment.base;
+        let to = segment.end;
         // A follower outside the ISR does not compact, which needs metadata that this test lacks.
         let lags = !of_leader && log.end() < self.committed;
         if from < log.start() || !held.contains(&from) || !held.contains(&to) || lags {
@@ -385,7 +394,8 @@ impl History {
         self.committed = self.committed.max(self.leader.replica().high_watermark());
         let decided_below = self.stable(self.committed);
         for broker in [&self.leader, &self.follower] {
-            let (replica, start) = (broker.replica(), broker.log().start());
+            let replica = broker.replica();
+            let start = broker.log().start();
             let least = self.stable(replica.high_watermark()).max(start);
             // A replica that was sent compacted batches, or restarted at a log start, has not seen some open.
             let is_exact = !broker.topic.compacts && start == 0;
@@ -403,10 +413,13 @@ impl History {
 
     /// Reads from a random offset while the broker's background work goes on.
     fn consume(&mut self) {
-        let (model, log) = (derive(&self.entries), self.leader.log());
-        let (start, end) = (log.start(), log.end());
+        let model = derive(&self.entries);
+        let log = self.leader.log();
+        let start = log.start();
+        let end = log.end();
         let from = start + self.below(2) as i64 * self.below((end - start + 1) as u64) as i64;
-        let (mut position, mut found) = (from, Vec::new());
+        let mut position = from;
+        let mut found = Vec::new();
         let stable = loop {
             let request = fetch_at(position, [1, 700, 1 << 20][self.below(3) as usize]);
             self.leader.ask(request, Isolation::ReadCommitted, None);

@@ -353,7 +353,8 @@ fn a_fetch_starts_over_if_compaction_removes_a_marker_during_its_reads() {
         }
         broker.rest();
         assert_eq!(broker.marker_offsets(), []);
-        let (turn, replica) = (&mut broker.context.turn(), broker.storage.replica_mut(ID));
+        let turn = &mut broker.context.turn();
+        let replica = broker.storage.replica_mut(ID);
         broker.requests.read_done(turn, slow.op, result, replica);
         assert_eq!(delivered(&fetched(broker.response()), &mut 0), [1]);
     }

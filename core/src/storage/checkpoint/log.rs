@@ -176,7 +176,8 @@ impl CheckpointLog {
     }
 
     fn take_staged(&mut self, config: &Config) -> Write {
-        let (mut proof, mut bytes) = (self.synced, std::mem::take(&mut self.staged));
+        let mut proof = self.synced;
+        let mut bytes = std::mem::take(&mut self.staged);
         if proof.file != self.file {
             proof = Proof {
                 file: self.file,
@@ -272,7 +273,8 @@ mod tests {
 
     #[test]
     fn a_compaction_that_a_crash_cut_short_goes_on_and_frees_the_older_file() {
-        let (config, extent) = (Config::of_tests(), Extent { len: PAGE, crc: 0 });
+        let config = Config::of_tests();
+        let extent = Extent { len: PAGE, crc: 0 };
         let mut log = CheckpointLog::new(Proof {
             file: 2,
             older: extent,

@@ -56,7 +56,8 @@ impl Storage {
     /// on batches in memory. A larger ring would admit more whenever the disk falls behind. Tails that cannot be
     /// written behind do need the space, and have their own bound.
     fn holds_enough_batches(&mut self, turn: &Turn) -> bool {
-        let (batches, bytes) = (self.replicas.tail_batches(), self.replicas.tail_bytes());
+        let batches = self.replicas.tail_batches();
+        let bytes = self.replicas.tail_bytes();
         let most = turn.config.limits.tail_batches;
         !self.write_behind.any_failing()
             && batches > most / 2
@@ -94,7 +95,8 @@ impl Storage {
 
     /// Starts write-behind jobs for the committed tails before the horizon.
     fn write_oldest(&mut self, turn: &mut Turn, of_extents: bool) {
-        let (horizon, mut after) = (self.checkpoints.horizon, Unbounded);
+        let horizon = self.checkpoints.horizon;
+        let mut after = Unbounded;
         while self.write_behind.may_join_round(turn) {
             let next = self.replicas.unwritten().range((after, Unbounded)).next();
             let Some((seq, id)) = next.copied().filter(|(seq, _)| *seq < horizon) else {

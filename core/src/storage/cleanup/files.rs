@@ -87,7 +87,8 @@ impl Unlinker {
     }
 
     fn start(&mut self, turn: &mut Turn, log: &Log, ops: &mut DiskOps) {
-        let (id, first) = (log.id(), SegmentName::at(i64::MIN));
+        let id = log.id();
+        let first = SegmentName::at(i64::MIN);
         let after = self.failing.get(&id).copied().unwrap_or(first);
         let next = log.to_unlink().range((Excluded(after), Unbounded));
         let names: Vec<SegmentName> = next.copied().take(SEGMENTS_MAX).collect();

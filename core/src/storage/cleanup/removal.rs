@@ -17,7 +17,8 @@ impl Storage {
         if !turn.has_metadata() {
             return;
         }
-        let (offset, removing) = (turn.image.offset(), self.cleanup.removals.count());
+        let offset = turn.image.offset();
+        let removing = self.cleanup.removals.count();
         turn.send_to_shard(
             turn.config.quorum(),
             ShardMessage::Applied { offset, removing },

@@ -61,7 +61,8 @@ impl Storage {
     fn retain(&mut self, turn: &mut Turn, id: PartitionId) {
         let rolls = self.write_behind.rolls_left(turn, &mut self.replicas) > 0;
         let may_delete = self.may_delete(turn, id);
-        let (now_ms, is_trusted) = (self.clock.earliest_ms(), self.clock.is_trusted(turn.now));
+        let now_ms = self.clock.earliest_ms();
+        let is_trusted = self.clock.is_trusted(turn.now);
         let written = self.journal.write_times(self.clock.latest_ms());
         let ages = Ages {
             now_ms,

@@ -227,7 +227,8 @@ impl Cleaner {
             Next::Sync(request) => running.submit(turn, ops, request, CleanerOp::Sync),
             Next::Overtaken => return self.end_pass(turn, replicas, None),
             Next::Done => {
-                let (id, is_partial) = (running.id, running.pass.is_partial());
+                let id = running.id;
+                let is_partial = running.pass.is_partial();
                 let ended = self.end_pass(turn, replicas, None);
                 if is_partial {
                     self.push(id, turn.now.mono);
@@ -265,7 +266,8 @@ impl Cleaner {
                     Progress::Ready
                 }
                 Ok(batches) => {
-                    let (earliest_ms, latest_ms) = (clock.earliest_ms(), clock.latest_ms());
+                    let earliest_ms = clock.earliest_ms();
+                    let latest_ms = clock.latest_ms();
                     let request =
                         running
                             .pass

@@ -110,12 +110,10 @@ impl Pass {
 
     /// Returns what the pass needs next. Only writes may be in flight.
     pub fn next(&mut self, log: &mut Log, config: &Config) -> Next {
-        let (capacity_left, leaf_max) = (
-            self.capacity_left(config),
-            LEAF_MAX
-                .min(config.limits.key_bytes / ENTRY_BYTES / 4)
-                .max(1),
-        );
+        let capacity_left = self.capacity_left(config);
+        let leaf_max = LEAF_MAX
+            .min(config.limits.key_bytes / ENTRY_BYTES / 4)
+            .max(1);
         match &mut self.phase {
             Phase::Index => {
                 self.is_indexed |= self.next >= self.to;
@@ -221,9 +219,10 @@ impl Pass {
                 return Some((batch, is_last || log.keeps_header(&header)));
             }
             // No marker is left empty, because sarama and aiokafka fail on that.
-            match keeps_marker(log, &self.map, &batch, &header) {
-                true => Some((batch, true)),
-                false => is_last.then(|| (log.closing_batch(output.end), true)),
+            if keeps_marker(log, &self.map, &batch, &header) {
+                Some((batch, true))
+            } else {
+                is_last.then(|| (log.closing_batch(output.end), true))
             }
         });
         WorkRequest::Filter(Box::new(Filter {

@@ -56,10 +56,8 @@ impl Storage {
         if old.is_empty() {
             return;
         }
-        let (kept, unsynced) = (
-            self.replicas.first_kept(&old),
-            self.checkpoints.log().needed_seq(),
-        );
+        let kept = self.replicas.first_kept(&old);
+        let unsynced = self.checkpoints.log().needed_seq();
         let mut is_in_order = true;
         for (seq, id) in old {
             is_in_order &=

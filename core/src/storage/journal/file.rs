@@ -97,7 +97,8 @@ impl Storage {
                     .submit(turn, DiskRequest::SyncDir { dir }, DiskTask::Format);
             }
             2 => {
-                let (from, to) = (self.draft(), self.journal.path().clone());
+                let from = self.draft();
+                let to = self.journal.path().clone();
                 self.ops
                     .submit(turn, DiskRequest::Rename { from, to }, DiskTask::Format);
             }
@@ -162,9 +163,10 @@ impl Storage {
             };
         }
         let page = to_write.remove(0);
-        let bytes = match page < FIRST_PAGE {
-            true => file_header(self.journal.ring().id(), pages, &owner(turn.config)),
-            false => vec![0; PAGE as usize].into(),
+        let bytes = if page < FIRST_PAGE {
+            file_header(self.journal.ring().id(), pages, &owner(turn.config))
+        } else {
+            vec![0; PAGE as usize].into()
         };
         let request = DiskRequest::Write {
             file: self.journal.path().clone(),

@@ -265,12 +265,14 @@ impl Journal {
         pieces: impl IntoIterator<Item = Bytes>,
         change: Change,
     ) {
-        let (before, size) = (self.staged.len(), self.staged_bytes);
+        let before = self.staged.len();
+        let size = self.staged_bytes;
         for piece in pieces {
             self.staged_bytes += piece.len();
             self.staged.push(piece);
         }
-        let (pieces, bytes) = (self.staged.len() - before, self.staged_bytes - size);
+        let pieces = self.staged.len() - before;
+        let bytes = self.staged_bytes - size;
         self.changes.push_back(Staged {
             id,
             change,
@@ -295,7 +297,8 @@ impl Journal {
         id: PartitionId,
         extent_of: impl Fn(Position) -> Option<[Bytes; 2]>,
     ) -> u64 {
-        let (mut at, before) = (0, self.staged_bytes);
+        let mut at = 0;
+        let before = self.staged_bytes;
         for staged in &mut self.changes {
             let extent = match staged.change {
                 Change::Batches(to) if staged.id == id && staged.pieces == 2 => extent_of(to),
@@ -340,10 +343,8 @@ impl Journal {
     /// The size in pages of the next block, leaving `kept` pages free. 0 if the first staged frame does not fit.
     fn pages_to_take(&self, kept: u64) -> u64 {
         let first = pages_for(self.changes.front().map_or(0, |it| it.bytes) as u64);
-        let (at_head, at_start) = (
-            self.ring.largest_block(kept),
-            self.ring.free_runs().1.saturating_sub(kept),
-        );
+        let at_head = self.ring.largest_block(kept);
+        let at_start = self.ring.free_runs().1.saturating_sub(kept);
         let wanted = self.wanted_pages();
         // Wrapping to the ring's start saves a sync, and wastes the pages before its end.
         let is_spacious = self
@@ -392,7 +393,9 @@ impl Journal {
     }
 
     fn take_staged(&mut self, page: u64, limit: usize, most: usize) -> Frames {
-        let (mut count, mut size, mut changes) = (0, 0, Vec::new());
+        let mut count = 0;
+        let mut size = 0;
+        let mut changes = Vec::new();
         while let Some(&Staged {
             id,
             change,

@@ -298,7 +298,8 @@ impl Storage {
     /// created it may have crashed first.
     pub(in crate::storage) fn open_journal(&mut self, turn: &mut Turn, fresh: bool) {
         self.lifecycle.enter(Stage::Opening { fresh });
-        let (mut files, dirs) = (vec![self.journal.path().clone()], vec!["journal".into()]);
+        let mut files = vec![self.journal.path().clone()];
+        let dirs = vec!["journal".into()];
         files.retain(|_| !planted!(turn, RecoveredJournalNotSynced));
         self.ops
             .submit(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
@@ -369,7 +370,8 @@ mod tests {
     /// If they were freed first, a crash would leave batches of a partition that nothing creates or drops.
     #[test]
     fn blocks_of_a_partition_whose_drop_is_replayed_stay_until_its_tombstone_is_synced() {
-        let (config, mono) = (Config::of_tests(), Instant(1));
+        let config = Config::of_tests();
+        let mono = Instant(1);
         let turn = Turn {
             lease: Default::default(),
             now: Now { mono, wall_ms: 1 },

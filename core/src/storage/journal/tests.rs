@@ -37,7 +37,8 @@ fn pages_that_are_not_reached_before_the_oldest_block_is_free_count_as_used() {
 
 #[test]
 fn a_carry_behind_frames_that_wait_is_taken_back_and_they_stay_whole() {
-    let (mut journal, id) = (journal(9, 5), PartitionId::default());
+    let mut journal = journal(9, 5);
+    let id = PartitionId::default();
     let carried = Change::Carried(Position {
         generation: 0,
         end: 1,
@@ -61,7 +62,8 @@ fn a_carry_behind_frames_that_wait_is_taken_back_and_they_stay_whole() {
 
 #[test]
 fn what_is_sure_to_be_written_needs_no_block_to_be_freed() {
-    let (mut sure, id) = (0, PartitionId::default());
+    let mut sure = 0;
+    let id = PartitionId::default();
     for (oldest, next) in [2, 9, 40]
         .into_iter()
         .flat_map(|at| (3..64).map(move |to| (at, to)))

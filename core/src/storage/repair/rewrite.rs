@@ -188,7 +188,8 @@ impl Repair {
 /// Two batches with the same offset and epoch are identical, so the peer need not know that they are committed. Where
 /// compaction has left gaps the local epochs may be incomplete, and the peer's high watermark decides instead.
 fn usable_batches(log: &Log, copy: &Copied, mut floor: i64) -> Vec<Bytes> {
-    let (mut bytes, mut end) = (Bytes::from(copy.batches.concat()), copy.asked.offset);
+    let mut bytes = Bytes::from(copy.batches.concat());
+    let mut end = copy.asked.offset;
     let next = || {
         let header = verify(&bytes).ok()?;
         let follows = header.next_offset() > end && header.base_offset >= floor;

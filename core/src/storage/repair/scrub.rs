@@ -62,14 +62,16 @@ impl Storage {
     }
 
     fn watch_space(&mut self, turn: &Turn) {
-        let (now, before) = (turn.now.mono, self.scrubber.full_until);
+        let now = turn.now.mono;
+        let before = self.scrubber.full_until;
         // A tail that can be neither written behind nor carried blocks its whole shard.
         let is_blocked = self.write_behind.any_failing() && !self.has_space_for(0, false);
-        self.scrubber.full_until = match (self.write_behind.is_disk_full() || is_blocked)
+        self.scrubber.full_until = if (self.write_behind.is_disk_full() || is_blocked)
             && !planted!(turn, FullDiskKeepsLeading)
         {
-            true => Some(now.plus_millis(FULL_FOR_MS)),
-            false => before.filter(|until| now < *until),
+            Some(now.plus_millis(FULL_FOR_MS))
+        } else {
+            before.filter(|until| now < *until)
         };
         if before.is_some() != self.scrubber.full_until.is_some() {
             self.replicas.keys().for_each(|id| self.backlog.touch(id));
@@ -180,15 +182,15 @@ impl Storage {
         let (Some(log), Some(read)) = (self.replicas.log_mut(&id), check.read.take()) else {
             return;
         };
-        let (found, cause) = (check.verifier.read_done(log, &read, result), check.cause);
-        let (is_faulty, start, marks) = (
-            matches!(found, Verified::Faulty(_)),
-            log.start(),
-            log.faulty().to_vec(),
-        );
-        match is_faulty || cause == Cause::Round {
-            true => self.scrubber.checked(log, check, is_faulty),
-            false => self.scrubber.task = Some((id, Task::Check(check))),
+        let found = check.verifier.read_done(log, &read, result);
+        let cause = check.cause;
+        let is_faulty = matches!(found, Verified::Faulty(_));
+        let start = log.start();
+        let marks = log.faulty().to_vec();
+        if is_faulty || cause == Cause::Round {
+            self.scrubber.checked(log, check, is_faulty)
+        } else {
+            self.scrubber.task = Some((id, Task::Check(check)))
         }
         match found {
             Verified::Whole(OffsetRange { from, to }, _) if cause == Cause::Mark => {

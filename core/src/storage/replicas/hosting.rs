@@ -52,9 +52,10 @@ impl Storage {
         offset: i64,
         records: &[Record],
     ) {
-        let touched: Vec<PartitionId> = match first {
-            true => self.replicas.keys().collect(),
-            false => self.of_removed_topics(records),
+        let touched: Vec<PartitionId> = if first {
+            self.replicas.keys().collect()
+        } else {
+            self.of_removed_topics(records)
         };
         for id in touched {
             if image.topic_of(id).is_none() {
@@ -114,13 +115,14 @@ impl Storage {
             }
             _ => None,
         });
-        let ranges: Vec<_> = match first || records.iter().any(concerns_all) {
-            true => image
+        let ranges: Vec<_> = if first || records.iter().any(concerns_all) {
+            image
                 .topics()
                 .iter()
                 .map(|(id, topic)| (*id, 0..topic.partitions()))
-                .collect(),
-            false => named.collect(),
+                .collect()
+        } else {
+            named.collect()
         };
         let ids = ranges
             .into_iter()
@@ -150,7 +152,8 @@ impl Storage {
                 .log(&id)
                 .is_some_and(|it| it.topic_seen_at() <= *at)
         });
-        let (mut config, only) = (*topic.effective(), state.replicas == [me]);
+        let mut config = *topic.effective();
+        let only = state.replicas == [me];
         // A replica stays in the ISR after a power loss, so a replicated partition always syncs.
         if !only {
             config.flush_messages = 1;
@@ -299,7 +302,8 @@ impl Storage {
             .take(&id)
             .and_then(|id| self.replicas.log(&id))
         {
-            let (seen, dir) = (log.topic_seen_at(), log.dir().to_string());
+            let seen = log.topic_seen_at();
+            let dir = log.dir().to_string();
             self.journal.stage(
                 id,
                 [log.frame(JournalRecord::Create { seen, dir })],
@@ -381,7 +385,8 @@ mod tests {
             index,
         };
         let long = "n".repeat(249);
-        let (one, other) = (long.clone(), format!("{}x", &long[..248]));
+        let one = long.clone();
+        let other = format!("{}x", &long[..248]);
         let folders = [
             log_dir_of(&one, id(1, 9_999)),
             log_dir_of(&other, id(2, 9_999)),
@@ -399,7 +404,8 @@ mod tests {
         // An id that begins alike is another id: the whole of it is in the name.
         let mut last = [7; 16];
         last[15] = 8;
-        let (id, index) = (Uuid(last), 0);
+        let id = Uuid(last);
+        let index = 0;
         let twin = log_dir_of("a", PartitionId { topic: id, index });
         assert_ne!(
             twin,

@@ -103,11 +103,12 @@ impl FetchedBatches {
                 .batches
                 .front()
                 .map_or(restart_at, |(base, _)| restart_at.min(*base));
-            match start > committed {
-                true => storage
+            if start > committed {
+                storage
                     .restart_at(turn, id, start)
-                    .map_err(|code| refusal(code, Stall::NoSpace))?,
-                false => self.truncate(turn, storage, committed)?,
+                    .map_err(|code| refusal(code, Stall::NoSpace))?
+            } else {
+                self.truncate(turn, storage, committed)?
             }
             self.batches.retain(|(base, _)| *base >= committed);
             (self.response.restart_at, self.response.position.end) = (-1, start.max(committed));

@@ -116,7 +116,8 @@ impl Storage {
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
         let log = replica.ok_or(ErrorCode::NotLeaderOrFollower)?.log_mut();
-        let (kept, now_ms) = (log.committed_end(), turn.now.wall_ms);
+        let kept = log.committed_end();
+        let now_ms = turn.now.wall_ms;
         if !(kept + 1..crate::format::frame::OFFSET_MAX).contains(&offset) {
             return Err(ErrorCode::OffsetOutOfRange);
         }

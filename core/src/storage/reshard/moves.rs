@@ -29,7 +29,8 @@ impl Storage {
 
     /// Begins to move every partition that belongs to another shard now.
     pub fn begin_reshard(&mut self, turn: &mut Turn) {
-        let (shards, me) = (turn.config.shards, turn.config.shard.0);
+        let shards = turn.config.shards;
+        let me = turn.config.shard.0;
         let remaining = self
             .replicas
             .keys()

@@ -49,7 +49,8 @@ impl Storage {
 
     /// A write or the sync of a job has completed.
     pub(in crate::storage) fn job_step(&mut self, turn: &mut Turn, job: JobId, result: DiskResult) {
-        let (id, position) = (job.partition, self.checkpoints.log().next_position());
+        let id = job.partition;
+        let position = self.checkpoints.log().next_position();
         let Some(log) = self.log_of_job(job) else {
             return;
         };

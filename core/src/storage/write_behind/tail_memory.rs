@@ -18,7 +18,8 @@ impl Storage {
     /// Starts a round of write-behind once tails take half of their limit. The other half fills meanwhile. If the turn
     /// began `between_rounds`, this joins the jobs that the checkpoint has just started.
     pub(in crate::storage) fn free_memory(&mut self, turn: &mut Turn, between_rounds: bool) {
-        let (all, most) = (self.replicas.tail_bytes(), turn.config.limits.tail_bytes);
+        let all = self.replicas.tail_bytes();
+        let most = turn.config.limits.tail_bytes;
         (
             self.write_behind.tail_bytes,
             self.write_behind.left_out_bytes,
@@ -52,7 +53,8 @@ impl Storage {
                 self.write_behind.tail_bytes = self.replicas.tail_bytes();
                 continue;
             }
-            let (bytes, jobs) = (log.tail_bytes(), self.write_behind.jobs);
+            let bytes = log.tail_bytes();
+            let jobs = self.write_behind.jobs;
             let [stable, durable] = [log.stable_end(), log.durable_end()]
                 .map(|end| bytes - log.below(end).hidden_bytes());
             if stable >= most / SMALLEST_PART && self.write_behind.may_start_job(turn) {

@@ -10,9 +10,10 @@ pub fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
     let hash = Sha256::digest(text);
     let id = decoded.and_then(|bytes| bytes.try_into().ok());
     let id = Uuid(id.unwrap_or(std::array::from_fn(|at| hash[at])));
-    match text.is_empty() || id.is_zero() {
-        true => Err("the cluster id must not be empty or all zeroes"),
-        false => Ok(id),
+    if text.is_empty() || id.is_zero() {
+        Err("the cluster id must not be empty or all zeroes")
+    } else {
+        Ok(id)
     }
 }
 

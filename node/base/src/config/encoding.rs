@@ -123,9 +123,10 @@ impl Decoder {
             Some(Encoding::Utf32) => Err(DecodeError::Utf32),
             Some(order @ (Encoding::Utf16Le | Encoding::Utf16Be)) => {
                 self.push_utf16(order, out)?;
-                match is_end && !self.held.is_empty() {
-                    true => Err(DecodeError::TruncatedUtf16),
-                    false => Ok(()),
+                if is_end && !self.held.is_empty() {
+                    Err(DecodeError::TruncatedUtf16)
+                } else {
+                    Ok(())
                 }
             }
             Some(Encoding::Utf8) | None => {

@@ -52,9 +52,10 @@ pub struct HostPort {
 
 impl std::fmt::Display for HostPort {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.host.contains(':') {
-            true => write!(out, "[{}]:{}", self.host, self.port),
-            false => write!(out, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(out, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(out, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -93,9 +94,10 @@ impl HostPort {
         })?);
         found.sort();
         found.dedup();
-        match found.is_empty() {
-            true => Err(ListenerError::NoAddress(self.clone())),
-            false => Ok(found),
+        if found.is_empty() {
+            Err(ListenerError::NoAddress(self.clone()))
+        } else {
+            Ok(found)
         }
     }
 
@@ -289,9 +291,10 @@ impl Listener {
         {
             return Err("HTTP has no SCRAM; sasl=PLAIN checks the same users' passwords");
         }
-        match http.origins.iter().any(|it| it == "*") && self.mechanisms.is_empty() {
-            true => Err("origins=* needs the option sasl, because any web page could otherwise read and write"),
-            false => Ok(()),
+        if http.origins.iter().any(|it| it == "*") && self.mechanisms.is_empty() {
+            Err("origins=* needs the option sasl, because any web page could otherwise read and write")
+        } else {
+            Ok(())
         }
     }
 
@@ -349,9 +352,10 @@ pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, ListenerEr
         }
         // An HTTP client names the address that it has reached.
         if it.advertised().is_unspecified() && (it.http.is_none() || it.advertise.is_some()) {
-            let option = match name == DEFAULT_LISTENER {
-                true => "--advertise HOST:PORT".into(),
-                false => format!("?advertise=HOST:PORT on the listener {name}"),
+            let option = if name == DEFAULT_LISTENER {
+                "--advertise HOST:PORT".into()
+            } else {
+                format!("?advertise=HOST:PORT on the listener {name}")
             };
             return Err(ListenerError::Unroutable {
                 host: host.clone(),

@@ -87,9 +87,10 @@ fn alter_command(name: &str, value: &str) -> String {
 
 /// The warning for a setting that differs from the cluster's value.
 pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
-    let command = match wanted.contains(',') {
-        true => alter_command(name, &format!("[{wanted}]")),
-        false => alter_command(name, wanted),
+    let command = if wanted.contains(',') {
+        alter_command(name, &format!("[{wanted}]"))
+    } else {
+        alter_command(name, wanted)
     };
     format!(
         "this broker is configured with {name}={wanted}, but the cluster's value {in_force} applies; change it for \

@@ -101,9 +101,10 @@ fn new_topic(topic: &NewTopic, values: Values) -> String {
     let numbers = numbers.iter().filter(|it| it.1 > 0);
     let mut given = Vec::from_iter(numbers.map(|(name, value)| format!("{name}={value}")));
     given.extend((!topic.configs.is_empty()).then(|| new_configs(&topic.configs, values)));
-    match given.is_empty() {
-        true => shortened(&topic.name),
-        false => format!("{} ({})", shortened(&topic.name), given.join(", ")),
+    if given.is_empty() {
+        shortened(&topic.name)
+    } else {
+        format!("{} ({})", shortened(&topic.name), given.join(", "))
     }
 }
 
@@ -225,9 +226,12 @@ fn quota_changes(entry: &QuotaChanges) -> String {
         let name = it.entity_name.as_deref().unwrap_or("<default>");
         format!("{}={}", shortened(&it.entity_type), shortened(name))
     });
-    let changes = entry.ops.iter().map(|it| match it.remove {
-        true => format!("delete {}", shortened(&it.key)),
-        false => format!("{}={}", shortened(&it.key), f64::from_bits(it.value)),
+    let changes = entry.ops.iter().map(|it| {
+        if it.remove {
+            format!("delete {}", shortened(&it.key))
+        } else {
+            format!("{}={}", shortened(&it.key), f64::from_bits(it.value))
+        }
     });
     format!(
         "{} ({})",
@@ -367,17 +371,16 @@ impl AdminLog {
                 errors.push(code.name());
             }
         });
-        match errors.is_empty() {
-            true => {
-                let line = pending
-                    .line(done, "ok")
-                    .with("metadata_offset", image.offset());
-                self.done.write_with(write_to_both, line.of(self.label))
-            }
-            false => self.failed.write_with(
+        if errors.is_empty() {
+            let line = pending
+                .line(done, "ok")
+                .with("metadata_offset", image.offset());
+            self.done.write_with(write_to_both, line.of(self.label))
+        } else {
+            self.failed.write_with(
                 write_to_both,
                 pending.line(failed, &errors.join(",")).of(self.label),
-            ),
+            )
         }
     }
 

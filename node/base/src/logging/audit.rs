@@ -44,12 +44,13 @@ pub fn acl_text(acl: &AclBinding) -> String {
 }
 
 fn denial(api: &str, is_enforced: bool, denial: &Denial) -> Line {
-    let (verdict, text) = match is_enforced {
-        true => ("denied", "denied a request"),
-        false => (
+    let (verdict, text) = if is_enforced {
+        ("denied", "denied a request")
+    } else {
+        (
             "would_deny",
             "allowed a request that the mode enforce would deny",
-        ),
+        )
     };
     let resource = format!(
         "{}:{}",

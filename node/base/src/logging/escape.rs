@@ -14,9 +14,10 @@ fn is_control(it: char) -> bool {
 fn escaped(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
     let mut out = String::with_capacity(text.len());
     for it in text.chars() {
-        match needs_escape(it) {
-            true => out.extend(it.escape_debug()),
-            false => out.push(it),
+        if needs_escape(it) {
+            out.extend(it.escape_debug())
+        } else {
+            out.push(it)
         }
     }
     out
@@ -76,9 +77,10 @@ pub fn unescaped_name(text: &str) -> Option<String> {
 pub fn json(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for it in text.chars() {
-        match is_control(it) {
-            true => write!(out, "\\u{:04x}", u32::from(it)).expect("a string takes all"),
-            false => out.push(it),
+        if is_control(it) {
+            write!(out, "\\u{:04x}", u32::from(it)).expect("a string takes all")
+        } else {
+            out.push(it)
         }
     }
     out

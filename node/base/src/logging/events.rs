@@ -114,14 +114,15 @@ pub fn halt_message(
     if cause == Some(&HaltCause::ClusterDirectory) {
         return format!("{reason} with other voters; start with --peer-listen and --voters");
     }
-    match has_peers && cause.is_some_and(HaltCause::is_unrepairable) {
-        false => reason,
-        true => format!(
+    if has_peers && cause.is_some_and(HaltCause::is_unrepairable) {
+        format!(
             "{reason}. Other brokers cannot repair this file. If the disk works and the next start also fails: \
              check that every partition has a leader and that no other broker is damaged, move this data directory \
              aside, and start with an empty one and --format-if-empty. Keep the old directory until the broker is \
              in sync again"
-        ),
+        )
+    } else {
+        reason
     }
 }
 
@@ -131,10 +132,11 @@ fn set_aside(dir: &str, aside: &Aside) -> String {
          kept as NAME.unlisted{}",
         aside.files,
         aside.bytes,
-        match aside.now.is_empty() {
-            true => String::new(),
-            false => format!("; set aside by this start: {}", aside.now.join(" ")),
-        }
+        if aside.now.is_empty() {
+String::new()
+} else {
+format!("; set aside by this start: {}", aside.now.join(" "))
+}
     )
 }
 

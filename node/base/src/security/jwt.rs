@@ -60,9 +60,10 @@ pub fn verified(keys: &[Jwk], token: &[u8]) -> Result<Value, &'static str> {
             .find(|it| it.id.as_deref() == header["kid"].as_str())
             .ok_or(UNKNOWN_KEY)?,
     };
-    match key.verifies(algorithm, message.as_bytes(), &decoded(signature)?) {
-        true => json(claims),
-        false => Err("the token's signature is wrong"),
+    if key.verifies(algorithm, message.as_bytes(), &decoded(signature)?) {
+        json(claims)
+    } else {
+        Err("the token's signature is wrong")
     }
 }
 

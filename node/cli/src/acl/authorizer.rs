@@ -26,9 +26,10 @@ pub fn open_mode(text: &str) -> Result<AuthorizerMode, &'static str> {
 
 /// Parses a superuser's name.
 pub fn super_user(text: &str) -> Result<String, &'static str> {
-    match text.contains(';') {
-        true => Err("give each superuser as an argument of its own, without ';'"),
-        false => principal(text),
+    if text.contains(';') {
+        Err("give each superuser as an argument of its own, without ';'")
+    } else {
+        principal(text)
     }
 }
 
@@ -124,9 +125,10 @@ pub fn enforce(
         ];
         alter_configs(client, &[None], &changes)?;
     }
-    let text = match execute {
-        true => "The brokers now enforce ACLs.",
-        false => "Nothing was changed. To enforce these ACLs, log in as one of the superusers and add --execute.",
+    let text = if execute {
+        "The brokers now enforce ACLs."
+    } else {
+        "Nothing was changed. To enforce these ACLs, log in as one of the superusers and add --execute."
     };
     let json = json!({
         "users": users_json(&users),

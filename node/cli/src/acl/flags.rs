@@ -126,9 +126,10 @@ impl AclFlags {
         };
         let mut filters = Vec::new();
         for (kind, name) in self.resources() {
-            let pattern = match self.prefixed && kind != AclResourceType::Cluster {
-                true => AclPatternType::Prefixed,
-                false => AclPatternType::Literal,
+            let pattern = if self.prefixed && kind != AclResourceType::Cluster {
+                AclPatternType::Prefixed
+            } else {
+                AclPatternType::Literal
             };
             let filter = AclFilter {
                 resource_type: kind.code(),

@@ -54,8 +54,11 @@ pub(super) fn read(path: &str, commands: [&Command; 2]) -> Result<Source, Argume
             line,
         });
     }
-    toml_file::read(path, &text, commands).map_err(|error| match is_kafka_config {
-        true => ArgumentError::LooksLikeKafka(Box::new(error)),
-        false => error,
+    toml_file::read(path, &text, commands).map_err(|error| {
+        if is_kafka_config {
+            ArgumentError::LooksLikeKafka(Box::new(error))
+        } else {
+            error
+        }
     })
 }

@@ -271,9 +271,10 @@ impl Translation<'_, '_> {
         {
             listener.options.push("insecure".into());
         }
-        match mechanisms.contains(&Mechanism::OAuthBearer) {
-            true => self.tokens(listener),
-            false => Ok(()),
+        if mechanisms.contains(&Mechanism::OAuthBearer) {
+            self.tokens(listener)
+        } else {
+            Ok(())
         }
     }
 

@@ -97,11 +97,12 @@ fn text_of(value: &Value) -> String {
 
 /// A file with every key as a comment: its meaning, and its default or the form of its value.
 pub fn documented(start: &Command) -> String {
-    let entry = |meaning: &str, key: &str, value: &str| match value.parse::<i64>().is_ok()
-        || value.parse::<bool>().is_ok()
-    {
-        true => format!("\n# {meaning}\n#{key} = {value}\n"),
-        false => format!("\n# {meaning}\n#{key} = {value:?}\n"),
+    let entry = |meaning: &str, key: &str, value: &str| {
+        if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() {
+            format!("\n# {meaning}\n#{key} = {value}\n")
+        } else {
+            format!("\n# {meaning}\n#{key} = {value:?}\n")
+        }
     };
     let mut text =
         "# For --config FILE of `seedlog format`, `start` and `dev`. A flag or a SEEDLOG_* \

@@ -64,9 +64,10 @@ pub fn for_broker(
     for (name, value) in environment {
         if let Some(rest) = name.strip_prefix("KAFKA_") {
             let own = variable(rest.strip_prefix("CFG_").unwrap_or(rest));
-            of_kafka.push(match known.contains_key(&own) {
-                true => format!("{name} (set {own})"),
-                false => name.clone(),
+            of_kafka.push(if known.contains_key(&own) {
+                format!("{name} (set {own})")
+            } else {
+                name.clone()
             });
         }
         if !name.starts_with(PREFIX) || BOOTSTRAP.contains(&&name[..]) || *name == variable(CONFIG)

@@ -119,9 +119,10 @@ pub fn of_cluster(client: &mut Client, least_lag: i64) -> Result<Vec<Finding>, C
     let (mut found, full) = of_nodes(client, &quorum)?;
     let all = cluster::partitions(client)?;
     found.extend(of_partitions(&troubles(client, &all, &targets)?, &full));
-    let lagging = match found.iter().any(|it| it.kind == Kind::NoController) {
-        true => Err(NO_CONTROLLER.into()),
-        false => lagging_groups(client, &all, least_lag),
+    let lagging = if found.iter().any(|it| it.kind == Kind::NoController) {
+        Err(NO_CONTROLLER.into())
+    } else {
+        lagging_groups(client, &all, least_lag)
     };
     found.extend(match lagging {
         Ok(groups) => Finding::about(
@@ -222,19 +223,22 @@ fn of_partitions(troubles: &[Unhealthy], full: &BTreeSet<NodeId>) -> Vec<Finding
     }
     let faults = faults
         .into_iter()
-        .filter_map(|((NodeId(id), is_damaged), partitions)| match is_damaged {
-            true => Finding::about(
-                Kind::Damaged,
-                &format!("replicas with records that broker {id} cannot read"),
-                partitions,
-            ),
-            false => Finding::about(
-                Kind::DiskFull,
-                &format!(
-                    "replicas that broker {id} cannot write, because its disk is full or fails"
-                ),
-                partitions,
-            ),
+        .filter_map(|((NodeId(id), is_damaged), partitions)| {
+            if is_damaged {
+                Finding::about(
+                    Kind::Damaged,
+                    &format!("replicas with records that broker {id} cannot read"),
+                    partitions,
+                )
+            } else {
+                Finding::about(
+                    Kind::DiskFull,
+                    &format!(
+                        "replicas that broker {id} cannot write, because its disk is full or fails"
+                    ),
+                    partitions,
+                )
+            }
         });
     states.chain(faults).collect()
 }

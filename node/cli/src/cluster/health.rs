@@ -46,34 +46,35 @@ pub fn closed_port(error: ClientError) -> CommandError {
         ClientErrorKind::Unreachable { source: ConnectionError::Socket(it), .. }
             if it.kind() == ErrorKind::ConnectionRefused
     );
-    match is_refused {
-        true => CommandError::Unreachable {
+    if is_refused {
+        CommandError::Unreachable {
             source: error,
             advice: CLOSED_PORT,
-        },
-        false => error.into(),
+        }
+    } else {
+        error.into()
     }
 }
 
 impl Health {
     fn check(&self, target: &Target) -> Result<Vec<Finding>, CommandError> {
-        let mut found =
-            match &self.metrics {
-                Some(address) => findings::of_node(&address.to_string()).map_err(|source| {
-                    match source.is_unreachable() {
-                        true => CommandError::Unreachable {
-                            source,
-                            advice: "is the node running with --metrics-port?",
-                        },
-                        false => source.into(),
+        let mut found = match &self.metrics {
+            Some(address) => findings::of_node(&address.to_string()).map_err(|source| {
+                if source.is_unreachable() {
+                    CommandError::Unreachable {
+                        source,
+                        advice: "is the node running with --metrics-port?",
                     }
-                })?,
-                None => {
-                    let client = &mut Client::connect(&target.bootstrap, &target.security())
-                        .map_err(closed_port)?;
-                    findings::of_cluster(client, self.max_lag.map_or(LARGE_LAG, |it| it + 1))?
+                } else {
+                    source.into()
                 }
-            };
+            })?,
+            None => {
+                let client = &mut Client::connect(&target.bootstrap, &target.security())
+                    .map_err(closed_port)?;
+                findings::of_cluster(client, self.max_lag.map_or(LARGE_LAG, |it| it + 1))?
+            }
+        };
         found.sort_by_key(|it| it.kind);
         Ok(found)
     }
@@ -136,9 +137,10 @@ impl Health {
             }
             print_line(&escape::line(&line))?;
         }
-        match is_healthy {
-            true => print_line("healthy"),
-            false => Ok(()),
+        if is_healthy {
+            print_line("healthy")
+        } else {
+            Ok(())
         }
     }
 }
@@ -149,8 +151,9 @@ pub fn health(target: &Target, flags: &Health, output: Output) -> Result<(), Com
     let summary = flags.summary(&found);
     let printed = flags.print(&found, summary.is_empty(), output);
     // A closed pipe counts as success, and must not hide the verdict.
-    match summary.is_empty() {
-        true => printed,
-        false => Err(CommandError::Unhealthy(summary)),
+    if summary.is_empty() {
+        printed
+    } else {
+        Err(CommandError::Unhealthy(summary))
     }
 }

@@ -97,17 +97,16 @@ fn statuses(
     key: &TopicPartition,
     partition: &DescribedPartition,
 ) -> ReplicaStatuses {
-    let each =
-        partition
-            .replicas
-            .iter()
-            .map(|node| match partition.offline_replicas.contains(node) {
-                true => (*node, Err(NoStatus::Fenced)),
-                false => (
-                    *node,
-                    cluster::replica_status(client, *node, key).map_err(NoStatus::from),
-                ),
-            });
+    let each = partition.replicas.iter().map(|node| {
+        if partition.offline_replicas.contains(node) {
+            (*node, Err(NoStatus::Fenced))
+        } else {
+            (
+                *node,
+                cluster::replica_status(client, *node, key).map_err(NoStatus::from),
+            )
+        }
+    });
     each.collect()
 }
 

@@ -58,9 +58,10 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
         return Err(has_members(name));
     }
     let committed = groups::committed_by(client, name)?;
-    let topics: BTreeSet<&String> = match options.topics.is_empty() {
-        true => committed.keys().map(|(topic, _)| topic).collect(),
-        false => options.topics.iter().collect(),
+    let topics: BTreeSet<&String> = if options.topics.is_empty() {
+        committed.keys().map(|(topic, _)| topic).collect()
+    } else {
+        options.topics.iter().collect()
     };
     let mut planned = Offsets::new();
     for topic in topics {
@@ -108,9 +109,10 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
             }
         }
     }
-    match options.execute {
-        true => print_line(&format!("reset {}", escape::name(name))),
-        false => print_line("nothing was changed; --execute does it"),
+    if options.execute {
+        print_line(&format!("reset {}", escape::name(name)))
+    } else {
+        print_line("nothing was changed; --execute does it")
     }
 }
 

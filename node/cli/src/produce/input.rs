@@ -141,9 +141,10 @@ impl Input {
     /// Fails if a stop signal has come, which may be the reason why the input has ended.
     pub fn check_not_stopped(&self) -> Result<(), CommandError> {
         let lag = self.start.map_or(SIGNAL_LAG, |_| Duration::ZERO);
-        match is_any_ready(&mut [PollFd::new(&self.stop, PollFlags::IN)], Some(lag))? {
-            true => Err(CommandError::Interrupted),
-            false => Ok(()),
+        if is_any_ready(&mut [PollFd::new(&self.stop, PollFlags::IN)], Some(lag))? {
+            Err(CommandError::Interrupted)
+        } else {
+            Ok(())
         }
     }
 

@@ -130,9 +130,10 @@ impl<'a> Sender<'a> {
         let (records, size) = self.pending.entry(partition).or_default();
         *size += added;
         records.push(record);
-        match *size >= BATCH_BYTES {
-            true => self.flush(partition),
-            false => Ok(()),
+        if *size >= BATCH_BYTES {
+            self.flush(partition)
+        } else {
+            Ok(())
         }
     }
 

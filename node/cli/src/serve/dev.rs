@@ -120,9 +120,10 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
 /// Only the process that has Kafka's default port takes the default HTTP port, so two never race for it.
 fn default_http_port(kafka_port: u16, brokers: u16) -> u16 {
     let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    match kafka_port == KAFKA_PORT && (HTTP_PORT..HTTP_PORT + brokers).all(is_free) {
-        true => HTTP_PORT,
-        false => 0,
+    if kafka_port == KAFKA_PORT && (HTTP_PORT..HTTP_PORT + brokers).all(is_free) {
+        HTTP_PORT
+    } else {
+        0
     }
 }
 

@@ -21,12 +21,16 @@ impl DevFiles {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&path);
         let absolute = made.and_then(|()| path.canonicalize());
         let absolute = absolute.map_err(|it| CommandError::io(path.display().to_string(), it))?;
-        match absolute.to_str().is_some_and(|it| !it.contains(char::is_control)) {
-            true => Ok(DevFiles(absolute)),
-            false => Err(CommandError::failed(format!(
+        if absolute
+            .to_str()
+            .is_some_and(|it| !it.contains(char::is_control))
+        {
+            Ok(DevFiles(absolute))
+        } else {
+            Err(CommandError::failed(format!(
                 "{}: the settings of a client cannot name this path; choose a --data in UTF-8, without control characters",
                 absolute.display()
-            ))),
+            )))
         }
     }
 

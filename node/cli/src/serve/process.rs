@@ -42,9 +42,10 @@ pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), Co
 /// Quotes a path for the shell, so that a command works when it is pasted.
 pub fn quoted(path: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
-    match path.chars().all(plain) {
-        true => path.into(),
-        false => format!("'{}'", path.replace('\'', r"'\''")),
+    if path.chars().all(plain) {
+        path.into()
+    } else {
+        format!("'{}'", path.replace('\'', r"'\''"))
     }
 }
 

@@ -221,9 +221,10 @@ fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<()
             });
     }
     print_line("")?;
-    match configs.is_empty() {
-        true => print_line("No config is set for this topic; --all shows the inherited ones."),
-        false => print_table(["CONFIG", "VALUE", "SOURCE"], rows),
+    if configs.is_empty() {
+        print_line("No config is set for this topic; --all shows the inherited ones.")
+    } else {
+        print_table(["CONFIG", "VALUE", "SOURCE"], rows)
     }
 }
 
@@ -233,9 +234,10 @@ impl Description {
             let (index, leader, epoch) = (it.index, it.leader.0, it.leader_epoch);
             let [start, end] =
                 [&self.starts, &self.ends].map(|marks| marks.get(&index).unwrap_or(&-1));
-            let copies = match it.replicas == [it.leader] {
-                true => String::new(),
-                false => format!(" replicas={} isr={}", ids(&it.replicas), ids(&it.isr)),
+            let copies = if it.replicas == [it.leader] {
+                String::new()
+            } else {
+                format!(" replicas={} isr={}", ids(&it.replicas), ids(&it.isr))
             };
             print_line(&format!(
                 "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"

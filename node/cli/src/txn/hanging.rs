@@ -69,9 +69,10 @@ fn check_all_answered(client: &mut Client, before: &TopicMetadata) -> Result<(),
     }
     let epochs =
         |topic: &TopicMetadata| Vec::from_iter(topic.partitions.iter().map(|it| it.leader_epoch));
-    match epochs(before) == epochs(&transactions::state_topic(client)?) {
-        true => Ok(()),
-        false => Err(CommandError::failed("a coordinator has just moved")),
+    if epochs(before) == epochs(&transactions::state_topic(client)?) {
+        Ok(())
+    } else {
+        Err(CommandError::failed("a coordinator has just moved"))
     }
 }
 
@@ -94,11 +95,12 @@ pub fn abort(
         .iter()
         .find(|it| it.producer_id == producer_id)
         .ok_or_else(not_open)?;
-    let verdict = match force {
-        true => Verdict::Hanging,
-        false => judge(client, key, producer).map_err(|cause| {
+    let verdict = if force {
+        Verdict::Hanging
+    } else {
+        judge(client, key, producer).map_err(|cause| {
             cause.with_outcome("a coordinator may know the transaction, so nothing was aborted; --force skips this check")
-        })?,
+        })?
     };
     match verdict {
         Verdict::Hanging => transactions::write_abort_marker(client, key, producer)?,

@@ -263,14 +263,15 @@ impl Worker {
                 len,
                 past_cache,
             } => {
-                return Ok(DiskDone::Data(match past_cache {
-                    true => self.read_from_device(file, *offset, *len)?,
-                    false => self.reader.read(
+                return Ok(DiskDone::Data(if past_cache {
+                    self.read_from_device(file, *offset, *len)?
+                } else {
+                    self.reader.read(
                         &self.root,
                         file,
                         *offset..offset.saturating_add(*len),
                         Instant::now(),
-                    )?,
+                    )?
                 }))
             }
             DiskRequest::Write {
@@ -440,9 +441,10 @@ fn open<'a>(
 /// the journal drops them.
 fn check_continues(file: &File, offset: u64) -> io::Result<()> {
     let meta = file.metadata()?;
-    match meta.nlink() > 0 && meta.len() >= offset {
-        true => Ok(()),
-        false => Err(io::Error::other("the file was removed or truncated")),
+    if meta.nlink() > 0 && meta.len() >= offset {
+        Ok(())
+    } else {
+        Err(io::Error::other("the file was removed or truncated"))
     }
 }
 

@@ -84,9 +84,10 @@ impl Journals {
     ) -> Result<(), MigrationError> {
         let pages = (ring_bytes / PAGE).max(PAGES_MIN);
         for (mut checkpoints, shard) in self.checkpoints.into_iter().zip(0..) {
-            let (name, shard) = match shard == self.shards {
-                true => ("journal/metadata".to_string(), u16::MAX),
-                false => (format!("journal/shard-{shard}"), shard),
+            let (name, shard) = if shard == self.shards {
+                ("journal/metadata".to_string(), u16::MAX)
+            } else {
+                (format!("journal/shard-{shard}"), shard)
             };
             checkpoints.resize(checkpoints.len().next_multiple_of(PAGE as usize), 0);
             let proof = Proof {

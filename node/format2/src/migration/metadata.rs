@@ -66,9 +66,10 @@ impl MetadataLog {
     /// The metadata offset at which a partition counts as last seen. The broker quarantines a partition that was seen
     /// beyond the end of the metadata, where it would delete any other that the metadata lacks.
     pub fn seen(&self, is_in_metadata: bool) -> i64 {
-        match is_in_metadata {
-            true => self.end,
-            false => i64::MAX,
+        if is_in_metadata {
+            self.end
+        } else {
+            i64::MAX
         }
     }
 }

@@ -257,9 +257,10 @@ impl<'a, 'b> Stage<'a, 'b> {
         };
         entry.encode(Owner::of(self.cluster, index.id), &mut index.pending);
         index.segment.add(&entry, 0, index.rows_per_page);
-        match index.pending.len() >= WRITE_BYTES {
-            true => self.write_index(index),
-            false => Ok(()),
+        if index.pending.len() >= WRITE_BYTES {
+            self.write_index(index)
+        } else {
+            Ok(())
         }
     }
 

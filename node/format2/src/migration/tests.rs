@@ -22,9 +22,10 @@ fn files_below(root: &Path, dir: &Path) -> Files {
     for entry in fs::read_dir(dir).expect("a folder") {
         let path = entry.expect("an entry").path();
         let name = path.strip_prefix(root).expect("below it").display();
-        match path.is_dir() {
-            true => files.extend(files_below(root, &path)),
-            false => drop(files.insert(name.to_string(), fs::read(&path).expect("read"))),
+        if path.is_dir() {
+            files.extend(files_below(root, &path))
+        } else {
+            drop(files.insert(name.to_string(), fs::read(&path).expect("read")))
         }
     }
     files.remove("lock");

@@ -15,9 +15,10 @@ impl From<TryGetError> for Malformed {
 }
 
 pub fn take(bytes: &mut Bytes, len: usize) -> Result<Bytes, Malformed> {
-    match len <= bytes.len() {
-        true => Ok(bytes.split_to(len)),
-        false => Err(Malformed),
+    if len <= bytes.len() {
+        Ok(bytes.split_to(len))
+    } else {
+        Err(Malformed)
     }
 }
 

@@ -129,8 +129,8 @@ fn manifest(bytes: &mut Bytes, version: Version) -> Result<Manifest, Malformed> 
     }
     let mut producers = BTreeMap::from_iter(array(bytes, producer)?);
     producers.retain(|_, it| *it != Producer::default());
-    match bytes.is_empty() {
-        true => Ok(Manifest {
+    if bytes.is_empty() {
+        Ok(Manifest {
             log_start,
             end,
             seen,
@@ -138,8 +138,9 @@ fn manifest(bytes: &mut Bytes, version: Version) -> Result<Manifest, Malformed> 
             segments,
             epochs,
             producers,
-        }),
-        false => Err(Malformed),
+        })
+    } else {
+        Err(Malformed)
     }
 }
 

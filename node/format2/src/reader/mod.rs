@@ -157,9 +157,10 @@ impl Contents {
     /// A crash can come between the deletion of a topic and the frames that drop its partitions.
     fn separate_deleted(&mut self) {
         for (id, log) in std::mem::take(&mut self.logs) {
-            match self.metadata.has_deleted(id.topic, log.seen) {
-                true => drop(self.deleted.insert(id, log.dir)),
-                false => drop(self.logs.insert(id, log)),
+            if self.metadata.has_deleted(id.topic, log.seen) {
+                drop(self.deleted.insert(id, log.dir))
+            } else {
+                drop(self.logs.insert(id, log))
             }
         }
         // A partition is also dropped when it moves to another shard.

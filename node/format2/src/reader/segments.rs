@@ -136,9 +136,10 @@ impl<'a> SegmentReader<'a> {
     pub fn next_batch(&mut self) -> Result<Option<StoredBatch>, ReadError> {
         let segment = self.segment;
         if self.entry == segment.entry_count {
-            return match (self.next, self.position) == (segment.end, segment.size) {
-                true => Ok(None),
-                false => Err(self.bad_entry()),
+            return if (self.next, self.position) == (segment.end, segment.size) {
+                Ok(None)
+            } else {
+                Err(self.bad_entry())
             };
         }
         let mut entry = [0; ENTRY_LEN];

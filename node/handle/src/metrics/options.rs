@@ -20,9 +20,10 @@ pub struct SeriesLimits {
 impl SeriesLimits {
     /// The most items of a kind that needs this detail.
     pub fn items_at(self, needed: Detail) -> usize {
-        match self.detail >= needed {
-            true => self.items,
-            false => 0,
+        if self.detail >= needed {
+            self.items
+        } else {
+            0
         }
     }
 }

@@ -96,9 +96,10 @@ fn lags(shard: &Shard, now: Now, replica: &Replica, state: &PartitionState) -> V
         .iter()
         .filter(|it| replica.leads_others() && **it != me);
     let lags = followers.filter_map(|&node| {
-        let end = match replica.high_watermark() == log.end() && state.isr.contains(&node) {
-            true => log.end(),
-            false => shard.follower_end(now, log.id(), node)?,
+        let end = if replica.high_watermark() == log.end() && state.isr.contains(&node) {
+            log.end()
+        } else {
+            shard.follower_end(now, log.id(), node)?
         };
         Some((node, (log.end() - end).max(0)))
     });
@@ -223,9 +224,10 @@ impl ShardReport {
             }
         });
         Some(ShardReport {
-            name: match config.is_quorum() {
-                true => "metadata".into(),
-                false => config.shard.0.to_string(),
+            name: if config.is_quorum() {
+                "metadata".into()
+            } else {
+                config.shard.0.to_string()
             },
             journal: shard.journal(),
             journal_max_bytes: config.journal_max_bytes.max(shard.journal().size_bytes),

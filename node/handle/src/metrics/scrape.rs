@@ -95,12 +95,13 @@ pub async fn scrape(handle: &Handle, limits: SeriesLimits) -> String {
     let wants_groups = limits.detail > Detail::Broker
         && handle.status.cluster.has_controller()
         && silent_shards == 0;
-    let groups = match wants_groups {
-        true => timeout(GROUPS_TIMEOUT, group_reports(handle))
+    let groups = if wants_groups {
+        timeout(GROUPS_TIMEOUT, group_reports(handle))
             .await
             .ok()
-            .flatten(),
-        false => None,
+            .flatten()
+    } else {
+        None
     };
     let has_groups = limits.detail == Detail::Broker
         || groups

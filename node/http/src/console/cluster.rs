@@ -18,12 +18,13 @@ async fn problems(
 }
 
 async fn broker(survey: &Survey<'_>, broker: &DescribedBroker) -> Value {
-    let (state, problems) = match broker.is_fenced {
-        true => ("fenced", BrokerProblems::default()),
-        false => match problems(survey, broker).await {
+    let (state, problems) = if broker.is_fenced {
+        ("fenced", BrokerProblems::default())
+    } else {
+        match problems(survey, broker).await {
             Ok(problems) => ("up", problems),
             Err(_) => ("silent", BrokerProblems::default()),
-        },
+        }
     };
     json!({
         "id": broker.node.0,

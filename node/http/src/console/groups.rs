@@ -169,9 +169,10 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     // The lookup of a coordinator would create its topic. Without that topic, any broker says whether the id is denied.
     let offsets_topic = survey.client.brokers.leaders(OFFSETS_TOPIC).await;
     let has_groups = !matches!(offsets_topic, Err(ErrorCode::UnknownTopicOrPartition));
-    let coordinator = match has_groups {
-        true => survey.client.coordinator(id).await?,
-        false => survey.node(),
+    let coordinator = if has_groups {
+        survey.client.coordinator(id).await?
+    } else {
+        survey.node()
     };
     let groups = describe(survey, coordinator, vec![id.into()], true).await?;
     let Some(group) = groups.first() else {

@@ -48,9 +48,10 @@ pub async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F:
                 *output = Some(value);
             }
         }
-        match all.iter().all(|it| it.1.is_some()) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+        if all.iter().all(|it| it.1.is_some()) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
         }
     })
     .await;

@@ -24,9 +24,10 @@ impl TryFrom<String> for Name {
     type Error = String;
 
     fn try_from(text: String) -> Result<Name, String> {
-        match (1..=NAME_BYTES_MAX).contains(&text.len()) {
-            true => Ok(Name(text)),
-            false => Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes")),
+        if (1..=NAME_BYTES_MAX).contains(&text.len()) {
+            Ok(Name(text))
+        } else {
+            Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes"))
         }
     }
 }

@@ -179,9 +179,10 @@ impl Instance {
         };
         let mut committed =
             Positions::from_iter(offsets.iter().map(|(key, it)| (key.clone(), it.0)));
-        let error = match offsets.is_empty() {
-            true => ErrorCode::None,
-            false => offsets::commit(client, &self.group, member, offsets).await?,
+        let error = if offsets.is_empty() {
+            ErrorCode::None
+        } else {
+            offsets::commit(client, &self.group, member, offsets).await?
         };
         if let (Source::Group(member), true) = (&mut self.source, error != ErrorCode::None) {
             member.hurry();

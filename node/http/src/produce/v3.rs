@@ -347,16 +347,18 @@ impl Splitter {
             chunk = &chunk[end..];
         }
         self.partial.extend_from_slice(chunk);
-        match self.partial.len() > body::BYTES_MAX {
-            true => Err(body::too_large()),
-            false => Ok(entries),
+        if self.partial.len() > body::BYTES_MAX {
+            Err(body::too_large())
+        } else {
+            Ok(entries)
         }
     }
 
     fn finish(&self) -> Result<(), ApiError> {
-        match self.partial.trim_ascii().is_empty() {
-            true => Ok(()),
-            false => Err(ApiError::new(400, "the body ends inside an object")),
+        if self.partial.trim_ascii().is_empty() {
+            Ok(())
+        } else {
+            Err(ApiError::new(400, "the body ends inside an object"))
         }
     }
 }

@@ -228,12 +228,13 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
         next = header.next_offset();
         at += header.size;
     }
-    match next > offset {
-        true => Read::Batches {
+    if next > offset {
+        Read::Batches {
             next,
             records: count as u64,
             bytes: at as u64,
-        },
-        false => Read::Unreadable { reason },
+        }
+    } else {
+        Read::Unreadable { reason }
     }
 }

@@ -41,9 +41,10 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, queue: UnboundedReceiver<Qu
     let (mut resolvers, mut warnings) = (Default::default(), RateLimited::every(WARN_INTERVAL));
     loop {
         peers.wait_for_shard(link.id).await;
-        let dialed = match is_bulk {
-            true => dial_bulk(&peers, &link, &queue).await,
-            false => dial_control(&peers, &link, &mut resolvers).await,
+        let dialed = if is_bulk {
+            dial_bulk(&peers, &link, &queue).await
+        } else {
+            dial_control(&peers, &link, &mut resolvers).await
         };
         let peer = format!("broker {} at {}", node.0, *link.peer.address.borrow());
         let error = match dialed {

@@ -243,9 +243,10 @@ impl Peers {
     pub fn send(&self, datagram: Datagram) {
         let Some(link) = self.links().get(&datagram.to.node).map(|links| {
             let bulk_links = *links[0].peer.bulk_links.borrow();
-            match datagram.is_bulk() {
-                true => links[1 + usize::from(datagram.to.shard % bulk_links)].clone(),
-                false => links[0].clone(),
+            if datagram.is_bulk() {
+                links[1 + usize::from(datagram.to.shard % bulk_links)].clone()
+            } else {
+                links[0].clone()
             }
         }) else {
             return;

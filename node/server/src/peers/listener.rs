@@ -128,13 +128,14 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener) {
 
 /// The log line about two processes with one node id. The second one `wins` if it is the registered one.
 fn duplicate(NodeId(node): NodeId, host: IpAddr, [first, second]: [&str; 2], wins: bool) -> String {
-    match wins {
-        true => format!(
+    if wins {
+        format!(
             "dropped a peer that claims {first}: broker {node} is registered at {second}, and has connected from {host}"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "refused a peer from {host}: broker {node} is already connected from {first}, and a second one claims {second}"
-        ),
+        )
     }
 }
 

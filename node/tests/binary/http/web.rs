@@ -120,9 +120,12 @@ impl Web {
 
     /// Sends the head of a request. HTTP/1.0 gets a response without chunks.
     pub fn begin(&self, stream: &mut impl Write, line: &str, length: usize) {
-        let unless_set = |name: &str, value: &str| match self.headers.contains(name) {
-            true => String::new(),
-            false => format!("{name}: {value}\r\n"),
+        let unless_set = |name: &str, value: &str| {
+            if self.headers.contains(name) {
+                String::new()
+            } else {
+                format!("{name}: {value}\r\n")
+            }
         };
         let defaults =
             unless_set("Host", &self.address) + &unless_set("Content-Type", "application/json");

@@ -230,7 +230,8 @@ impl Campaign<'_> {
     }
 
     fn next_seed(&self, progress: &Progress) -> Option<u64> {
-        let (flags, mut tally) = (self.flags, progress.tally.lock().ok()?);
+        let flags = self.flags;
+        let mut tally = progress.tally.lock().ok()?;
         let most = flags
             .failures
             .unwrap_or(if flags.time.is_some() { u64::MAX } else { 20 });
@@ -277,9 +278,10 @@ impl Campaign<'_> {
 
     /// Prints a line for people. With `--json` it goes to standard error, which keeps standard output parseable.
     fn tell(&self, line: &str) {
-        match self.flags.json {
-            true => eprintln!("{line}"),
-            false => say(&format!("{line}\n")),
+        if self.flags.json {
+            eprintln!("{line}")
+        } else {
+            say(&format!("{line}\n"))
         }
     }
 
@@ -386,7 +388,8 @@ impl Campaign<'_> {
     fn report(&self, tally: &Tally) -> Result<ExitCode, String> {
         let mut by_rule = serde_json::Map::new();
         for (rule, seeds) in &tally.failed {
-            let (count, first) = (seeds.len(), seeds[0]);
+            let count = seeds.len();
+            let first = seeds[0];
             self.tell(&format!(
                 "{rule}: {count} failed, the first is seed {first}"
             ));
@@ -418,7 +421,8 @@ impl Campaign<'_> {
             counters,
             ..
         } = tally;
-        let (failed, cpu) = (tally.failures(), cpu_seconds().unwrap_or_default());
+        let failed = tally.failures();
+        let cpu = cpu_seconds().unwrap_or_default();
         if self.flags.json {
             let summary = json!({
                 "type": "summary",

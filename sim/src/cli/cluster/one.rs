@@ -10,9 +10,10 @@ use crate::cli::say::say;
 use crate::cli::which::Which;
 
 pub fn run(plan: &Plan, options: Options, no_madsim: bool) -> Findings {
-    match no_madsim {
-        true => cluster::run(plan, options),
-        false => cluster::run_inside_madsim(plan, options),
+    if no_madsim {
+        cluster::run(plan, options)
+    } else {
+        cluster::run_inside_madsim(plan, options)
     }
 }
 

@@ -24,7 +24,8 @@ fn alone(count: u64) -> ExitCode {
     let mut rates = Vec::new();
     for mode in [Mode::Plain, Mode::Madsim] {
         let mut times = Vec::new();
-        let (mut events, mut total) = (0, 0.0);
+        let mut events = 0;
+        let mut total = 0.0;
         for seed in &seeds {
             let started = Instant::now();
             let reports = run_all(&[*seed], 1, mode, &|_| {});
@@ -88,7 +89,8 @@ fn beside(count: u64, other: &Path) -> Result<ExitCode, String> {
     let other = other
         .canonicalize()
         .map_err(|error| format!("{}: {error}", other.display()))?;
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
     for _ in 0..ROUNDS {
         theirs.push(measure(&other, count)?);
         ours.push(measure(&own, count)?);
@@ -103,7 +105,8 @@ fn beside(count: u64, other: &Path) -> Result<ExitCode, String> {
         ),
         ("events", |speed| speed.events),
     ] {
-        let (before, now) = (middle(&theirs, of), middle(&ours, of));
+        let before = middle(&theirs, of);
+        let now = middle(&ours, of);
         say(&format!(
             "{name} per CPU second: {now:.0}, was {before:.0}: {:.2} times\n",
             now / before.max(1.0)

@@ -113,7 +113,8 @@ fn with_progress(seeds: &[u64], jobs: u64, mode: Mode) -> Reports {
     if let Ok(style) = ProgressStyle::with_template(style) {
         bar.set_style(style);
     }
-    let (started, cpu) = (Instant::now(), cpu_seconds());
+    let started = Instant::now();
+    let cpu = cpu_seconds();
     let all = run_all(seeds, jobs, mode, &|report| {
         if let Some((rule, what)) = report.violations.first() {
             // Also where no bar is drawn: a campaign takes an hour, and its first failure is work to begin with.
@@ -140,7 +141,8 @@ fn line(report: &Report) -> String {
 /// Where two such lines of a seed part, in words.
 fn parting(now: &str, before: &str) -> Option<String> {
     let words = |line: &str| line.split_whitespace().map(str::to_string).collect();
-    let (now, before): (Vec<String>, Vec<String>) = (words(now), words(before));
+    let now: Vec<String> = words(now);
+    let before: Vec<String> = words(before);
     if now == before {
         return None;
     }
@@ -170,7 +172,9 @@ fn compare(reports: &Reports, file: &Path, plain: bool) -> Result<ExitCode, Stri
     let text = text.map_err(|error| format!("{}: {error}", file.display()))?;
     let seed_of = |line| Some((str::split_once(line, ' ')?.0, line));
     let known: BTreeMap<&str, &str> = text.lines().filter_map(seed_of).collect();
-    let (mut same, mut differ, mut skipped) = (0, 0, 0);
+    let mut same = 0;
+    let mut differ = 0;
+    let mut skipped = 0;
     for report in &reports.all {
         let seed = report.seed.to_string();
         // Its schedule is madsim's own: stepped plainly it is another run.

@@ -123,7 +123,9 @@ fn cells(finding: &Finding) -> String {
 fn shrink_all(shown: &[(&Planted, u64)]) -> bool {
     say("\n| bug | seed | fails with | fault lines | lines | runs | s | holds without it |\n");
     say("|---|---|---|---|---|---|---|---|\n");
-    let (mut faults, mut times, mut good) = (Vec::new(), Vec::new(), true);
+    let mut faults = Vec::new();
+    let mut times = Vec::new();
+    let mut good = true;
     for (bug, seed) in shown {
         let run = Run {
             knobs: bug.knobs,
@@ -133,7 +135,8 @@ fn shrink_all(shown: &[(&Planted, u64)]) -> bool {
             continue;
         };
         let holds = small.holds_without(Mode::Madsim);
-        let (lines, count) = (small.plan.to_text().lines().count(), small.faults());
+        let lines = small.plan.to_text().lines().count();
+        let count = small.faults();
         say(&format!(
             "| {} | {seed} | {} | {count} | {lines} | {} | {:.1} | {} |\n",
             bug.name,

@@ -38,9 +38,10 @@ fn build() -> Result<(PathBuf, String), String> {
         "git",
         &[&["status", "--porcelain", "--"], &inputs[..]].concat(),
     )?;
-    let changed = match status.is_empty() {
-        true => "",
-        false => ", changed since",
+    let changed = if status.is_empty() {
+        ""
+    } else {
+        ", changed since"
     };
     Ok((root, format!("{commit} (tree {tree:011x}{changed})")))
 }

@@ -27,7 +27,9 @@ pub fn replay(which: &Which) -> Result<ExitCode, String> {
     }
     for fault in &plan.faults {
         if let Some(end_us) = report.faults_ended_us.filter(|it| *it < fault.at_us) {
-            let (at_us, kind, value) = (fault.at_us, fault.kind.name(), fault.value);
+            let at_us = fault.at_us;
+            let kind = fault.kind.name();
+            let value = fault.value;
             say(&format!(
                 "NOT AS PLANNED at {at_us}us {kind} {value}: the clients were done at {end_us}us, which ends all faults\n"
             ));

@@ -50,7 +50,8 @@ impl World {
     /// Records a compacted segment that a start may set aside, because the start has its records only in the journal.
     /// The broker cannot distinguish such a segment from one that an older journal never listed.
     pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
-        let (dir, base) = (dir_of(from), base_of(from));
+        let dir = dir_of(from);
+        let base = base_of(from);
         let mut logs = self.nodes[node].replicas().map(|it| it.log());
         if is_compacted(from) && logs.any(|it| it.dir() == dir && base >= Some(it.tail_start())) {
             self.damage.of_unlisted.insert((node, to.into()));
@@ -212,14 +213,16 @@ impl World {
         let Some(committed) = self.transactions.fold(log.id()) else {
             return Ok(());
         };
-        let (mut own, mut offsets) = (Fold::default(), Vec::new());
+        let mut own = Fold::default();
+        let mut offsets = Vec::new();
         for (head, records) in batches_of(&stored_bytes(log, disk))? {
             let marker = head.is_control().then(|| is_commit_marker(&head, &records));
             own.take(&head, marker.transpose()?);
             offsets.extend(records.iter().map(|it| it.offset));
         }
         for offset in offsets.into_iter().filter(|it| *it >= log.start()) {
-            let (is, was) = (own.fate(offset), committed.fate(offset));
+            let is = own.fate(offset);
+            let was = committed.fate(offset);
             require!(
                 is == was,
                 "fates-differ",

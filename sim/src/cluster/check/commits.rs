@@ -50,11 +50,9 @@ impl Marks {
 
 impl std::fmt::Display for Marks {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (epoch, end, durable) = (
-            self.last_epoch.map_or(-1, |it| it.0),
-            self.end,
-            self.durable,
-        );
+        let epoch = self.last_epoch.map_or(-1, |it| it.0);
+        let end = self.end;
+        let durable = self.durable;
         write!(
             out,
             "its log ends at {end} in epoch {epoch}, and is synced up to {durable}"
@@ -203,7 +201,8 @@ impl Commits {
 
     /// Records the batches that this replica has committed from `from` on, and checks that other replicas had the same.
     pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
-        let (log, last) = (replica.log(), replica.log().epochs().last());
+        let log = replica.log();
+        let last = replica.log().epochs().last();
         require!(
             last.is_none_or(|it| it.1 < log.end().max(log.start() + 1)),
             "empty-epoch",
@@ -220,7 +219,8 @@ impl Commits {
             }
         }
         // The log start may pass a batch in the very turn that commits it.
-        let (tail, from) = (replica.log().tail(), from.min(self.end));
+        let tail = replica.log().tail();
+        let from = from.min(self.end);
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
         for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
             let head = header_alone(&batch.pieces[0])
@@ -329,7 +329,8 @@ impl Commits {
 
     /// Checks that leaders hold all committed records, and that the `eligible` replicas have synced them.
     pub fn are_complete(&self, eligible: impl Iterator<Item = usize>) -> Verdict {
-        let (end, epoch) = (self.end, self.last_epoch.unwrap_or(-1));
+        let end = self.end;
+        let epoch = self.last_epoch.unwrap_or(-1);
         let committed = || format!("the commit up to offset {end} of epoch {epoch}");
         for (node, held) in self
             .held

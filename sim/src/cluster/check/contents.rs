@@ -89,7 +89,8 @@ impl World {
         if offsets.is_empty() {
             return Ok(());
         }
-        let (table, topic) = (&self.tables[&id], &self.monitor.topics[&id.topic]);
+        let table = &self.tables[&id];
+        let topic = &self.monitor.topics[&id.topic];
         let fold = self.transactions.fold(id);
         let least_us = |config, default_ms| {
             setting(topic, config).unwrap_or(default_ms)

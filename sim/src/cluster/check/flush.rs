@@ -23,7 +23,8 @@ impl World {
         else {
             return Ok(());
         };
-        let (visible, durable) = (replica.high_watermark(), replica.log().durable_end());
+        let visible = replica.high_watermark();
+        let durable = replica.log().durable_end();
         require!(
             visible - durable < self.plan.flush_messages as i64,
             "late-flush",

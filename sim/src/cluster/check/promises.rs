@@ -116,7 +116,8 @@ impl Promises {
             let Some(tag) = setting(topic, TAG).and_then(|it| it.checked_sub(FIRST_TAG)) else {
                 continue;
             };
-            let (name, before) = (topic.name(), self.tags.insert(*id, tag));
+            let name = topic.name();
+            let before = self.tags.insert(*id, tag);
             let is_known = before == Some(tag) || self.open_tags.remove(&tag);
             require!(
                 is_known,

@@ -86,10 +86,8 @@ impl Voters {
         let ballots = self
             .ballots
             .range((epoch, node as i32, 0)..(epoch, node as i32 + 1, 0));
-        let (votes, voters) = (
-            ballots.fold(1 << node, |all, it| all | 1 << it.2),
-            self.of(node),
-        );
+        let votes = ballots.fold(1 << node, |all, it| all | 1 << it.2);
+        let voters = self.of(node);
         require!(
             are_most(votes, voters),
             "too-few-votes",

@@ -57,9 +57,10 @@ impl Balancer {
         let cancels = !scene.history.decommissioned.insert(node) && scene.draw.chance(1, 4);
         scene.history.unregistered.insert(node);
         self.cancelled.extend(cancels.then_some(node));
-        self.counter = match cancels {
-            true => "decommissioning-cancelled",
-            false => "decommissioning",
+        self.counter = if cancels {
+            "decommissioning-cancelled"
+        } else {
+            "decommissioning"
         };
         let mark = change(DECOMMISSIONING, (!cancels).then_some("true"));
         Some((node.0.to_string(), vec![mark]))
@@ -73,9 +74,10 @@ impl Script for Balancer {
         }
         // Internal topics keep the replication factor that they are created with.
         let has_internal_topics = self.internal_topics >= scene.plan.internal_topics();
-        let (resource_name, configs) = match has_internal_topics && scene.draw.chance(1, 2) {
-            true => self.of_node(scene)?,
-            false => self.of_cluster(scene),
+        let (resource_name, configs) = if has_internal_topics && scene.draw.chance(1, 2) {
+            self.of_node(scene)?
+        } else {
+            self.of_cluster(scene)
         };
         let resource = ConfigChanges {
             resource_type: RESOURCE_BROKER,

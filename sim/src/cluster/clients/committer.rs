@@ -42,7 +42,8 @@ impl Committer {
     }
 
     fn read(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
-        let (group, stands) = (&self.group, self.stands);
+        let group = &self.group;
+        let stands = self.stands;
         require!(
             offset <= self.sent,
             "never-sent",
@@ -68,7 +69,8 @@ impl Committer {
 
 impl Script for Committer {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let (phase, group_id) = (scene.history.phase, self.group.clone());
+        let phase = scene.history.phase;
+        let group_id = self.group.clone();
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;
         }

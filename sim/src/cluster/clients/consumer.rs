@@ -34,7 +34,8 @@ pub struct Consumer {
 
 impl Consumer {
     fn fetched(&mut self, told: &PartitionFetched, scene: &mut Scene) -> Verdict {
-        let (id, from) = (self.route.id, self.asked);
+        let id = self.route.id;
+        let from = self.asked;
         if told.error == ErrorCode::OffsetOutOfRange {
             let may_be = from < scene.history.log(id).start_asked || from > self.least_end;
             let may_be = scene
@@ -112,7 +113,8 @@ impl Consumer {
 
     /// Sometimes picks a record to look up by its timestamp, in a topic from which nothing is deleted.
     fn choose_sought(&self, scene: &mut Scene) -> Option<(i64, i64)> {
-        let (workload, name) = (&scene.plan.workload, &self.route.name);
+        let workload = &scene.plan.workload;
+        let name = &self.route.name;
         // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
         let is_whole = workload.topic_names().contains(&name.as_str())
             && !workload.is_trimmed(name)
@@ -124,7 +126,8 @@ impl Consumer {
     }
 
     fn starts_at(&self, start: i64, scene: &mut Scene) -> Verdict {
-        let (id, least) = (self.route.id, self.least_start);
+        let id = self.route.id;
+        let least = self.least_start;
         require!(
             scene
                 .history
@@ -146,7 +149,8 @@ impl Consumer {
     }
 
     fn listed(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
-        let (id, least) = (self.route.id, self.least_end);
+        let id = self.route.id;
+        let least = self.least_end;
         if let Some((known, timestamp)) = self.sought {
             scene.findings.count("looked-up");
             let is_old = scene
@@ -192,14 +196,16 @@ impl Script for Consumer {
         let route = scene
             .any_due(routes)
             .filter(|_| is_chaos || self.phase == Phase::Reading)?;
-        let (id, index) = (route.id, route.id.index as i32);
+        let id = route.id;
+        let index = route.id.index as i32;
         self.route = route.clone();
-        (self.least_start, self.least_end) = match scene.must_be_current(id, route.leader) {
-            true => (
+        (self.least_start, self.least_end) = if scene.must_be_current(id, route.leader) {
+            (
                 scene.history.log(id).start_acked,
                 scene.history.log(id).end(),
-            ),
-            false => (0, 0),
+            )
+        } else {
+            (0, 0)
         };
         let workload = &scene.plan.workload;
         let is_first = route.name == workload.first_topic();

@@ -191,7 +191,8 @@ impl GroupConsumer {
         told: ConsumerGroupHeartbeatResponse,
         scene: &mut Scene,
     ) -> Verdict {
-        let (now_us, until_us) = (scene.findings.now_us, self.asked_us + OWNS_US);
+        let now_us = scene.findings.now_us;
+        let until_us = self.asked_us + OWNS_US;
         match told.error {
             // This is the response to the heartbeat that left the group.
             _ if told.member_epoch < 0 => return Ok(()),
@@ -216,7 +217,8 @@ impl GroupConsumer {
             let before = std::mem::take(&mut session.positions);
             for assigned in assignment.topics {
                 for index in assigned.partitions {
-                    let (topic, index) = (assigned.topic_id, index as u32);
+                    let topic = assigned.topic_id;
+                    let index = index as u32;
                     let id = PartitionId { topic, index };
                     let position = before.get(&id).copied().flatten();
                     session.positions.insert(id, position);
@@ -237,7 +239,9 @@ impl GroupConsumer {
 
     fn claim_partitions(&self, scene: &mut Scene) -> Verdict {
         let owned = Vec::from_iter(self.session.positions.keys().copied());
-        let (group, member, now_us) = (&self.group, self.index, scene.findings.now_us);
+        let group = &self.group;
+        let member = self.index;
+        let now_us = scene.findings.now_us;
         if let Some((id, owner)) = self.group(scene).contested(member, &owned, now_us) {
             scene.history.contradicted.0 = Some(Fact::Assignment(group.clone(), id));
             let text = format!(
@@ -253,7 +257,8 @@ impl GroupConsumer {
     }
 
     fn heard_fetch(&mut self, told: &PartitionFetched, scene: &mut Scene) -> Verdict {
-        let (id, from) = (self.partition, self.offset);
+        let id = self.partition;
+        let from = self.offset;
         let next = match told.error {
             ErrorCode::None => {
                 let compacts = scene.plan.workload.is_compacted(&self.topic);

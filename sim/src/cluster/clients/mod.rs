@@ -117,7 +117,8 @@ impl Client {
     }
 
     fn naps(&mut self, scene: &mut Scene) -> bool {
-        let (plan, now_us) = (scene.plan, scene.findings.now_us);
+        let plan = scene.plan;
+        let now_us = scene.findings.now_us;
         if plan.nap_ms == 0 || now_us >= plan.chaos_ms * 1_000 {
             return false;
         }
@@ -233,7 +234,8 @@ impl Client {
     }
 
     fn pause_us(&self, scene: &mut Scene) -> u64 {
-        let (plan, now_us) = (scene.plan, scene.findings.now_us);
+        let plan = scene.plan;
+        let now_us = scene.findings.now_us;
         if let Some(wakes_us) = self.script.wakes_us() {
             return wakes_us.saturating_sub(now_us);
         }

@@ -39,9 +39,10 @@ impl Mover {
         let least = scene.plan.least_copies;
         let count = scene.draw.between(least, 4) as usize;
         target.sort_by_cached_key(|_| scene.draw.below(1 << 20));
-        match scene.draw.chance(1, 5) {
-            true => target.retain(|it| replicas.contains(it)),
-            false => target.truncate(count),
+        if scene.draw.chance(1, 5) {
+            target.retain(|it| replicas.contains(it))
+        } else {
+            target.truncate(count)
         }
         let cancels = std::mem::take(&mut self.cancels_next) || scene.draw.chance(1, 8);
         self.target = Some(target).filter(|_| !cancels);
@@ -88,12 +89,10 @@ impl Mover {
 }
 
 fn throttle(topic: String, scene: &mut Scene) -> Request {
-    let (keys, operation) = (
-        scene.draw.pick(&ThrottleKeys::BOTH),
-        scene
-            .draw
-            .pick(&[OPERATION_SET, OPERATION_SET, OPERATION_DELETE]),
-    );
+    let keys = scene.draw.pick(&ThrottleKeys::BOTH);
+    let operation = scene
+        .draw
+        .pick(&[OPERATION_SET, OPERATION_SET, OPERATION_DELETE]);
     let resource = |resource_type, resource_name, name: &str, value: &str| ConfigChanges {
         resource_type,
         resource_name,

@@ -37,7 +37,8 @@ impl Pipeliner {
     }
 
     fn fill(&mut self, producer: i64, scene: &mut Scene) {
-        let (id, time) = (self.route.id, scene.wall_ms());
+        let id = self.route.id;
+        let time = scene.wall_ms();
         let next = self.sequences.entry(id).or_default();
         for _ in 0..scene.draw.between(2, 5) {
             let record = scene.history.record(id, 0, 20, time);
@@ -48,7 +49,8 @@ impl Pipeliner {
     }
 
     fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Verdict {
-        let (id, is_first) = (self.route.id, self.answered == 0);
+        let id = self.route.id;
+        let is_first = self.answered == 0;
         let (sequence, record) = self.window[self.answered].clone();
         let before = std::mem::replace(&mut self.last_error, told.error);
         let is_over = match told.error {
@@ -89,9 +91,10 @@ impl Pipeliner {
                 false
             }
         };
-        match is_over {
-            true => drop(self.window.pop_front()),
-            false => self.answered += 1,
+        if is_over {
+            drop(self.window.pop_front())
+        } else {
+            self.answered += 1
         }
         Ok(())
     }

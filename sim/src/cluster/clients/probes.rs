@@ -66,7 +66,8 @@ pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> R
 
 /// Returns a Produce of one record with a unique value.
 pub fn produce(topic: TopicRef, scene: &mut Scene) -> Request {
-    let (serial, width) = (next_serial(scene), scene.draw.between(20, 600) as usize);
+    let serial = next_serial(scene);
+    let width = scene.draw.between(20, 600) as usize;
     let record = Record {
         timestamp: scene.wall_ms(),
         value: Some(format!("{serial:width$}").into()),
@@ -193,7 +194,8 @@ fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
 
 /// Puts the group into a request, with an unknown member id. With `lists_all`, an OffsetFetch names no topic.
 fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) {
-    let (id, member) = (group.to_string(), NOBODY.to_string());
+    let id = group.to_string();
+    let member = NOBODY.to_string();
     match request {
         Request::FindCoordinator(it) => it.keys = vec![id],
         Request::DescribeGroups(it) => it.groups = vec![id],

@@ -50,7 +50,8 @@ impl Producer {
     }
 
     fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
-        let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
+        let id = route.id;
+        let lane = self.lanes.entry(route.id).or_default();
         let counts = route.name == scene.plan.workload.first_topic()
             && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
         lane.counted = counts.then_some(scene.history.goodput.len());

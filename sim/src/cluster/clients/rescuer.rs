@@ -65,9 +65,10 @@ impl Rescuer {
         }
         let first = replicas[0];
         replicas.sort_by_key(|it| Reverse(self.ends[it]));
-        let request = match replicas[0] == first {
-            true => Rescuer::elect(&self.route),
-            false => self.route.reassign(Some(replicas), 1_500),
+        let request = if replicas[0] == first {
+            Rescuer::elect(&self.route)
+        } else {
+            self.route.reassign(Some(replicas), 1_500)
         };
         (scene.any_node(), request)
     }
@@ -82,7 +83,8 @@ impl Rescuer {
                 .extend((scene.history.phase == Phase::Reading).then_some(self.route.id));
             return;
         };
-        let (producer_id, producer_epoch) = (open.producer_id, open.producer_epoch as i16);
+        let producer_id = open.producer_id;
+        let producer_epoch = open.producer_epoch as i16;
         scene
             .history
             .aborted_by_hand

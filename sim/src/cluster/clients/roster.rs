@@ -36,7 +36,8 @@ impl Roster {
     }
 
     fn add_workload(&mut self, plan: &Plan) {
-        let (workload, is_standard) = (&plan.workload, plan.workload.is_standard());
+        let workload = &plan.workload;
+        let is_standard = plan.workload.is_standard();
         if is_standard {
             self.add("admin", admin::Admin::default(), 1);
         } else {
@@ -100,7 +101,8 @@ impl Roster {
 
     fn add_mixed(&mut self, plan: &Plan) {
         // A run with one broker is cheap, so these clients ignore the pace there.
-        let (topics, slowness) = (mixed::topics(plan), u64::from(plan.brokers > 1));
+        let topics = mixed::topics(plan);
+        let slowness = u64::from(plan.brokers > 1);
         self.add_if(
             topics.len() as u64,
             "mixed admin",

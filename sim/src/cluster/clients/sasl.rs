@@ -52,11 +52,12 @@ impl Sasl {
             scene.history.tenancy.logins.insert(self.conn, login);
         }
         let auth_bytes = self.pending.as_ref()?.1.clone();
-        Some(match self.has_handshake {
-            true => Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes }),
-            false => Request::SaslHandshake(SaslHandshakeRequest {
+        Some(if self.has_handshake {
+            Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes })
+        } else {
+            Request::SaslHandshake(SaslHandshakeRequest {
                 mechanism: self.mechanism.name().into(),
-            }),
+            })
         })
     }
 
@@ -104,18 +105,20 @@ impl Sasl {
         let tenancy = &mut scene.history.tenancy;
         let next = client.step_with(&told.auth_bytes, |hash, password, salt, _| {
             // A wrong password fails anyway, so it is not hashed.
-            match password == password_of(salt).expose() {
-                true => tenancy.salted_password(hash, salt),
-                false => Secret::new(password),
+            if password == password_of(salt).expose() {
+                tenancy.salted_password(hash, salt)
+            } else {
+                Secret::new(password)
             }
         });
         match next.map_err(|why| ("login", why.to_string()))? {
             Some(next) => *message = next,
             None => {
                 let lifetime_us = told.session_lifetime_ms as u64 * 1_000;
-                let after_us = match errs(scene, 4) {
-                    true => u64::MAX,
-                    false => RENEWAL_PAUSE_US.max(lifetime_us / 2),
+                let after_us = if errs(scene, 4) {
+                    u64::MAX
+                } else {
+                    RENEWAL_PAUSE_US.max(lifetime_us / 2)
                 };
                 self.renews_us = scene.findings.now_us.saturating_add(after_us);
                 self.pending = None;

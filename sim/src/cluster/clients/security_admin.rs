@@ -104,9 +104,10 @@ fn change_quota(draw: &mut Choices) -> Request {
 
 /// Returns an ACL for all users, hosts and operations. A name that ends in a hyphen is a prefix.
 fn acl(resource: AclResourceType, name: &str, permission: AclPermission) -> AclBinding {
-    let pattern = match name.ends_with('-') {
-        true => AclPatternType::Prefixed,
-        false => AclPatternType::Literal,
+    let pattern = if name.ends_with('-') {
+        AclPatternType::Prefixed
+    } else {
+        AclPatternType::Literal
     };
     AclBinding {
         resource_type: resource.code(),
@@ -166,9 +167,10 @@ fn draw_acl(draw: &mut Choices) -> AclBinding {
             IdempotentWrite,
         ]),
     };
-    let permission = match draw.chance(1, 5) {
-        true => AclPermission::Deny,
-        false => AclPermission::Allow,
+    let permission = if draw.chance(1, 5) {
+        AclPermission::Deny
+    } else {
+        AclPermission::Allow
     };
     AclBinding {
         principal: format!("User:{}", draw.pick(&[USERS[0], USERS[1], "*", "*"])),
@@ -219,7 +221,8 @@ impl SecurityAdmin {
     }
 
     fn change(&mut self, scene: &mut Scene) -> Request {
-        let (user, draw) = (scene.draw.pick(&USERS), &mut scene.draw);
+        let user = scene.draw.pick(&USERS);
+        let draw = &mut scene.draw;
         let is_deleted = !scene.history.tenancy.salts.contains_key(user);
         match draw.below(100) {
             _ if self.is_logging => {

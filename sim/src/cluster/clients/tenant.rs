@@ -66,15 +66,16 @@ fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
 /// Refers to a topic by its id or by its name, at random.
 fn refer_to(topic: &str, scene: &mut Scene) -> TopicRef {
     let id = scene.history.metadata.partition(topic, 0).topic;
-    match id.is_zero() || scene.draw.chance(1, 2) {
-        true => TopicRef {
+    if id.is_zero() || scene.draw.chance(1, 2) {
+        TopicRef {
             name: topic.into(),
             ..TopicRef::default()
-        },
-        false => TopicRef {
+        }
+    } else {
+        TopicRef {
             id,
             ..TopicRef::default()
-        },
+        }
     }
 }
 
@@ -96,7 +97,8 @@ impl Tenant {
     }
 
     fn plan_steps(&mut self, scene: &mut Scene) {
-        let (topic, group) = (scene.draw.pick(&TOPICS[..3]), scene.draw.pick(&GROUPS));
+        let topic = scene.draw.pick(&TOPICS[..3]);
+        let group = scene.draw.pick(&GROUPS);
         let count = scene.draw.between(2, 10) as usize;
         let leader = leader_of(scene.history.metadata.partition(topic, 0), scene);
         let coordinator = leader_of(scene.home_of(group), scene);
@@ -123,7 +125,8 @@ impl Tenant {
                 (scene.any_node(), steps.collect())
             }
             _ => {
-                let (any, topic) = (scene.any_node(), scene.draw.pick(&[topic, topic, PASSING]));
+                let any = scene.any_node();
+                let topic = scene.draw.pick(&[topic, topic, PASSING]);
                 let probes = (0..count).map(|_| Step::Probe(any_api(scene), topic, group));
                 let probes = probes.collect();
                 (scene.draw.pick(&[any, leader, coordinator]), probes)
@@ -228,9 +231,10 @@ impl Script for Tenant {
 
     /// Mostly waits out the throttle time, which proves that a throttled connection resumes.
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        match errs(scene, 2) {
-            true => 700_000,
-            false => 2_000_000 + self.throttle_us.get(&self.node).copied().unwrap_or(0),
+        if errs(scene, 2) {
+            700_000
+        } else {
+            2_000_000 + self.throttle_us.get(&self.node).copied().unwrap_or(0)
         }
     }
 

@@ -39,7 +39,8 @@ impl Script for Trimmer {
         let Response::DeleteRecords(told) = &response else {
             return Err(unasked(&response));
         };
-        let (told, (id, offset)) = (told.topics[0].partitions[0], self.asked);
+        let told = told.topics[0].partitions[0];
+        let (id, offset) = self.asked;
         if told.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
             let later = scene

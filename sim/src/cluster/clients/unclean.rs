@@ -137,10 +137,8 @@ impl Unclean {
             .iter()
             .filter(|(_, is_delivered)| *is_delivered)
         {
-            let (offset, written) = (
-                record.offset,
-                number_of(record).and_then(|it| self.written.get_mut(it)),
-            );
+            let offset = record.offset;
+            let written = number_of(record).and_then(|it| self.written.get_mut(it));
             let written = written.ok_or_else(|| {
                 (
                     "never-sent",

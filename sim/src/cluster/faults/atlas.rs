@@ -98,10 +98,8 @@ impl World {
     pub fn review_wounds(&mut self) {
         for index in (0..self.damage.wounds.len()).rev() {
             let wound = &self.damage.wounds[index];
-            let (node, is_due) = (
-                &self.nodes[wound.node],
-                wound.is_passing && self.damage.siege.is_none(),
-            );
+            let node = &self.nodes[wound.node];
+            let is_due = wound.is_passing && self.damage.siege.is_none();
             // A replica may be removed and added again between two reviews.
             let state = self.monitor.newest().partition(wound.id);
             let has_new = state.is_some_and(|it| it.added_at > wound.metadata_offset);

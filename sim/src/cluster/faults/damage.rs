@@ -212,10 +212,8 @@ impl World {
                     self.monitor.voters.newest(),
                 ) => {}
             Siege::Full(node) => {
-                let (life, shards) = (
-                    self.nodes[node].life,
-                    self.nodes[node].shards.iter().enumerate(),
-                );
+                let life = self.nodes[node].life;
+                let shards = self.nodes[node].shards.iter().enumerate();
                 let full =
                     shards.filter(|(shard, _)| self.damage.full.contains(&(node, life, *shard)));
                 let mut ids = full

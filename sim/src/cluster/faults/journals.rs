@@ -26,10 +26,8 @@ impl World {
             let text = format!("journal-damage n{index}: {why}");
             return self.findings.not_as_planned.push(text);
         }
-        let (node, mut draw) = (
-            &mut self.nodes[index],
-            self.draws.of("journal", index as u64),
-        );
+        let node = &mut self.nodes[index];
+        let mut draw = self.draws.of("journal", index as u64);
         // After a crash, a broker cannot distinguish bit rot in the last block from a torn write.
         let rot = if node.has_stopped_cleanly {
             Ending::JournalRot

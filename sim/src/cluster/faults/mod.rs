@@ -244,9 +244,10 @@ impl World {
             Kind::JournalDamage if self.plan.has_rot() => {}
             Kind::JournalDamage => {
                 node.has_damage_coming = true;
-                match draw.chance(2, 3) {
-                    true => self.ask_to_stop(index, until_us, false),
-                    false => self.kill(index, until_us),
+                if draw.chance(2, 3) {
+                    self.ask_to_stop(index, until_us, false)
+                } else {
+                    self.kill(index, until_us)
                 }
             }
             Kind::Restore => self.restore(index, until_us),

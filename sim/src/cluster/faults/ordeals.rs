@@ -29,24 +29,24 @@ impl World {
     /// Breaks a minority of the nodes until `thaw`. The minority often includes the controller.
     pub fn freeze(&mut self) {
         self.findings.count("minority-dead");
-        let (count, mut draw) = (self.nodes.len(), self.draws.of("dead", 0));
+        let count = self.nodes.len();
+        let mut draw = self.draws.of("dead", 0);
         let any = draw.below(1 << 16) as usize;
         let first = self
             .monitor
             .last_leader(METADATA)
             .filter(|_| draw.chance(1, 3))
             .unwrap_or(any);
-        let (dead, kind) = (
-            (self.plan.dead as usize).min((count - 1) / 2),
-            FROZEN[self.plan.frozen as usize],
-        );
+        let dead = (self.plan.dead as usize).min((count - 1) / 2);
+        let kind = FROZEN[self.plan.frozen as usize];
         for node in (first..first + dead).map(|it| it % count) {
             self.history.frozen |= 1 << node;
             self.findings
                 .tell("fault", format_args!("n{node}: {} for good", kind.name()));
             self.observe_node_fault(node, kind.name(), NEVER_US);
             if kind == Kind::Cut {
-                let (near, bridge) = (1 << node, 1 << ((node + dead) % count));
+                let near = 1 << node;
+                let bridge = 1 << ((node + dead) % count);
                 self.links.troubles.push(Trouble {
                     kind,
                     near,

@@ -146,7 +146,8 @@ impl World {
                 && self.monitor.voters.of(it.index).count_ones() > 1
         });
         for (old, disk) in self.nodes.iter().zip(disks) {
-            let (node, is_lost) = (&mut fork.nodes[old.index], !survivors.contains(&old.index));
+            let node = &mut fork.nodes[old.index];
+            let is_lost = !survivors.contains(&old.index);
             node.disk = disk;
             node.life = old.life + 1;
             node.clock = old.clock;

@@ -104,23 +104,21 @@ impl Wound {
     ) -> Option<Wound> {
         let log = log_of(node, id).filter(|it| it.start() <= offset)?;
         let segment = log.segment_at(offset)?;
-        let (data, side) = (
-            log.segment_path(segment.name()),
-            log.rows_path(segment.name()),
-        );
+        let data = log.segment_path(segment.name());
+        let side = log.rows_path(segment.name());
         let is_last = log.segments().last().map(Segment::name) == Some(segment.name());
         let rows = rows_in(log, segment, is_last, &node.disk.bytes(&side)?)?;
         let span = |it: &Row| it.position as usize..(it.position + u64::from(it.size)) as usize;
         let index = rows.iter().position(|it| it.next > offset)?;
-        let (row, last) = (rows[index], rows.last()?);
+        let row = rows[index];
+        let last = rows.last()?;
         let size = span(last).end;
-        let (one, all) = (row.base..row.next, segment.base..last.next);
+        let one = row.base..row.next;
+        let all = segment.base..last.next;
         // The file is still growing, so the extent of the damage is not known yet.
         let is_growing = is_last && log.is_writing_through();
-        let (any, byte) = (
-            span(&row).start + draw.below(row.size.into()) as usize,
-            |at| at..at + 1,
-        );
+        let any = span(&row).start + draw.below(row.size.into()) as usize;
+        let byte = |at| at..at + 1;
         let (file, bytes, offsets) = match harm {
             Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
             Harm::FlipBatch => (data, byte(any), one),

@@ -92,7 +92,8 @@ impl Members {
 
     /// Returns why the group is not stable, judging by the requests that its members have sent since `since_us`.
     pub fn unstable(&self, metadata: &Metadata, since_us: u64) -> Option<String> {
-        let (mut wanted, mut owned) = (BTreeSet::new(), BTreeSet::new());
+        let mut wanted = BTreeSet::new();
+        let mut owned = BTreeSet::new();
         for slot in (0..SLOTS).filter(|it| !self.absent.contains(it)) {
             let Some(standing) = self
                 .standings

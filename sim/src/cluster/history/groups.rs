@@ -57,7 +57,8 @@ impl Group {
     /// Checks and records a committed offset that the coordinator has returned. -1 stands for none.
     pub fn fetched(&mut self, id: PartitionId, offset: i64) -> Verdict {
         let progress = self.partitions.entry(id).or_default();
-        let (least, most) = (progress.committed, progress.sent);
+        let least = progress.committed;
+        let most = progress.sent;
         require!(
             offset.max(0) >= least,
             "commit-lost",
@@ -79,7 +80,8 @@ mod tests {
 
     #[test]
     fn a_second_owner_and_a_wrong_offset_are_rejected() {
-        let (mut group, id) = (Group::default(), PartitionId::default());
+        let mut group = Group::default();
+        let id = PartitionId::default();
         assert_eq!(
             [10, 15].map(|until_us| group.assign(0, &[id], until_us)),
             [0, 0]

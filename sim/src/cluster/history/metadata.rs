@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn only_the_former_leader_may_be_stale_and_only_for_its_lease() {
-        let (mut metadata, id) = (Metadata::default(), PartitionId::default());
+        let mut metadata = Metadata::default();
+        let id = PartitionId::default();
         metadata
             .partitions
             .entry(id)

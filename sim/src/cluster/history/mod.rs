@@ -205,7 +205,8 @@ pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Viola
 /// Decodes whole batches with their records, and checks their CRCs and their order.
 pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, Violation> {
     let garbled = |why: &str| ("garbled", why.to_string());
-    let (mut found, mut next) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut next = 0;
     for (head, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
         require!(
             verify(&batch).is_ok() && head.base_offset >= next,
@@ -394,7 +395,8 @@ impl History {
             .enumerate()
             .filter(|it| it.1.is_acknowledged)
         {
-            let (log, offset) = (&self.logs[&sent.id], sent.offset.unwrap_or_default());
+            let log = &self.logs[&sent.id];
+            let offset = sent.offset.unwrap_or_default();
             let is_skipped = log.skipped.contains(&offset);
             let is_replaced = last_of_key[&(sent.id, &sent.record.key)] > sent.offset;
             let is_compacted = is_skipped && (is_replaced || !self.is_committed(number));
@@ -426,7 +428,8 @@ impl History {
 
     /// Checks a response's claim that this record is at its offset against all earlier observations, and records it.
     pub fn stands(&mut self, id: PartitionId, record: &Record) -> Verdict {
-        let (offset, number) = (record.offset, number_of(record).unwrap_or(usize::MAX));
+        let offset = record.offset;
+        let number = number_of(record).unwrap_or(usize::MAX);
         let unplaced = Record {
             offset: 0,
             ..record.clone()
@@ -441,7 +444,8 @@ impl History {
             "{id:?}: no client has sent {}",
             record.words()
         );
-        let (sent, log) = (&mut self.sent[number], self.logs.entry(id).or_default());
+        let sent = &mut self.sent[number];
+        let log = self.logs.entry(id).or_default();
         require!(
             !sent.is_refused,
             "refused-is-there",
@@ -502,7 +506,9 @@ impl History {
         pieces: &[Bytes],
         compacts: bool,
     ) -> Result<i64, Violation> {
-        let (mut records, mut end, log) = (Vec::new(), 0, self.log(id));
+        let mut records = Vec::new();
+        let mut end = 0;
+        let log = self.log(id);
         for (head, found) in batches_of(pieces)? {
             end = head.next_offset();
             if !head.is_control() {

@@ -98,9 +98,10 @@ pub struct Outcomes {
 }
 
 fn word(is_commit: bool) -> &'static str {
-    match is_commit {
-        true => "committed",
-        false => "aborted",
+    if is_commit {
+        "committed"
+    } else {
+        "aborted"
     }
 }
 
@@ -166,9 +167,10 @@ impl Outcomes {
         if findings.excuses(Excuse::LateEnd, transaction.is_exposed) {
             return Ok(());
         }
-        let before = match is_unasked {
-            true => "its producer has not asked for a commit".into(),
-            false => format!("{} has said that it is {}", known.1.name(), word(known.0)),
+        let before = if is_unasked {
+            "its producer has not asked for a commit".into()
+        } else {
+            format!("{} has said that it is {}", known.1.name(), word(known.0))
         };
         let text = format!(
             "{} in transaction {number} of {} is {} according to {}, but {before}",
@@ -192,7 +194,8 @@ impl Outcomes {
         let write = self.writes.get_mut(&written);
         let before = write.as_ref().map_or(Some(true), |it| it.fate);
         if before == Some(!is_commit) {
-            let (now, before) = (word(is_commit), word(!is_commit));
+            let now = word(is_commit);
+            let before = word(!is_commit);
             let text = format!(
                 "{} is {now} according to {}, but was {before}",
                 what(),
@@ -278,7 +281,8 @@ mod tests {
 
     /// Returns the rule that breaks if one transaction's two records are `seen` like this, after `doctor` has run.
     fn rule(seen: [(bool, Witness); 2], doctor: impl Fn(&mut Outcomes)) -> Option<&'static str> {
-        let (mut outcomes, id) = (Outcomes::default(), PartitionId::default());
+        let mut outcomes = Outcomes::default();
+        let id = PartitionId::default();
         let number = outcomes.begin("a", id);
         outcomes.transactions[number].is_commit_sent = true;
         let records = [0, 1].map(Written::Record);

@@ -18,7 +18,8 @@ use crate::cluster::scenario::workload::Workload;
 /// aborted transaction up to the producer's next abort marker.
 pub fn delivered(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
     let mut listed = Vec::from_iter(told.aborted.iter().flatten());
-    let (mut aborting, mut found) = (BTreeSet::new(), Vec::new());
+    let mut aborting = BTreeSet::new();
+    let mut found = Vec::new();
     for (head, records) in batches_of(&told.records)? {
         let begun = listed.extract_if(.., |it| it.first_offset <= head.last_offset());
         aborting.extend(begun.map(|it| it.producer_id));
@@ -62,14 +63,16 @@ impl History {
             if offset < from {
                 continue;
             }
-            let (what, seen) = (written(&record), (is_delivered, Witness::Reader));
+            let what = written(&record);
+            let seen = (is_delivered, Witness::Reader);
             let verdict = self.outcomes.observe((what, id, offset), seen, findings);
             self.contradicted
                 .unless(verdict.is_ok(), || Fact::record(id, offset));
             verdict?;
-            match is_delivered {
-                true => delivered.push(record),
-                false => findings.count("aborted-dropped"),
+            if is_delivered {
+                delivered.push(record)
+            } else {
+                findings.count("aborted-dropped")
             }
         }
         Ok(delivered)
@@ -111,7 +114,8 @@ mod tests {
     #[test]
     fn an_input_with_two_copies_or_none_is_rejected() {
         let rules = [0, 1, 2].map(|copies| {
-            let (mut history, id) = (History::default(), PartitionId::default());
+            let mut history = History::default();
+            let id = PartitionId::default();
             let input = history.record(id, 0, 20, 0);
             assert_eq!(history.stands(id, &input), Ok(()));
             let outcomes = &mut history.outcomes;

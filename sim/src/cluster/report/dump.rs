@@ -14,8 +14,11 @@ impl World {
             image.offset()
         )];
         for node in &self.nodes {
-            let (id, life, folder) = (node.id, node.life, node.directory());
-            let (vote, registered) = (self.monitor.votes.get(&folder), image.brokers().get(&id));
+            let id = node.id;
+            let life = node.life;
+            let folder = node.directory();
+            let vote = self.monitor.votes.get(&folder);
+            let registered = image.brokers().get(&id);
             lines.push(format!(
                 "{id:?} life {life} on {folder:?}, vote {vote:?}, {registered:?}"
             ));
@@ -24,11 +27,10 @@ impl World {
                 self.monitor.voters.held.get(&(id.0 as usize))
             ));
             for shard in &node.shards {
-                let (name, stage) = (
-                    shard.config().shard_name(),
-                    shard.has_recovered().then(|| shard.stage_name()),
-                );
-                let (offset, unrest) = (shard.image().map(Image::offset), shard.unrest());
+                let name = shard.config().shard_name();
+                let stage = shard.has_recovered().then(|| shard.stage_name());
+                let offset = shard.image().map(Image::offset);
+                let unrest = shard.unrest();
                 let room = if stage.is_some() && shard.waits_for_room() {
                     ", waits for room"
                 } else {
@@ -44,7 +46,8 @@ impl World {
             if state.is_none() && id != METADATA {
                 continue;
             }
-            let (end, least) = (commits.end, min_isr(image, id));
+            let end = commits.end;
+            let least = min_isr(image, id);
             lines.push(format!("{id:?} committed {end}, min {least}, {state:?}"));
             for (node, held) in &commits.held {
                 let is_past = held.marks.life != self.nodes[*node].life;

@@ -83,7 +83,8 @@ impl Findings {
     pub(crate) fn tell(&mut self, kind: &str, text: Arguments) {
         if let Some(trace) = &mut self.trace {
             assert!(TRACE_KINDS.contains(&kind), "{kind} is no kind of event");
-            let (seconds, us) = (self.now_us / 1_000_000, self.now_us % 1_000_000);
+            let seconds = self.now_us / 1_000_000;
+            let us = self.now_us % 1_000_000;
             let _ = writeln!(
                 trace,
                 "{seconds}.{us:06} {kind} {}",

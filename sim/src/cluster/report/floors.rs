@@ -186,7 +186,8 @@ pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
     let mut short = short_of(floors.chain(of_security).chain(rare), counters);
     short.extend(too_few_transactions(counters));
     short.extend(too_few_http(counters));
-    let (retriable, responses) = (count("retriable-error"), count("response-under-faults"));
+    let retriable = count("retriable-error");
+    let responses = count("response-under-faults");
     if retriable * RETRIABLE_ONE_IN > responses {
         short.push(format!(
             "responses without a retriable error: {} of {responses}",

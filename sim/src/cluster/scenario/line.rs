@@ -134,9 +134,10 @@ impl<'a> Line<'a> {
     /// Reads a word that must be one of `known`.
     pub fn one_of(&mut self, what: &str, known: &[&str]) -> Result<&'a str, TextError> {
         let word = self.word(what)?;
-        match known.contains(&word) {
-            true => Ok(word),
-            false => Err(self.unknown(word, what, known)),
+        if known.contains(&word) {
+            Ok(word)
+        } else {
+            Err(self.unknown(word, what, known))
         }
     }
 
@@ -160,7 +161,8 @@ impl<'a> Line<'a> {
 /// Returns the known word with the least edit distance, if that is at most 2 and at most half the known word's length.
 fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     let far = |other: &str| {
-        let (a, b): (Vec<char>, Vec<char>) = (word.chars().collect(), other.chars().collect());
+        let a: Vec<char> = word.chars().collect();
+        let b: Vec<char> = other.chars().collect();
         let mut row: Vec<usize> = (0..=b.len()).collect();
         for (i, x) in a.iter().enumerate() {
             let mut before = row[0];

@@ -229,9 +229,10 @@ impl Workload {
 
     /// Returns the topics that last through the whole run.
     pub fn topic_names(&self) -> Vec<&str> {
-        match self.is_standard() {
-            true => vec![PLAIN, TRIMMED, KEYED],
-            false => self.topics.iter().map(|it| &it.name[..]).collect(),
+        if self.is_standard() {
+            vec![PLAIN, TRIMMED, KEYED]
+        } else {
+            self.topics.iter().map(|it| &it.name[..]).collect()
         }
     }
 

@@ -61,7 +61,9 @@ fn batches(pieces: &mut Vec<Bytes>, draw: &mut Choices) {
 
 /// Alters a message. Returns its kind, and N if one in N of that kind is tried. `None` if there is nothing to alter.
 fn alter(message: &mut PeerMessage, draw: &mut Choices) -> Option<(&'static str, u64)> {
-    let (mut longs, mut ints, mut counts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut longs = Vec::new();
+    let mut ints = Vec::new();
+    let mut counts = Vec::new();
     let kind = match message {
         PeerMessage::Pull(it) => {
             counts.extend([&mut it.session, &mut it.sequence]);
@@ -122,10 +124,12 @@ fn alter(message: &mut PeerMessage, draw: &mut Choices) -> Option<(&'static str,
 }
 
 fn go_on(node: &Node, shard: usize, now_us: u64, input: Input) {
-    let (mut shard, mut disk, mut inputs) =
-        (node.shards[shard].clone(), node.disk.clone(), vec![input]);
+    let mut shard = node.shards[shard].clone();
+    let mut disk = node.disk.clone();
+    let mut inputs = vec![input];
     for turn in 0..8 {
-        let (now, mut out) = (node.now(now_us + (400 << (2 * turn))), Effects::default());
+        let now = node.now(now_us + (400 << (2 * turn)));
+        let mut out = Effects::default();
         inputs
             .drain(..)
             .for_each(|it| shard.handle(now, it, &mut out));
@@ -157,17 +161,16 @@ fn lie(bug: u16) {
         format!("seed {seed}\njournal_kib 256\nleast_copies 2\nchaos_ms 9000\n{faults}")
             .parse()
             .expect("a plan");
-    let (mut world, mut draw) = (
-        World::new(
-            &plan,
-            Options {
-                bug,
-                ..Options::default()
-            },
-        ),
-        Choices::new(seed, "hostile", 0),
+    let mut world = World::new(
+        &plan,
+        Options {
+            bug,
+            ..Options::default()
+        },
     );
-    let (mut tried, mut seen) = (BTreeMap::<_, u32>::new(), BTreeMap::new());
+    let mut draw = Choices::new(seed, "hostile", 0);
+    let mut tried = BTreeMap::<_, u32>::new();
+    let mut seen = BTreeMap::new();
     while !world.is_over() {
         world.step().expect("the run itself holds");
         for (node, (shard, thread)) in world

@@ -168,7 +168,8 @@ fn a_history_that_cannot_be_is_rejected() {
     };
     let after = |doctor: &dyn Fn(&mut History, [Record; 3]) -> Result<(), Violation>| {
         let mut history = History::default();
-        let (first, second) = (history.record(id, 0, 20, 0), history.record(id, 1, 20, 0));
+        let first = history.record(id, 0, 20, 0);
+        let second = history.record(id, 1, 20, 0);
         history.stands(id, &at(5, &first)).expect("it was sent");
         let third = history.record(id, 2, 20, 0);
         rule(doctor(&mut history, [first, second, third]))
@@ -259,7 +260,8 @@ fn holds(plan: &Plan) -> Findings {
 
 /// Checks that all these seeds pass, and returns the sums of their counters.
 fn all_hold(seeds: impl Iterator<Item = u64>) -> BTreeMap<&'static str, u64> {
-    let (mut counters, mut acknowledged) = (BTreeMap::new(), 0);
+    let mut counters = BTreeMap::new();
+    let mut acknowledged = 0;
     for found in seeds.map(|seed| holds(&Plan::of_seed(seed))) {
         acknowledged += found.records.acknowledged;
         for (name, count) in found.counters {

@@ -64,7 +64,9 @@ fn rule_of_exchange(
     request: &Request,
     response: Response,
 ) -> Option<&'static str> {
-    let (place, conn, call) = (world.nodes[0].place(0), ConnId(0), CallId(0));
+    let place = world.nodes[0].place(0);
+    let conn = ConnId(0);
+    let call = CallId(0);
     world.note_request(place, (conn, call), request, 0);
     let mut out = Effects::default();
     out.replies.push((conn, call, response));
@@ -81,17 +83,16 @@ fn wrong_answers_about_logs_are_rejected() {
     let tells = |by_time: bool, offset: i64| {
         move |it: &mut Response| {
             if let Response::ListOffsets(it) = it {
-                let (is_plain, row) = (
-                    it.topics[0].topic.name == PLAIN,
-                    &mut it.topics[0].partitions[0],
-                );
+                let is_plain = it.topics[0].topic.name == PLAIN;
+                let row = &mut it.topics[0].partitions[0];
                 if is_plain && (row.timestamp >= 0) == by_time {
                     row.offset = offset;
                 }
             }
         }
     };
-    let (goes_back, finds_nothing) = (tells(false, 0), tells(true, -1));
+    let goes_back = tells(false, 0);
+    let finds_nothing = tells(true, -1);
     assert_eq!(
         rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, finds_nothing),
         "wrong-time"

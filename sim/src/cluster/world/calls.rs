@@ -45,7 +45,8 @@ impl World {
             self.after(pause_us, Event::Act(index));
             return self.judge_step();
         };
-        let (node, now_us) = (first.0, self.now_us);
+        let node = first.0;
+        let now_us = self.now_us;
         if self.clients[index].takes_new_connection() {
             self.hang_up(index);
         }
@@ -60,7 +61,8 @@ impl World {
             (client.call.is_held, client.call.is_patient) = (true, false);
             timeout_us = HELD_TIMEOUT_US;
         }
-        let (number, expects_response) = (client.call.number, client.expects_response());
+        let number = client.call.number;
+        let expects_response = client.expects_response();
         let mut delay_us = 0;
         for (after_us, request, version) in requests {
             delay_us += after_us;
@@ -76,7 +78,8 @@ impl World {
 
     pub fn send_call(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
         if let Some(it) = self.connections.get(&conn).filter(|_| self.options.trace) {
-            let (client, asked) = (client_of(conn), words::asked(request));
+            let client = client_of(conn);
+            let asked = words::asked(request);
             let text = format_args!("c{client}>n{} {asked}", it.node);
             self.findings.tell("client", text);
         }

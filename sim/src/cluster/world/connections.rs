@@ -47,9 +47,10 @@ impl World {
         let conn = ConnId((client as u64) << 32 | self.clients[client].connections);
         let mut draw = self.draws.of("accept", client as u64);
         let config = node.shards[0].config();
-        let shard = match self.clients[client].keeps_order() {
-            true => 0,
-            false => draw.below(config.shards.into()) as usize,
+        let shard = if self.clients[client].keeps_order() {
+            0
+        } else {
+            draw.below(config.shards.into()) as usize
         };
         let mut codec = server::Connection::new(format!("n{index}"), 9092, config.limits);
         let peer = self.clients[client].peer().unwrap_or(ROOT);
@@ -94,7 +95,9 @@ impl World {
         let Some(connection) = self.connections.get_mut(&conn) else {
             return;
         };
-        let (client, api, node) = (client_of(conn), request.api(), connection.node);
+        let client = client_of(conn);
+        let api = request.api();
+        let node = connection.node;
         let mut draw = self.draws.of("version", client as u64);
         if let Some(version) = version.or_else(|| usual_version(request, &mut draw)) {
             connection.codec.set_version(api.key, version);
@@ -115,7 +118,8 @@ impl World {
 
     /// Delivers a broker's bytes to a client and decodes them. A slow client gets them later.
     pub fn read_responses(&mut self, node: usize, conn: ConnId) -> Verdict {
-        let (now_us, is_open) = (self.now_us, self.connections.contains_key(&conn));
+        let now_us = self.now_us;
+        let is_open = self.connections.contains_key(&conn);
         let mut draw = self.draws.of("split-down", conn.0);
         let mut host = self.host(node);
         let Some(link) = host.link(conn) else {
@@ -126,10 +130,12 @@ impl World {
             host.schedule(at_us, kernel::Event::Link(conn, LinkEvent::ToClient));
             return Ok(());
         }
-        let (mut bytes, is_lost) = (link.take_for_client(&mut draw), link.dead[1]);
-        match is_open {
-            true => host.flush_link(conn, (1, 400)),
-            false => host.reset_link(conn, 0),
+        let mut bytes = link.take_for_client(&mut draw);
+        let is_lost = link.dead[1];
+        if is_open {
+            host.flush_link(conn, (1, 400))
+        } else {
+            host.reset_link(conn, 0)
         }
         let Some(connection) = self.connections.get_mut(&conn).filter(|_| !is_lost) else {
             return Ok(());

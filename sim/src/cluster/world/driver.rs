@@ -64,7 +64,8 @@ struct WithTasks {
 impl Tasked for WithTasks {
     fn step(&mut self) -> Step {
         let world = &mut self.world;
-        let (now_us, next_us) = (world.now_us, world.queue.next_us());
+        let now_us = world.now_us;
+        let next_us = world.queue.next_us();
         if self.verdict.is_err() || world.is_over() || now_us >= self.until_us {
             return Step::Over;
         }
@@ -112,7 +113,8 @@ impl Tasked for WithTasks {
 
 fn run_as_tasks(mut world: World, until_us: u64) -> World {
     world.nodes.iter_mut().for_each(|it| it.has_tasks = true);
-    let (seed, verdict) = (world.plan.seed, Ok(()));
+    let seed = world.plan.seed;
+    let verdict = Ok(());
     tasks::run(
         seed,
         || WithTasks {

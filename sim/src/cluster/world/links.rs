@@ -33,7 +33,8 @@ pub struct Trouble {
 
 impl Trouble {
     fn reaches(&self, datagram: &Datagram) -> bool {
-        let (from, to) = (1 << datagram.from.node.0, 1 << datagram.to.node.0);
+        let from = 1 << datagram.from.node.0;
+        let to = 1 << datagram.to.node.0;
         let leaves = self.near & from != 0 && self.far & to != 0;
         let comes = self.far & from != 0 && self.near & to != 0;
         let is_log = matches!(datagram.message, PeerMessage::Pulled(_));
@@ -73,7 +74,8 @@ impl Links {
         latency_us: u64,
         draws: &mut Draws,
     ) -> Vec<u64> {
-        let (from, to) = (datagram.from.node.0 as u64, datagram.to.node.0 as u64);
+        let from = datagram.from.node.0 as u64;
+        let to = datagram.to.node.0 as u64;
         let link = from << 16 | to << 8 | u64::from(datagram.is_bulk());
         let mut draw = draws.of("datagram", link);
         let latency_us = if from == to { 50 } else { latency_us };

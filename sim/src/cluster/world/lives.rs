@@ -79,8 +79,9 @@ impl World {
         for node in self.nodes.iter().filter(|it| it.id != lost && it.is_up()) {
             let at_us = self.now_us + draw.pick(&[1_000, 20_000, 200_000]) + draw.below(5_000);
             if draw.chance(percent, 100) {
-                let (life, shard, input) =
-                    (node.life, node.shards.len() - 1, Input::PeerLost(lost));
+                let life = node.life;
+                let shard = node.shards.len() - 1;
+                let input = Input::PeerLost(lost);
                 let event = kernel::Event::Input { life, shard, input };
                 self.queue.push(at_us, Event::Kernel(node.index, event));
             }
@@ -95,9 +96,10 @@ impl World {
             node.is_handing_over = node.serves();
             node.stopping_since = Some(self.now_us);
             let quorum = node.shards.len() - 1;
-            match hands_over {
-                true => self.host(index).deliver(quorum, Input::HandOver),
-                false => self.shut_down(index),
+            if hands_over {
+                self.host(index).deliver(quorum, Input::HandOver)
+            } else {
+                self.shut_down(index)
             }
         }
     }

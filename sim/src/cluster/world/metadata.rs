@@ -7,7 +7,8 @@ use crate::cluster::history::metadata::Partition;
 
 impl World {
     pub fn note_metadata(&mut self) {
-        let (image, now_us) = (self.monitor.newest(), self.now_us);
+        let image = self.monitor.newest();
+        let now_us = self.now_us;
         let metadata = &mut self.history.metadata;
         metadata.topics = image
             .names()

@@ -292,9 +292,10 @@ impl World {
 
     /// Returns the verdict of a white-box check, or success with `clients_only`.
     pub fn inside(&self, verdict: Verdict) -> Verdict {
-        match self.options.clients_only {
-            true => Ok(()),
-            false => verdict,
+        if self.options.clients_only {
+            Ok(())
+        } else {
+            verdict
         }
     }
 }

@@ -72,10 +72,8 @@ impl World {
         if self.history.phase == Phase::Idle {
             return self.stay_idle();
         }
-        let (phase, spent_us) = (
-            self.history.phase,
-            self.now_us - self.history.phase_since_us,
-        );
+        let phase = self.history.phase;
+        let spent_us = self.now_us - self.history.phase_since_us;
         let known_us = spent_us.saturating_sub(if self.is_minority_stalled() {
             self.stall_noticed_us()
         } else {
@@ -537,11 +535,11 @@ impl World {
 
     /// Checks that each replica's high watermark, synced end and log end all equal the committed end.
     fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
-        let end = match self.monitor.forfeited.contains(&id) {
-            true => self
-                .replica(nodes[0], id)
-                .map_or(0, Replica::high_watermark),
-            false => self.monitor.commits.get(&id).map_or(0, |it| it.end),
+        let end = if self.monitor.forfeited.contains(&id) {
+            self.replica(nodes[0], id)
+                .map_or(0, Replica::high_watermark)
+        } else {
+            self.monitor.commits.get(&id).map_or(0, |it| it.end)
         };
         for node in nodes {
             let ends = self

@@ -70,7 +70,8 @@ impl World {
             return Ok(());
         }
         let node = &self.nodes[place.node];
-        let (shard, now) = (&node.shards[place.shard], node.now(self.now_us));
+        let shard = &node.shards[place.shard];
+        let now = node.now(self.now_us);
         // The only node of a cluster cannot miss a change of the metadata, so it needs no lease.
         let is_whole_cluster = shard.image().is_some_and(|it| it.members().len() <= 1);
         let settled = Settled {

@@ -111,7 +111,8 @@ impl World {
     /// Reads what a shard has newly committed, and passes it to the checkers.
     fn look_at_logs(&mut self, place: Place) -> Verdict {
         let shard = &self.nodes[place.node].shards[place.shard];
-        let (newest, replaced) = (self.monitor.newest().offset(), self.monitor.unadmitted);
+        let newest = self.monitor.newest().offset();
+        let replaced = self.monitor.unadmitted;
         let voters = self.monitor.voters.newest();
         let mut verdict = self.monitor.look(place, shard, &mut self.findings);
         // An operator's request may take effect long after it was sent, and a controller that is removed resigns.
@@ -190,12 +191,14 @@ impl World {
                 format!("no file system takes the name {}", path_of(request)),
             ));
         }
-        let result = match self.besiege(place.node, request) {
-            true => Err(DiskError::Io),
-            false => self.nodes[place.node].disk.run(request),
+        let result = if self.besiege(place.node, request) {
+            Err(DiskError::Io)
+        } else {
+            self.nodes[place.node].disk.run(request)
         };
         let node = &mut self.nodes[place.node];
-        let (path, error) = (path_of(request), result.as_ref().err());
+        let path = path_of(request);
+        let error = result.as_ref().err();
         self.findings
             .tell("disk", format_args!("n{} {path} {error:?}", place.node));
         if !node.disk.fired.is_empty() {
@@ -245,8 +248,10 @@ impl World {
             _ if datagram.is_bulk() => "bulk",
             _ => "control",
         };
-        let (near, far) = (from.shard as i16, to.shard as i16);
-        let (from, to) = (from.node, to.node);
+        let near = from.shard as i16;
+        let far = to.shard as i16;
+        let from = from.node;
+        let to = to.node;
         self.findings.tell(
             kind,
             format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}"),

@@ -98,7 +98,8 @@ pub struct Event {
 
 impl fmt::Display for Event {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ms, us) = (self.at_us / 1000, self.at_us % 1000);
+        let ms = self.at_us / 1000;
+        let us = self.at_us % 1000;
         let kind = format!("{:?}", self.kind).to_lowercase();
         write!(
             out,
@@ -239,7 +240,8 @@ mod tests {
             }
             trace.take()
         };
-        let (kept, plain) = (run(true), run(false));
+        let kept = run(true);
+        let plain = run(false);
         assert_eq!((kept.0, &kept.1), (plain.0, &plain.1));
         assert_eq!(kept.1.len(), 2);
         assert_eq!(kept.2.len() as u64, CHECKPOINT_EVERY * 2 + 5);

@@ -15,9 +15,10 @@ fn records_in(batch: &[u8]) -> Option<i64> {
 }
 
 fn place(topic: &TopicRef, index: i32) -> String {
-    match topic.name.is_empty() {
-        true => format!("{:?}/{index}", topic.id),
-        false => format!("{}/{index}", topic.name),
+    if topic.name.is_empty() {
+        format!("{:?}/{index}", topic.id)
+    } else {
+        format!("{}/{index}", topic.name)
     }
 }
 

@@ -48,7 +48,8 @@ impl Run {
 
     /// Appends `count` batches from the leader.
     fn fetch(&mut self, index: usize, count: usize) {
-        let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[index]);
+        let Process { lanes, storage, .. } = &mut self.process;
+        let model = &mut self.models[index];
         for _ in 0..count {
             let batch = placed(&batch(), model.end(), model.epoch);
             let taken = storage.append_replicated(&lanes.turn(), id(index), model.end(), &batch);
@@ -60,7 +61,8 @@ impl Run {
     /// Reports that the leader has committed all batches that are durable here.
     fn commit(&mut self, index: usize) {
         let model = &mut self.models[index];
-        let (epoch, offset) = (model.epoch, model.durable);
+        let epoch = model.epoch;
+        let offset = model.durable;
         model.told[0] = offset;
         let storage = &mut self.process.storage;
         storage.heard(id(index), NodeId(1), Watermark { epoch, offset });

@@ -52,7 +52,8 @@ impl Run {
 
     /// Appends a batch from the leader that is filled with `byte`, to distinguish it from others at the same offset.
     fn send(&mut self, byte: u8) {
-        let (Process { lanes, storage, .. }, model) = (&mut self.process, &mut self.models[IT]);
+        let Process { lanes, storage, .. } = &mut self.process;
+        let model = &mut self.models[IT];
         let batch = build_batch(BatchSpec::plain(1), &[(None, &[byte; 1_000])]);
         let batch = placed(&batch, model.end(), model.epoch);
         let taken = storage.append_replicated(&lanes.turn(), id(IT), model.end(), &batch);
@@ -272,7 +273,8 @@ fn a_mark_goes_with_the_extent_that_is_cut_off_and_no_start_brings_it_back() {
 fn a_read_that_fails_after_its_extent_is_cut_off_says_nothing_of_the_successor() {
     let mut run = Run::with_an_extent();
     run.lose_power();
-    let (mut walk, fails) = (Walk::new(1, 4_096), || Err(DiskError::Io));
+    let mut walk = Walk::new(1, 4_096);
+    let fails = || Err(DiskError::Io);
     let read = walk.next_read(run.log()).expect("it is on the disk");
     for _ in 0..2 {
         assert_eq!(walk.read_done(run.log(), &read, fails()), Found::Nothing);

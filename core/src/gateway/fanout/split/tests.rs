@@ -89,7 +89,8 @@ fn only_what_may_exist_and_does_not_is_created_once() {
 #[test]
 fn metadata_lists_a_topic_once_however_it_is_named() {
     let reported = |topics: &[TopicRef]| -> Vec<(String, u8, i16)> {
-        let (config, image) = (&config(1), &image());
+        let config = &config(1);
+        let image = &image();
         let reported = Cluster { config, image }.describe(&parts(topics.to_vec()));
         let reported = reported.topics;
         let reported = reported.into_iter();

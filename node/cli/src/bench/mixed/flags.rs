@@ -52,9 +52,10 @@ fn batch_records(text: &str) -> Result<RangeInclusive<u64>, String> {
 
 fn duration(text: &str) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text).map_err(|it| it.to_string())?;
-    match DURATIONS.contains(&duration) {
-        true => Ok(duration),
-        false => Err("expected a duration from 1ms to 30days".into()),
+    if DURATIONS.contains(&duration) {
+        Ok(duration)
+    } else {
+        Err("expected a duration from 1ms to 30days".into())
     }
 }
 

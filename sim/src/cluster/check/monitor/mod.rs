@@ -188,10 +188,8 @@ impl Monitor {
 
     /// Whether the controller may still accept this ISR change.
     fn may_be_granted(&self, change: &IsrChange) -> bool {
-        let (state, member) = (
-            self.newest().partition(change.id),
-            self.newest().members().get(&change.node),
-        );
+        let state = self.newest().partition(change.id);
+        let member = self.newest().members().get(&change.node);
         state.is_some_and(|it| it.partition_epoch == change.partition_epoch)
             && member.is_some_and(|it| it.incarnation == change.incarnation)
     }
@@ -206,7 +204,8 @@ impl Monitor {
             "{} goes back from offset {before}",
             place.words()
         );
-        let (newest, mut verdict) = (self.newest().offset(), Ok(()));
+        let newest = self.newest().offset();
+        let mut verdict = Ok(());
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
             self.forget_removed(place, shard, image);
@@ -214,17 +213,16 @@ impl Monitor {
         }
         let old = self.voters.of(place.node);
         if let Some(set) = shard.voters() {
-            let is_change =
-                self.voters
-                    .look(place.node, set, self.commits.entry(METADATA).or_default());
+            let commits = self.commits.entry(METADATA).or_default();
+            let is_change = self.voters.look(place.node, set, commits);
             self.cues
                 .extend((is_change == Ok(true)).then_some(Cue::ChangesVoters));
             verdict = verdict.and(is_change.map(drop));
         }
         let new = self.voters.of(place.node);
         for replica in replicas_of(shard) {
-            let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
-
+            let id = replica.log().id();
+            let marks = Marks::of(replica, place.life);
             if !self.has_changed(place, shard, id, marks) {
                 continue;
             }
@@ -329,7 +327,8 @@ impl Monitor {
     /// Judges the decisions since `from` one by one, if any has removed a replica. The monitor sees images only at the
     /// ends of turns, and min ISR may have had another value between two of them.
     fn judge_moves(&self, from: i64) -> Verdict {
-        let (old, new) = (self.images.get(&from).unwrap_or(&NO_IMAGE), self.newest());
+        let old = self.images.get(&from).unwrap_or(&NO_IMAGE);
+        let new = self.newest();
         let has_shrunk = |(id, was): (PartitionId, &PartitionState)| {
             new.partition(id)
                 .is_some_and(|now| was.replicas.iter().any(|it| !now.replicas.contains(it)))
@@ -349,7 +348,8 @@ impl Monitor {
 
     /// Checks, after the start of the metadata log has moved, that the remaining records rebuild the whole image.
     pub fn check_snapshot(&mut self, node: usize) -> Verdict {
-        let (log, newest) = (&self.commits[&METADATA], self.newest());
+        let log = &self.commits[&METADATA];
+        let newest = self.newest();
         let start = log.held.get(&node).map_or(0, |it| it.marks.start);
         if start <= log.start || newest.offset() < log.end {
             return Ok(());
@@ -435,14 +435,16 @@ impl Monitor {
         for (name, id) in image.names() {
             self.names.entry(*id).or_insert_with(|| name.clone());
         }
-        let (old, offset) = (self.newest(), image.offset());
+        let old = self.newest();
+        let offset = image.offset();
         for (node, broker) in image.brokers() {
             if old.brokers().get(node) != Some(broker) {
                 findings.tell("image", format_args!("@{offset} {broker:?}"));
             }
         }
         for (id, state) in partitions_of(image) {
-            let (before, least) = (old.partition(id), min_isr(image, id));
+            let before = old.partition(id);
+            let least = min_isr(image, id);
             if before != Some(state) || least != min_isr(old, id) {
                 findings.tell(
                     "image",
@@ -468,7 +470,8 @@ impl Monitor {
         copies: (usize, u8),
         findings: &mut Findings,
     ) -> Verdict {
-        let (id, node) = (replica.log().id(), place.node);
+        let id = replica.log().id();
+        let node = place.node;
         let marks = Marks::of(replica, place.life);
         let compacts = self
             .newest()

@@ -39,10 +39,8 @@ impl World {
         {
             *self.groups.deletions.entry(group.into()).or_default() -= 1;
         }
-        let (metadata, then) = (
-            &self.history.metadata,
-            self.monitor.images.get(&arrival.broker_offset),
-        );
+        let metadata = &self.history.metadata;
+        let then = self.monitor.images.get(&arrival.broker_offset);
         let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
             (Some(group), _) => (group, metadata.home_of(group)),
             (_, Some(id)) => (id, metadata.coordinator_of(id)),

@@ -57,7 +57,8 @@ impl World {
         update(&mut session, request);
         let is_empty = rows(&response.topics).all(|(_, it)| says_nothing(it));
         let mut returned = rows(&response.topics).peekable();
-        let (mut waiting, mut served_last) = (Vec::new(), Vec::new());
+        let mut waiting = Vec::new();
+        let mut served_last = Vec::new();
         for mut row in session {
             let new = returned
                 .next_if(|(topic, it)| row.is(topic, it.index))
@@ -66,13 +67,15 @@ impl World {
                 .count_many("session-incremental", new.is_none().into());
             // An omitted partition has not changed, so the last response for it must still be true.
             let Some(told) = new.or(row.told.as_ref()).cloned() else {
-                let (name, index) = (&row.topic.name, row.asked.index);
+                let name = &row.topic.name;
+                let index = row.asked.index;
                 let text = format!("{name}/{index} is missing or out of turn");
                 return Err(("session", text));
             };
             if let Some(served) = self.served(arrival, &row.topic, row.asked.index) {
                 self.check_fetched(arrival, served, &row.asked, &told)?;
-                let (id, offset) = (served.id, row.asked.fetch_offset);
+                let id = served.id;
+                let offset = row.asked.fetch_offset;
                 require!(
                     !is_empty || offset >= *served.ends(request.isolation).start(),
                     "empty-fetch",
@@ -111,7 +114,8 @@ impl World {
         asked: &PartitionFetch,
         told: &PartitionFetched,
     ) -> Verdict {
-        let (Served { id, then, now }, offset) = (served, asked.fetch_offset);
+        let Served { id, then, now } = served;
+        let offset = asked.fetch_offset;
         if told.error == ErrorCode::OffsetOutOfRange {
             require!(
                 offset < now.start || offset > then.watermark,

@@ -28,7 +28,8 @@ pub(super) fn check_deleted(served: Served, asked: &NewLogStart, told: &RecordsD
     } else {
         asked.offset
     };
-    let (start, end) = (told.low_watermark, now.watermark);
+    let start = told.low_watermark;
+    let end = now.watermark;
     match told.error {
         ErrorCode::None => {
             require!((offset..=now.durable_start.min(end)).contains(&start), "low-watermark", "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}", now.durable_start);
@@ -84,7 +85,8 @@ impl World {
         let Some(sent) = sent.filter(|_| told.error == ErrorCode::None) else {
             return Ok(());
         };
-        let (id, offset) = (served.id, told.base_offset);
+        let id = served.id;
+        let offset = told.base_offset;
         let identity = |it: &BatchHeader| (it.producer_id, it.base_sequence, it.record_count);
         let stored = self
             .header_at(id, offset)
@@ -134,7 +136,8 @@ impl World {
             return Ok(());
         }
         served.check_epoch(asked.current_leader_epoch)?;
-        let (id, offset) = (served.id, told.offset);
+        let id = served.id;
+        let offset = told.offset;
         let of_batch = self
             .header_at(id, offset)
             .filter(|_| offset < served.then.watermark)
@@ -208,7 +211,8 @@ impl World {
         timestamp: i64,
         told: &PartitionOffset,
     ) -> Verdict {
-        let (Served { id, then, now }, offset) = (served, told.offset);
+        let Served { id, then, now } = served;
+        let offset = told.offset;
         let wanted = if timestamp == MAX_TIMESTAMP {
             told.timestamp
         } else {
@@ -245,7 +249,8 @@ impl World {
         asked: &EpochQuery,
         told: &EpochEnd,
     ) -> Verdict {
-        let (id, end) = (served.id, told.end_offset);
+        let id = served.id;
+        let end = told.end_offset;
         let Some(current) = served.epoch().filter(|_| {
             told.error == ErrorCode::None && !self.monitor.topics[&id.topic].effective().compacts
         }) else {

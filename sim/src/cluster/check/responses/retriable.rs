@@ -179,7 +179,8 @@ impl World {
 
     /// Whether a request to a coordinator or to the controller must not get this error.
     fn must_answer(&self, arrival: &Arrival, error: ErrorCode) -> bool {
-        let (request, metadata) = (&arrival.request, &self.history.metadata);
+        let request = &arrival.request;
+        let metadata = &self.history.metadata;
         let are_all_available = self.availability.all_have_served(arrival.since_us);
         let is_unknown = error == ErrorCode::UnknownTopicOrPartition;
         let exists = |name: &str, index: i32| {

@@ -52,14 +52,12 @@ impl Served {
     }
 
     pub fn check_end(&self, isolation: i8, end: i64) -> Verdict {
-        let (ends, name) = (
-            self.ends(isolation),
-            if isolation == 0 {
-                "high watermark"
-            } else {
-                "last stable offset"
-            },
-        );
+        let ends = self.ends(isolation);
+        let name = if isolation == 0 {
+            "high watermark"
+        } else {
+            "last stable offset"
+        };
         require!(
             ends.contains(&end),
             "H5",

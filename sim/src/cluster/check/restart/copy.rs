@@ -67,13 +67,11 @@ impl World {
         };
         let mut seeds = Choices::new(self.plan.seed, "restart", self.now_us);
         for shard in 0..=first.running {
-            let (config, mut out) = (
-                Config {
-                    shard: ShardId(shard),
-                    ..first.clone()
-                },
-                Effects::default(),
-            );
+            let config = Config {
+                shard: ShardId(shard),
+                ..first.clone()
+            };
+            let mut out = Effects::default();
             broker.shards.push(Shard::boot_with_listeners(
                 config,
                 node.listeners.clone(),

@@ -62,9 +62,10 @@ impl World {
         self.findings.count("restart-compared");
         let disk = self.disk_after_power_cut(node);
         // An operator who interrupts resharding may ask for any number of shards.
-        let shards = match self.nodes[node].is_resharding {
-            true => self.draws.of("reshard", 0).between(1, 3) as u16,
-            false => self.nodes[node].wanted_shards,
+        let shards = if self.nodes[node].is_resharding {
+            self.draws.of("reshard", 0).between(1, 3) as u16
+        } else {
+            self.nodes[node].wanted_shards
         };
         let mut restarted = self.restart_with(node, shards, disk);
         if self.nodes[node].was_resharded && !restarted.shards.iter().all(Shard::has_recovered) {

@@ -48,7 +48,8 @@ impl World {
 
     /// Checks that a start on a damaged journal either refuses and leaves the file unchanged, or loses nothing.
     fn check_damaged_journal(&mut self, node: usize, draw: &mut Choices) -> Verdict {
-        let (mut disk, kind) = (self.nodes[node].disk.clone(), draw.pick(Ending::ALL));
+        let mut disk = self.nodes[node].disk.clone();
+        let kind = draw.pick(Ending::ALL);
         let file = disk.damage_journal(kind, true, draw);
         let bytes = disk.bytes(&file);
         let restarted = self.restart_on(node, disk);
@@ -91,7 +92,8 @@ impl World {
 
     /// Checks that a start survives a flipped bit in one copy of the local store, and refuses one in a checkpoint log.
     fn check_start_files(&mut self, node: usize, draw: &mut Choices) -> Verdict {
-        let (byte, bit) = (draw.below(PAGE), 1 << draw.below(8));
+        let byte = draw.below(PAGE);
+        let bit = 1 << draw.below(8);
         let refusal = |file: &str, page: u64| {
             let mut disk = self.nodes[node].disk.clone();
             disk.change(file, &mut |bytes| {
@@ -156,7 +158,8 @@ impl World {
     }
 
     fn keeps_all(&self, id: PartitionId) -> bool {
-        let (workload, name) = (&self.plan.workload, self.monitor.name_of(id));
+        let workload = &self.plan.workload;
+        let name = self.monitor.name_of(id);
         name == workload.first_topic() && !workload.is_trimmed(name) && !workload.is_compacted(name)
     }
 
@@ -186,7 +189,8 @@ impl World {
         }) else {
             return Ok(());
         };
-        let (id, mut disk) = (wound.id, self.nodes[node].disk.clone());
+        let id = wound.id;
+        let mut disk = self.nodes[node].disk.clone();
         wound.apply(&mut disk);
         let mut restarted = self.restart_alone(node, disk);
         let end = self.monitor.commits[&id].end;

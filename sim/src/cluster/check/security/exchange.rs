@@ -76,8 +76,11 @@ impl Exchange<'_> {
 
 impl std::fmt::Display for Exchange<'_> {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (user, address, offsets) = (self.peer.user(), self.peer.ip(), self.at_gateway());
-        let (request, response) = (self.request, self.response);
+        let user = self.peer.user();
+        let address = self.peer.ip();
+        let offsets = self.at_gateway();
+        let request = self.request;
+        let response = self.response;
         write!(
             out,
             "for {user} at {address}, at the metadata offsets {offsets:?}, {}",

@@ -124,7 +124,9 @@ impl Judge {
         let Some(connection) = self.connections.get_mut(&audit.conn) else {
             return Ok(());
         };
-        let (text, identity, peer) = (format!("{audit:?}"), &audit.identity, connection.peer);
+        let text = format!("{audit:?}");
+        let identity = &audit.identity;
+        let peer = connection.peer;
         let is_named = matches!(audit.event, AuditEvent::LoginFailed { .. })
             || identity.principal.name() == peer.user();
         require!(

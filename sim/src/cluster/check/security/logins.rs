@@ -74,7 +74,8 @@ impl Logins {
 
     /// Whether the login's user equals its authorization id and the current session's user, where those exist.
     fn is_own(&self, login: &ClientLogin) -> bool {
-        let (id, session) = (login.authorization_id.iter(), self.session.iter());
+        let id = login.authorization_id.iter();
+        let session = self.session.iter();
         id.chain(session.map(|it| &it.user))
             .all(|it| *it == login.user)
     }
@@ -87,7 +88,8 @@ impl Logins {
         findings: &mut Findings,
     ) -> Verdict {
         let offsets = self.began_offset..=*exchange.turn.offsets.end();
-        let (now, is_token) = (exchange.turn.now, login.mechanism == Mechanism::OAuthBearer);
+        let now = exchange.turn.now;
+        let is_token = login.mechanism == Mechanism::OAuthBearer;
         let mut policies = exchange.model.during(&offsets);
         let lifetime_ms = match token::read(&login.secret).filter(|_| is_token) {
             Some((_, expires_ms)) => (expires_ms + SKEW_MS - now.wall_ms).min(REAUTH_MS as i64),

@@ -81,9 +81,10 @@ impl Policy {
         };
         let has = |permission: AclPermission, operations: &[AclOperation]| {
             self.acls.iter().any(|acl| {
-                let names_it = match is_prefixed(acl) {
-                    true => name.starts_with(&acl.resource_name),
-                    false => acl.resource_name == *name || acl.resource_name == "*",
+                let names_it = if is_prefixed(acl) {
+                    name.starts_with(&acl.resource_name)
+                } else {
+                    acl.resource_name == *name || acl.resource_name == "*"
                 };
                 names_it
                     && acl.resource_type == resource.code()
@@ -209,7 +210,8 @@ impl Model {
 
     /// Returns the policies at these offsets.
     pub fn during(&self, offsets: &Offsets) -> impl Iterator<Item = &Policy> {
-        let (first, last) = (*offsets.start(), *offsets.end());
+        let first = *offsets.start();
+        let last = *offsets.end();
         let later = self.policies.range(first + 1..);
         let later = later.take_while(move |it| *it.0 <= last).map(|it| &**it.1);
         [self.at(first)].into_iter().chain(later)

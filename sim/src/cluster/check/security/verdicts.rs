@@ -56,7 +56,8 @@ impl Exchange<'_> {
             let mut policies = self.model.during(&offsets);
             policies.any(|it| self.expected(it, needs) == refusal)
         };
-        let (is_forwarded, errors) = (self.request.needs_controller(), self.errors());
+        let is_forwarded = self.request.needs_controller();
+        let errors = self.errors();
         if let refusal @ Some(_) = self.refusal() {
             require!(
                 holds(self.at_gateway(), needs, refusal)
@@ -105,7 +106,8 @@ impl Exchange<'_> {
         told: &FetchResponse,
         findings: &mut Findings,
     ) -> Verdict {
-        let (model, peer) = (self.model, self.peer);
+        let model = self.model;
+        let peer = self.peer;
         for fetched in &told.topics {
             let right = topic(Read, name_of(model, &fetched.topic));
             match fetched.partitions[0].error {

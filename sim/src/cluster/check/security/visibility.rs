@@ -59,7 +59,8 @@ impl Visibility {
             Response::Fetch(it) => it.throttle_time_ms = 0,
             _ => {}
         }
-        let (api, told) = (exchange.request.api().name, format!("{response:?}"));
+        let api = exchange.request.api().name;
+        let told = format!("{response:?}");
         if asked.contains(HIDDEN) {
             self.twin = Some((api.into(), told, exchange.sent.offset));
         } else if let Some((_, hidden, _)) = twin.filter(|(twin_api, _, offset)| {
@@ -101,7 +102,8 @@ fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
     else {
         return Ok(());
     };
-    let (model, offsets) = (exchange.model, exchange.at_gateway());
+    let model = exchange.model;
+    let offsets = exchange.at_gateway();
     let lasting = model.topics.values().filter(|(name, created)| {
         asked.topics.is_none() && TOPICS.contains(&&name[..]) && created <= offsets.start()
     });
@@ -123,7 +125,8 @@ pub fn check_assignment(exchange: &Exchange, joined: i64, findings: &mut Finding
     let Response::ConsumerGroupHeartbeat(told) = exchange.response else {
         return Ok(());
     };
-    let (model, peer) = (exchange.model, exchange.peer);
+    let model = exchange.model;
+    let peer = exchange.peer;
     let assigned = told.assignment.iter().flat_map(|it| &it.topics);
     for (name, _) in assigned.filter_map(|it| model.topics.get(&it.topic_id)) {
         require!(

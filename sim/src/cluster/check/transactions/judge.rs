@@ -124,7 +124,8 @@ impl Judge {
 
     /// Replays the batches that this partition has committed since the last call.
     pub fn catch_up(&mut self, id: PartitionId, monitor: &mut Monitor) -> Verdict {
-        let (fold, commits) = (self.folds.entry(id).or_default(), monitor.commits.get(&id));
+        let fold = self.folds.entry(id).or_default();
+        let commits = monitor.commits.get(&id);
         let Some(commits) = commits.filter(|it| it.end > fold.end) else {
             return Ok(());
         };
@@ -133,9 +134,10 @@ impl Judge {
         let has_one_replica = state.is_some_and(|it| it.replicas.len() == 1);
         for (_, batch) in commits.batches.range(fold.end..commits.end) {
             let (head, body) = batch;
-            let marker = match head.is_control() {
-                true => Some(is_commit_marker(head, &records_in(head, body)?)?),
-                false => None,
+            let marker = if head.is_control() {
+                Some(is_commit_marker(head, &records_in(head, body)?)?)
+            } else {
+                None
             };
             let least = self.least_epochs.get(&head.producer_id);
             require!(
@@ -217,13 +219,15 @@ impl Judge {
     }
 
     fn look_at_replica(&mut self, place: Place, replica: &Replica, compacts: bool) -> Verdict {
-        let (log, node) = (replica.log(), place.node);
+        let log = replica.log();
+        let node = place.node;
         let seen = Seen {
             start: log.start().max(log.pending_start()),
             stable: replica.last_stable_offset(),
             watermark: replica.high_watermark(),
         };
-        let (id, fold) = (log.id(), &self.folds[&log.id()]);
+        let id = log.id();
+        let fold = &self.folds[&log.id()];
         let before = self.replicas.insert((node, place.life, id), seen);
         if before == Some(seen) || seen.watermark > fold.end {
             return Ok(());
@@ -236,7 +240,8 @@ impl Judge {
             "{id:?} on n{node} goes back from {} to {seen}",
             before.unwrap_or_default()
         );
-        let (exact, decided) = (fold.stable_at(seen.watermark), fold.stable_at(fold.end));
+        let exact = fold.stable_at(seen.watermark);
+        let decided = fold.stable_at(fold.end);
         require!(
             seen.start <= decided,
             "stable-offset",
@@ -264,11 +269,10 @@ impl Judge {
         commits: &Commits,
         findings: &mut Findings,
     ) -> Verdict {
-        let (id, state) = (
-            replica.log().id(),
-            (replica.leader_epoch(), replica.log().end()),
-        );
-        let (key, fold) = ((place.node, place.life, id), &self.folds[&id]);
+        let id = replica.log().id();
+        let state = (replica.leader_epoch(), replica.log().end());
+        let key = (place.node, place.life, id);
+        let fold = &self.folds[&id];
         let is_level = state.0 >= 0 && state.1 == fold.end && replica.high_watermark() == fold.end;
         if is_level
             && self.compared.get(&key) != Some(&state)

@@ -59,7 +59,8 @@ impl Ledgers {
         id: PartitionId,
         (head, body): &(BatchHeader, Bytes),
     ) -> Result<Option<Cue>, Violation> {
-        let (transactions, mut cue) = (self.transactions.entry(id).or_default(), None);
+        let transactions = self.transactions.entry(id).or_default();
+        let mut cue = None;
         for stored in records_in(head, body)? {
             let key = stored.key.unwrap_or_default();
             let record = transaction::Record::decode(&key, stored.value.as_deref());

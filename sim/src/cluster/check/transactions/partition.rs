@@ -34,7 +34,8 @@ pub struct Fold {
 impl Fold {
     /// Applies the next batch. `marker` is `Some(is_commit)` for a marker. Returns the ended batches' base offsets.
     pub fn take(&mut self, head: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
-        let (offset, mut ended) = (head.base_offset, Vec::new());
+        let offset = head.base_offset;
+        let mut ended = Vec::new();
         if let Some(is_commit) = marker {
             ended = self.open.remove(&head.producer_id).unwrap_or_default();
             if let (Some(&first_offset), false) = (ended.first(), is_commit) {

@@ -171,7 +171,8 @@ impl GroupMember {
         let Some(process) = &mut self.process else {
             return;
         };
-        let (member, now_us) = (&mut process.member, scene.findings.now_us);
+        let member = &mut process.member;
+        let now_us = scene.findings.now_us;
         self.again = (deed == Deed::Restarts).then(|| member.config.clone());
         process.deed = Some(deed);
         match deed {
@@ -212,7 +213,8 @@ impl GroupMember {
 
     /// Whether the application delays a rebalance now.
     fn holds_on(&self, process: &mut Process, scene: &mut Scene) -> bool {
-        let (drills, member) = (&scene.history.drills, &mut process.member);
+        let drills = &scene.history.drills;
+        let member = &mut process.member;
         let spent_us = scene.findings.now_us - drills.changed_us;
         let is_ordered = drills
             .drill
@@ -320,7 +322,8 @@ impl GroupMember {
 
     /// Checks the response of a current coordinator, and records the ownership that it proves.
     fn judge(&self, process: &mut Process, response: &Response, scene: &mut Scene) -> Verdict {
-        let (error, member) = (first_error(response), &process.member);
+        let error = first_error(response);
+        let member = &process.member;
         self.judge_eviction(process, error, scene)?;
         let is_heartbeat = matches!(
             response,

@@ -189,8 +189,9 @@ impl Membership {
             return None;
         }
         self.heartbeat_due_us = scene.findings.now_us + HEARTBEAT_US;
-        let (group_id, member_id, generation_id) =
-            (self.config.group.to_string(), self.id.clone(), self.epoch);
+        let group_id = self.config.group.to_string();
+        let member_id = self.id.clone();
+        let generation_id = self.epoch;
         let group_instance_id = self.config.instance.clone();
         Some(match &self.state {
             _ if !self.is_classic() => self.heartbeat(scene),

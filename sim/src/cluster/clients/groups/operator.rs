@@ -95,7 +95,8 @@ impl GroupOperator {
         let Some(&node) = self.coordinators.get(group) else {
             return Some(scene.find_coordinator(group));
         };
-        let (topic, index) = (scene.draw.pick(&FEEDS[..2]), scene.draw.below(3) as i32);
+        let topic = scene.draw.pick(&FEEDS[..2]);
+        let index = scene.draw.below(3) as i32;
         let groups = vec![group.to_string()];
         Some((
             node,
@@ -140,11 +141,9 @@ impl GroupOperator {
 
     /// Whether all groups are stable. Fails if that is overdue.
     fn are_stable(scene: &Scene) -> Result<bool, Violation> {
-        let (history, drills, now_us) = (
-            &*scene.history,
-            &scene.history.drills,
-            scene.findings.now_us,
-        );
+        let history = &*scene.history;
+        let drills = &scene.history.drills;
+        let now_us = scene.findings.now_us;
         let Some(sound_us) = history
             .sound_us
             .filter(|_| drills.drill.as_ref().is_none_or(|it| it.orders.is_empty()))
@@ -181,7 +180,8 @@ impl GroupOperator {
     }
 
     fn begin_drill(&mut self, scene: &mut Scene) {
-        let (is_alone, now_us) = (scene.plan.brokers == 1, scene.findings.now_us);
+        let is_alone = scene.plan.brokers == 1;
+        let now_us = scene.findings.now_us;
         scene
             .findings
             .count_many("drill", scene.history.drills.drill.take().is_some().into());

@@ -40,9 +40,10 @@ impl ProxyConnection {
         let now_us = scene.findings.now_us;
         let is_delayed =
             scene.history.phase == Phase::Chaos && scene.draw.chance(1, DELAYED_ONE_IN);
-        let until_us = match is_delayed {
-            true => now_us + PATIENCE_US,
-            false => u64::MAX,
+        let until_us = if is_delayed {
+            now_us + PATIENCE_US
+        } else {
+            u64::MAX
         };
         self.call = scene.history.proxy.begin_call(now_us, until_us);
         let route = self.call.as_ref().and_then(|it| it.route);
@@ -81,9 +82,10 @@ fn judge_response(
         }
         _ => false,
     };
-    match is_explained {
-        true => Ok(()),
-        false => scene.allows(told.error, &[]),
+    if is_explained {
+        Ok(())
+    } else {
+        scene.allows(told.error, &[])
     }
 }
 

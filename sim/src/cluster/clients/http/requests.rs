@@ -43,9 +43,10 @@ fn request(
     let now_ms = scene.wall_ms();
     let record = |id: &PartitionId| {
         let size = scene.draw.pick(&[20, 20, 20, 100, 600]);
-        let time = match may_be_invalid && scene.draw.chance(1, INVALID_ONE_IN) {
-            true => INVALID_TIMESTAMP,
-            false => now_ms,
+        let time = if may_be_invalid && scene.draw.chance(1, INVALID_ONE_IN) {
+            INVALID_TIMESTAMP
+        } else {
+            now_ms
         };
         (*id, scene.history.record(*id, client, size, time))
     };
@@ -72,7 +73,8 @@ impl Requests {
     }
 
     fn learn_leaders(&mut self, routes: &Routes, scene: &mut Scene) {
-        let (lasting, proxy) = (scene.plan.workload.topic_names(), &mut scene.history.proxy);
+        let lasting = scene.plan.workload.topic_names();
+        let proxy = &mut scene.history.proxy;
         proxy.leaders.clear();
         for route in routes.values().filter(|it| lasting.contains(&&it.name[..])) {
             let target = (route.name.clone(), route.id.index as i32);
@@ -96,7 +98,8 @@ impl Requests {
         let Some((topic, partitions)) = scene.any_of(self.topics.iter()) else {
             return;
         };
-        let (now_us, partitions) = (scene.findings.now_us, Vec::from_iter(partitions.clone()));
+        let now_us = scene.findings.now_us;
+        let partitions = Vec::from_iter(partitions.clone());
         for _ in 0..scene.draw.between(1, 4) {
             let client = scene.draw.below(self.plan.clients) as u8;
             let count = scene.draw.between(1, 4);
@@ -133,7 +136,8 @@ impl Requests {
 
 impl Script for Requests {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let (now_us, phase) = (scene.findings.now_us, scene.history.phase);
+        let now_us = scene.findings.now_us;
+        let phase = scene.history.phase;
         if self.is_served {
             return None;
         }

@@ -46,9 +46,10 @@ impl Sequenced {
             let id = last.records[0].0;
             let next = self.next.entry(id).or_default();
             // After a failure, the old sequence may or may not be used up.
-            *next = match proxy.last_sequenced == last.producer.map(|it| (id, it)) {
-                true => (next.0, next.1 + last.records.len() as i32),
-                false => (next.0 + 1, 0),
+            *next = if proxy.last_sequenced == last.producer.map(|it| (id, it)) {
+                (next.0, next.1 + last.records.len() as i32)
+            } else {
+                (next.0 + 1, 0)
             };
         }
         let request = new_request(scene);

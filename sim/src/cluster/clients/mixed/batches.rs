@@ -94,7 +94,8 @@ impl MixedBatch {
     }
 
     pub fn invalid(route: &Route, scene: &mut Scene) -> MixedBatch {
-        let (now_ms, is_limited) = (scene.wall_ms(), route.name == STAMPED);
+        let now_ms = scene.wall_ms();
+        let is_limited = route.name == STAMPED;
         let (size, time, error) = match scene.draw.below(4) {
             0 | 1 if is_limited => (BATCH_MAX, now_ms, ErrorCode::MessageTooLarge),
             // A batch may take an eighth of a journal.

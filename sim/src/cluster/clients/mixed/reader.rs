@@ -89,7 +89,8 @@ impl MixedReader {
         let by_id = scene.draw.chance(1, 3);
         let rows = routes.iter().map(|route| {
             let known = scene.history.log(route.id);
-            let (start, end) = (known.start_asked.min(known.end()), known.end());
+            let start = known.start_asked.min(known.end());
+            let end = known.end();
             let (fetch_offset, last_fetched_epoch) =
                 match (scene.draw.below(8), self.positions.get(&route.id)) {
                     (0..=3, Some(position)) => *position,
@@ -176,10 +177,8 @@ impl Script for MixedReader {
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let (routes, error) = (
-            self.open.pop_front().unwrap_or_default(),
-            first_error(&response),
-        );
+        let routes = self.open.pop_front().unwrap_or_default();
+        let error = first_error(&response);
         match &response {
             Response::Metadata(_) => {
                 require!(

@@ -96,10 +96,8 @@ impl Script for TableClient {
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let (error, id) = (
-            first_error(&response),
-            scene.history.metadata.partition(self.topic, 0),
-        );
+        let error = first_error(&response);
+        let id = scene.history.metadata.partition(self.topic, 0);
         match &response {
             Response::InitProducerId(told) => {
                 self.producer = scene.producer_id(told)?.map(|id| (id, 0, 0))

@@ -75,8 +75,10 @@ impl Copier {
     fn begin(&mut self, routes: &Routes, scene: &mut Scene) -> Option<()> {
         let lasting = scene.plan.workload.topic_names();
         let output = scene.any_of(routes.values().filter(|it| lasting.contains(&&it.name[..])))?;
-        let (group, input) = (self.member.config.group, self.fetching.route.clone());
-        let (id, offset) = (input.id, self.positions[&input.id]);
+        let group = self.member.config.group;
+        let input = self.fetching.route.clone();
+        let id = input.id;
+        let offset = self.positions[&input.id];
         let batch = Batch::new(output, self.inputs.drain(..).map(Some).collect());
         let mut steps = vec![
             Step::Add(vec![output.clone()]),
@@ -149,7 +151,8 @@ impl Copier {
         let Some((records, next)) = self.fetching.hear(response, scene)? else {
             return Ok(false);
         };
-        let (group, id) = (self.member.config.group, self.fetching.route.id);
+        let group = self.member.config.group;
+        let id = self.fetching.route.id;
         if self.positions.insert(id, next) == Some(next) {
             (self.served_in, self.may_pause) = (scene.history.phase, true);
         }
@@ -240,9 +243,10 @@ impl Script for Copier {
     }
 
     fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        match self.is_rebalancing {
-            true => 4_000 * SHORT_SESSION_MS,
-            false => usual_timeout_us(scene),
+        if self.is_rebalancing {
+            4_000 * SHORT_SESSION_MS
+        } else {
+            usual_timeout_us(scene)
         }
     }
 

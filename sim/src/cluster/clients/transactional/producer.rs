@@ -149,9 +149,10 @@ impl Producer {
         if self.is_ready() || self.is_stalled(scene) {
             return None;
         }
-        let call = match self.open.is_some() {
-            true => self.step(routes, scene)?,
-            false => self.init(scene),
+        let call = if self.open.is_some() {
+            self.step(routes, scene)?
+        } else {
+            self.init(scene)
         };
         self.version = self.dialect.version(&call.1);
         Some(call)
@@ -237,7 +238,8 @@ impl Producer {
     }
 
     fn step(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let (open, session) = (self.open.as_mut()?, self.session.as_mut()?);
+        let open = self.open.as_mut()?;
+        let session = self.session.as_mut()?;
         let step = open.steps.front_mut()?;
         let node = match step {
             Step::Produce(batches) => routes.get(&batches[0].route.id).map(|it| it.leader),

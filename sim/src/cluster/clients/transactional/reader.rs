@@ -39,7 +39,8 @@ impl Fetching {
     }
 
     pub fn call(&mut self, node: NodeId, scene: &mut Scene) -> Call {
-        let (id, isolation) = (self.route.id, self.isolation);
+        let id = self.route.id;
+        let isolation = self.isolation;
         let is_current = node == self.route.leader && scene.must_be_current(id, node);
         let log = scene.history.log(id);
         self.known = is_current.then(|| (log.end(), log.stable));
@@ -109,7 +110,8 @@ impl Fetching {
         told: &PartitionFetched,
         scene: &mut Scene,
     ) -> Result<(Vec<Record>, i64), Violation> {
-        let (id, from) = (self.route.id, self.position);
+        let id = self.route.id;
+        let from = self.position;
         if told.error == ErrorCode::OffsetOutOfRange {
             let log = scene.history.log(id);
             let is_deleted = from < log.start_asked;
@@ -148,9 +150,10 @@ impl Fetching {
         if next > from {
             scene
                 .findings
-                .count(match scene.history.metadata.leads(id, scene.call.node) {
-                    true => "read-committed",
-                    false => "read-committed-from-follower",
+                .count(if scene.history.metadata.leads(id, scene.call.node) {
+                    "read-committed"
+                } else {
+                    "read-committed-from-follower"
                 });
         }
         Ok((records, next))
@@ -195,7 +198,8 @@ impl Reader {
         let route = scene.any_of(routes.values())?;
         let is_lasting = scene.plan.workload.topic_names().contains(&&route.name[..]);
         let log = scene.history.log(route.id);
-        let (start, end) = (log.start_asked.min(log.end()), log.end());
+        let start = log.start_asked.min(log.end());
+        let end = log.end();
         let (position, isolation) = match (scene.draw.below(8), self.positions.get(&route.id)) {
             // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
             (0, _) if is_lasting => (LATEST, READ_COMMITTED),
@@ -253,7 +257,8 @@ impl Script for Reader {
     fn learn(&mut self, told: &MetadataResponse) {
         let partitions = told.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| {
-                let (topic, index) = (topic.id, it.index as u32);
+                let topic = topic.id;
+                let index = it.index as u32;
                 (PartitionId { topic, index }, it.replicas.clone())
             })
         });

@@ -105,7 +105,8 @@ impl Batch {
 
     /// Records that a leader has acknowledged the batch at offset `base`.
     pub fn acknowledge(self, base: i64, session: &mut Session, scene: &mut Scene) -> Verdict {
-        let (id, history) = (self.route.id, &mut *scene.history);
+        let id = self.route.id;
+        let history = &mut *scene.history;
         let end = base + self.records.len() as i64;
         history.promises.push(Promise::Committed(id, end));
         session.doubtful.remove(&id);
@@ -207,7 +208,8 @@ impl Step {
         session: &mut Session,
         scene: &mut Scene,
     ) -> Vec<Request> {
-        let (transactional_id, (producer_id, producer_epoch)) = (id.to_string(), session.pair);
+        let transactional_id = id.to_string();
+        let (producer_id, producer_epoch) = session.pair;
         let outcomes = &mut scene.history.outcomes;
         vec![match self {
             Step::Add(routes) => Request::AddPartitionsToTxn(AddPartitionsToTxnRequest {

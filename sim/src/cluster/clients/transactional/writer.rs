@@ -92,7 +92,8 @@ impl Writer {
             steps.push(Step::End(true));
             return steps;
         }
-        let (dialect, ending) = (self.producer.dialect, any_ending(scene));
+        let dialect = self.producer.dialect;
+        let ending = any_ending(scene);
         let aborts = matches!(ending.last(), Some(Step::End(false)));
         if let Some(Step::Produce(batches)) = steps.last_mut() {
             let is_lost = aborts && dialect.adds_partitions() && scene.draw.chance(1, 4);

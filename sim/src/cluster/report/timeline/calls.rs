@@ -71,7 +71,8 @@ impl<'a> Words<'a> {
 
     fn id(&self, topic: &TopicRef, index: i32) -> PartitionId {
         let named = self.names.iter().find(|it| *it.1 == topic.name);
-        let (topic, index) = (named.map_or(topic.id, |it| *it.0), index as u32);
+        let topic = named.map_or(topic.id, |it| *it.0);
+        let index = index as u32;
         PartitionId { topic, index }
     }
 
@@ -100,10 +101,8 @@ impl<'a> Words<'a> {
 
     fn finish(mut self, request: &Request) -> Event {
         let group = group_of(request).map(|it| format!(" of group {it}"));
-        let (api, colon) = (
-            request.api().name,
-            if self.phrases.is_empty() { "" } else { ": " },
-        );
+        let api = request.api().name;
+        let colon = if self.phrases.is_empty() { "" } else { ": " };
         self.event.text = format!(
             "{api}{}{colon}{}",
             group.unwrap_or_default(),
@@ -123,7 +122,8 @@ impl<'a> Words<'a> {
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
         for ((topic, part), count) in parts.zip(counts) {
-            let (id, from) = (self.id(&topic.topic, part.index), part.base_offset);
+            let id = self.id(&topic.topic, part.index);
+            let from = part.base_offset;
             if self.succeeded(id, part.error) {
                 self.about(id, format!("{} acknowledged", offsets(from, from + count)));
                 self.event.facts.push(Fact::Records(id, from..from + count));
@@ -139,7 +139,8 @@ impl<'a> Words<'a> {
         let read = records
             .first()
             .map_or("no record".into(), |it| offsets(it.offset, end));
-        let (start, watermark) = (told.log_start_offset, told.high_watermark);
+        let start = told.log_start_offset;
+        let watermark = told.high_watermark;
         let isolation = transactions::isolation(told);
         self.about(
             id,
@@ -166,7 +167,8 @@ impl<'a> Words<'a> {
         let mut names = Vec::new();
         for assigned in &assignment.topics {
             for index in &assigned.partitions {
-                let (topic, index) = (assigned.topic_id, *index as u32);
+                let topic = assigned.topic_id;
+                let index = *index as u32;
                 let id = PartitionId { topic, index };
                 names.push(name_of(id, self.names));
                 self.event
@@ -176,9 +178,10 @@ impl<'a> Words<'a> {
         }
         self.event.is_routine &=
             asked.member_epoch > 0 && asked.owned.as_ref() == Some(&assignment.topics);
-        self.phrases.push(match names.is_empty() {
-            true => "assigned nothing".into(),
-            false => format!("assigned {}", names.join(" ")),
+        self.phrases.push(if names.is_empty() {
+            "assigned nothing".into()
+        } else {
+            format!("assigned {}", names.join(" "))
         });
     }
 

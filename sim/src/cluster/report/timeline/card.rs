@@ -18,7 +18,8 @@ impl Explanation {
         } else {
             ""
         };
-        let (at, seen) = (seconds(self.findings.now_us), seen.replace('\n', " "));
+        let at = seconds(self.findings.now_us);
+        let seen = seen.replace('\n', " ");
         lines.push(format!("  seen     {at} s: {seen:.SEEN_CHARS_MAX$}{more}"));
         lines.extend(
             self.disputed
@@ -26,7 +27,8 @@ impl Explanation {
                 .map(|it| format!("  record   {}", it.text)),
         );
         if let Some(event) = self.earlier.map(|it| &self.events[it]) {
-            let (at, what) = (seconds(event.at_us), self.sentence(event));
+            let at = seconds(event.at_us);
+            let what = self.sentence(event);
             lines.push(format!("  earlier  {at} s: {what}"));
         }
         Some(lines.join("\n") + "\n")

@@ -49,12 +49,13 @@ impl Explanation {
     }
 
     fn heading(&self, log: &str, width: usize) -> Vec<String> {
-        let title = match self.subject == log {
-            true => format!("Partition {log}, seed {}.", self.seed),
-            false => format!(
+        let title = if self.subject == log {
+            format!("Partition {log}, seed {}.", self.seed)
+        } else {
+            format!(
                 "Group {}, whose coordinator leads {log}, seed {}.",
                 self.subject, self.seed
-            ),
+            )
         };
         let names = (0..self.nodes).map(|node| format!("{:width$}", format!("n{node}")));
         vec![
@@ -82,7 +83,8 @@ impl Explanation {
             .len()
         });
         let width = widths.fold("down".len(), usize::max) + 2;
-        let (mut lines, mut cells) = (self.heading(&log, width), vec![Cell::default(); self.nodes]);
+        let mut lines = self.heading(&log, width);
+        let mut cells = vec![Cell::default(); self.nodes];
         // A client that retries gets the same error many times. The error is shown again only after another event.
         let mut told_calls = Vec::new();
         for ((at, event), is_told) in self.events.iter().enumerate().zip(self.selection(&log)) {
@@ -104,7 +106,8 @@ impl Explanation {
             if !is_told {
                 continue;
             }
-            let (sentence, is_earlier) = (self.sentence(event), self.earlier == Some(at));
+            let sentence = self.sentence(event);
+            let is_earlier = self.earlier == Some(at);
             match event.kind {
                 Kind::Call if event.is_routine || is_earlier => {}
                 Kind::Call | Kind::Replication

@@ -126,7 +126,8 @@ impl Explanation {
     pub fn focus(&mut self, subject: &str) -> Result<(), String> {
         let subjects = self.subjects();
         if !subjects.contains(subject) {
-            let (subject, all) = (subject.escape_debug(), Vec::from_iter(subjects).join(", "));
+            let subject = subject.escape_debug();
+            let all = Vec::from_iter(subjects).join(", ");
             return Err(format!(
                 "'{subject}' is no partition or group of this run: one of {all}"
             ));
@@ -137,12 +138,13 @@ impl Explanation {
 
     /// Returns the log whose replicas show the state of `subject`. For a group, that log's leader is the coordinator.
     pub(super) fn log_of(subject: &str) -> String {
-        match subject.contains('/') {
-            true => subject.into(),
-            false => format!(
+        if subject.contains('/') {
+            subject.into()
+        } else {
+            format!(
                 "{OFFSETS_TOPIC}/{}",
                 partition_of(subject, OFFSETS_PARTITIONS)
-            ),
+            )
         }
     }
 
@@ -156,7 +158,8 @@ impl Explanation {
 
     /// Formats an event as a sentence that names its actor.
     pub(super) fn sentence(&self, event: &Event) -> String {
-        let (who, text) = (self.lane_name(event.lane), &event.text);
+        let who = self.lane_name(event.lane);
+        let text = &event.text;
         match (event.to, event.until_us) {
             (Some(to), _) => {
                 let lost = if to.at_us.is_none() { " (lost)" } else { "" };

@@ -33,7 +33,9 @@ fn status(it: &Status) -> String {
 
 fn pull(it: &Pull) -> Phrases {
     let positions = it.positions.iter().map(|it| {
-        let (end, last, epoch) = (it.end, it.last_epoch, it.leader_epoch);
+        let end = it.end;
+        let last = it.last_epoch;
+        let epoch = it.leader_epoch;
         let text = match epoch {
             ..0 => "stop sending".into(),
             _ => format!("fetch from {end} in epoch {epoch}, last batch of epoch {last}"),
@@ -107,7 +109,8 @@ fn phrases(message: &PeerMessage) -> Phrases {
             vec![(it.id, format!("send a good copy from {}", it.offset))]
         }
         PeerMessage::Copied(it) => {
-            let (count, from) = (batch_count(&it.batches), it.asked.offset);
+            let count = batch_count(&it.batches);
+            let from = it.asked.offset;
             vec![(
                 it.asked.id,
                 format!("a copy of {count} batches from {from}"),
@@ -144,9 +147,10 @@ pub fn sent(message: &PeerMessage, names: &BTreeMap<Uuid, String>) -> Event {
         .iter()
         .map(|(name, it)| format!("{name}: {}", it.join(", ")));
     let is_heartbeat = by_partition.is_empty() || matches!(message, PeerMessage::Status(_));
-    let text = match by_partition.is_empty() {
-        true => "keep the replication session alive".into(),
-        false => Vec::from_iter(parts).join("; "),
+    let text = if by_partition.is_empty() {
+        "keep the replication session alive".into()
+    } else {
+        Vec::from_iter(parts).join("; ")
     };
     Event {
         kind: if is_heartbeat {

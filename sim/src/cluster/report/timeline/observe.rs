@@ -248,7 +248,8 @@ impl World {
         };
         let node = datagram.from.node.0 as usize;
         if let PeerMessage::Status(status) = &datagram.message {
-            let (epoch, candidate) = (status.epoch, status.voted_for.0);
+            let epoch = status.epoch;
+            let candidate = status.voted_for.0;
             let is_new =
                 timeline.votes.insert(node, (epoch, candidate)) != Some((epoch, candidate));
             if is_new && candidate >= 0 {

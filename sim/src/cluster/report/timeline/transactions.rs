@@ -42,9 +42,10 @@ pub fn subjects(request: &Request) -> Vec<String> {
 }
 
 pub fn outcome(is_commit: bool) -> &'static str {
-    match is_commit {
-        true => "commit",
-        false => "abort",
+    if is_commit {
+        "commit"
+    } else {
+        "abort"
     }
 }
 
@@ -57,7 +58,8 @@ pub fn asked(request: &Request) -> Option<String> {
         }
         Request::TxnOffsetCommit(it) => {
             let topic = it.topics.first()?;
-            let (name, part) = (&topic.name, topic.partitions.first()?);
+            let name = &topic.name;
+            let part = topic.partitions.first()?;
             format!("{name}/{} at {} in {id}", part.index, part.offset)
         }
         Request::EndTxn(it) => {
@@ -95,14 +97,17 @@ pub fn isolation(told: &PartitionFetched) -> String {
     let is_held = (0..told.high_watermark).contains(&stable);
     let held = is_held.then(|| format!(", last stable offset {stable}"));
     let aborted = told.aborted.iter().flatten().map(|it| {
-        let (producer, first) = (it.producer_id, it.first_offset);
+        let producer = it.producer_id;
+        let first = it.first_offset;
         format!(", producer {producer} aborted from {first}")
     });
     held.into_iter().chain(aborted).collect()
 }
 
 fn marker(it: &PartitionMarker) -> String {
-    let (outcome, producer, epoch) = (outcome(it.is_commit), it.producer_id, it.producer_epoch);
+    let outcome = outcome(it.is_commit);
+    let producer = it.producer_id;
+    let epoch = it.producer_epoch;
     format!("the {outcome} marker of producer {producer} in epoch {epoch}")
 }
 
@@ -111,9 +116,10 @@ pub fn sent(message: &PeerMessage) -> Vec<(PartitionId, String)> {
     match message {
         PeerMessage::Enlist(it) => {
             let id = &it.transactional_id;
-            let text = match it.adds {
-                true => format!("add it to the transaction of {id}"),
-                false => format!("is it in the transaction of {id}?"),
+            let text = if it.adds {
+                format!("add it to the transaction of {id}")
+            } else {
+                format!("is it in the transaction of {id}?")
             };
             it.partitions
                 .iter()

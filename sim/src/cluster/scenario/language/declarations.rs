@@ -128,9 +128,10 @@ fn config(line: &Line, key: &str, value: &str) -> Result<String, TextError> {
         .iter()
         .find(|it| it.0 == key)
         .map_or(&[][..], |it| it.1);
-    match choices.contains(&value) {
-        true => Ok(value.into()),
-        false => Err(line.unknown(value, key, choices)),
+    if choices.contains(&value) {
+        Ok(value.into())
+    } else {
+        Err(line.unknown(value, key, choices))
     }
 }
 
@@ -185,10 +186,8 @@ pub fn group(line: &mut Line, plan: &mut Plan, end_ms: u64) -> Result<(), TextEr
         members: 1,
         start_ms: 0,
     };
-    let (mut pairs, topics) = (
-        Pairs::of(&["topic", "members", "start"]),
-        plan.workload.topic_names(),
-    );
+    let mut pairs = Pairs::of(&["topic", "members", "start"]);
+    let topics = plan.workload.topic_names();
     while let Some((key, value)) = pairs.next(line)? {
         match key {
             "topic" if topics.contains(&value) => group.topic = value.into(),

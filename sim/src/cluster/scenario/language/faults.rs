@@ -15,9 +15,10 @@ const PLAN_FORM: &str =
 
 /// Reads the rest of a line that begins with `at`. The target `all` gives one fault for each node.
 pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, TextError> {
-    let (at_ms, end_key) = match plan.is_sim_3 {
-        true => (time::read(line, UNTIL_END)?, "the duration"),
-        false => (line.number("a time in ms", 0, UNTIL_END)?, "chaos_ms"),
+    let (at_ms, end_key) = if plan.is_sim_3 {
+        (time::read(line, UNTIL_END)?, "the duration")
+    } else {
+        (line.number("a time in ms", 0, UNTIL_END)?, "chaos_ms")
     };
     if at_ms >= end_ms {
         return Err(line.error(format!(
@@ -68,9 +69,10 @@ pub fn read(line: &mut Line, plan: &Plan, end_ms: u64) -> Result<Vec<Fault>, Tex
 }
 
 fn check_transactions(line: &Line, plan: &Plan, fault: &Fault) -> Result<(), TextError> {
-    match fault.needs_transactions() && !plan.has_transactions() {
-        true => Err(line.error("this needs the line `with transactions`")),
-        false => Ok(()),
+    if fault.needs_transactions() && !plan.has_transactions() {
+        Err(line.error("this needs the line `with transactions`"))
+    } else {
+        Ok(())
     }
 }
 
@@ -99,9 +101,10 @@ fn target(line: &mut Line, plan: &Plan) -> Result<Target, TextError> {
     let word = line.word("a target")?;
     if let Some(node) = word.strip_prefix('n').and_then(|it| it.parse::<u64>().ok()) {
         let last = plan.brokers - 1;
-        return match node <= last {
-            true => Ok(Target::Node(node as usize)),
-            false => Err(line.error(format!("there is no {word}: the nodes are n0 to n{last}"))),
+        return if node <= last {
+            Ok(Target::Node(node as usize))
+        } else {
+            Err(line.error(format!("there is no {word}: the nodes are n0 to n{last}")))
         };
     }
     if let Some((name, index)) = word.split_once('/').filter(|_| plan.is_sim_3) {

@@ -51,9 +51,10 @@ fn lines_of<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = Line<'a>> 
 pub fn read(text: &str) -> Result<Plan, TextError> {
     let mut plan = read_header(text)?;
     let is_open_ended = plan.is_sim_3 && lines_of(text, "duration").next().is_none();
-    let end_ms = match is_open_ended {
-        true => DURATION_MAX_MS - AFTERMATH_MS,
-        false => plan.chaos_ms,
+    let end_ms = if is_open_ended {
+        DURATION_MAX_MS - AFTERMATH_MS
+    } else {
+        plan.chaos_ms
     };
     for mut line in lines_of(text, "topic") {
         declarations::topic(&mut line, &mut plan)?;
@@ -89,7 +90,8 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
 
 /// Reads the lines that depend on no other, and refuses each line that begins with an unknown word.
 fn read_header(text: &str) -> Result<Plan, TextError> {
-    let (mut plan, mut seen) = (Plan::default(), BTreeSet::new());
+    let mut plan = Plan::default();
+    let mut seen = BTreeSet::new();
     for (nth, mut line) in lines(text).enumerate() {
         let key = line.word("a key")?;
         if !["sim", "at", "topic", "group", "with", "expect"].contains(&key) && !seen.insert(key) {

@@ -42,8 +42,11 @@ impl Plan {
         if self.is_sim_3 {
             return self.fault_line(fault);
         }
-        let (kind, target) = (fault.kind.name(), self.target_text(fault.target));
-        let (at, lasts, value) = (fault.at_ms, fault.for_ms, fault.value);
+        let kind = fault.kind.name();
+        let target = self.target_text(fault.target);
+        let at = fault.at_ms;
+        let lasts = fault.for_ms;
+        let value = fault.value;
         format!("at {at} {kind} {target} for {lasts} value {value}")
     }
 
@@ -94,17 +97,17 @@ fn feature(name: &str, settings: &[Setting], defaults: &[Setting]) -> String {
 fn declarations(workload: &Workload) -> Vec<String> {
     let mut lines = Vec::new();
     for topic in &workload.topics {
-        let (name, partitions, replicas) = (&topic.name, topic.partitions, topic.replicas);
+        let name = &topic.name;
+        let partitions = topic.partitions;
+        let replicas = topic.replicas;
         let configs = topic.configs.iter().map(|it| format!(" {}={}", it.0, it.1));
         let configs = String::from_iter(configs);
         lines.push(format!(
             "topic {name} partitions={partitions} replicas={replicas}{configs}"
         ));
     }
-    let (clients, default) = (
-        (workload.producers, workload.consumers),
-        Workload::default(),
-    );
+    let clients = (workload.producers, workload.consumers);
+    let default = Workload::default();
     if clients != (default.producers, default.consumers) {
         let (producers, consumers) = clients;
         lines.push(format!(
@@ -124,7 +127,9 @@ fn declarations(workload: &Workload) -> Vec<String> {
         lines.push(feature("http", &http.settings(), &defaults.settings()));
     }
     for group in &workload.groups {
-        let (name, topic, members) = (&group.name, &group.topic, group.members);
+        let name = &group.name;
+        let topic = &group.topic;
+        let members = group.members;
         let start = (group.start_ms > 0).then(|| format!(" start={}", time::text(group.start_ms)));
         let start = start.unwrap_or_default();
         lines.push(format!(
@@ -137,7 +142,8 @@ fn declarations(workload: &Workload) -> Vec<String> {
 /// Rewrites a scenario with single spaces, and translates a `.plan` to `sim 3`. Comments and the order of lines stay.
 pub fn format_scenario(text: &str) -> Result<String, String> {
     let plan = read::read(text).map_err(|error| error.to_string())?;
-    let (mut lines, mut has_version) = (Vec::new(), plan.is_sim_3);
+    let mut lines = Vec::new();
+    let mut has_version = plan.is_sim_3;
     for whole in text.lines() {
         let (code, comment) = whole.split_at(whole.find('#').unwrap_or(whole.len()));
         let mut words = Vec::from_iter(code.split_whitespace().map(String::from));

@@ -167,7 +167,8 @@ impl Plan {
                 continue;
             }
             for _ in 0..draw.between(1, 5) {
-                let (kind, target) = (draw.pick(&kinds), target(&mut draw, brokers));
+                let kind = draw.pick(&kinds);
+                let target = target(&mut draw, brokers);
                 let for_ms = up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]);
                 // Keep outages of the only broker short, because nothing happens during them.
                 let for_ms = if brokers == 1 && LOCAL[..6].contains(&kind) {
@@ -249,7 +250,8 @@ impl Plan {
         } else {
             Kind::Oracle
         };
-        let (at_ms, target) = (draw.below(self.chaos_ms), target(draw, self.brokers));
+        let at_ms = draw.below(self.chaos_ms);
+        let target = target(draw, self.brokers);
         if draw.chance(1, 2) {
             self.insert(Fault::new(at_ms, kind, target, 0, draw.below(10_000)));
         }
@@ -269,7 +271,8 @@ impl Plan {
         // `add_transactions` may shorten the plan later.
         let end_ms = self.chaos_ms.min(transactions::CHAOS_MAX_MS);
         for _ in 0..2 {
-            let (at_ms, node) = (draw.between(1_000, end_ms), draw.below(self.brokers));
+            let at_ms = draw.between(1_000, end_ms);
+            let node = draw.below(self.brokers);
             let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
             self.insert(Fault::new(
                 at_ms,
@@ -325,11 +328,10 @@ impl Plan {
             return;
         }
         for kind in [Kind::HoldMetadata, Kind::Deafen] {
-            let (at_ms, node) = (
-                draw.between(1_000, self.chaos_ms),
-                draw.below(self.holders()),
-            );
-            let (target, for_ms) = (Target::Node(node as usize), draw.between(1_500, 3_000));
+            let at_ms = draw.between(1_000, self.chaos_ms);
+            let node = draw.below(self.holders());
+            let target = Target::Node(node as usize);
+            let for_ms = draw.between(1_500, 3_000);
             self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
         }
     }
@@ -423,10 +425,8 @@ fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
 
 /// Makes some nodes miss changes of the voters, and controllers fail in the middle of a change (Ongaro, 2015).
 fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
-    let (end, changer) = (
-        draw.pick(&[Kind::PowerLoss, Kind::Isolate, Kind::Blackout]),
-        Target::Next(Cue::ChangesVoters),
-    );
+    let end = draw.pick(&[Kind::PowerLoss, Kind::Isolate, Kind::Blackout]);
+    let changer = Target::Next(Cue::ChangesVoters);
     vec![
         (0, Kind::Split, Target::Follower, 1_000),
         (draw.below(900), end, changer, draw.below(1_500)),
@@ -464,10 +464,8 @@ fn long_tail(draw: &mut Choices, brokers: usize) -> Vec<Step> {
 
 /// Moves a leadership to a lagging replica and back, while a third replica learns of neither change.
 fn round_trip(draw: &mut Choices, brokers: usize) -> Vec<Step> {
-    let (first, step) = (
-        draw.below(brokers as u64) as usize,
-        draw.pick(&[1, brokers - 1]),
-    );
+    let first = draw.below(brokers as u64) as usize;
+    let step = draw.pick(&[1, brokers - 1]);
     let [leader, next, third] = [0, 1, 2].map(|it| Target::Node((first + it * step) % brokers));
     let lag_ms = draw.between(200, 900);
     vec![

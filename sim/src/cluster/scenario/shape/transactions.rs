@@ -18,9 +18,10 @@ impl Plan {
             classic_copiers,
             readers: 1,
             epoch_max: draw.pick(&[usual.epoch_max, usual.epoch_max, 3, 8]),
-            id_expiration_ms: match draw.chance(1, 8) {
-                true => 1_000,
-                false => usual.id_expiration_ms,
+            id_expiration_ms: if draw.chance(1, 8) {
+                1_000
+            } else {
+                usual.id_expiration_ms
             },
         });
         // Only `sim 3` has a line for this workload.
@@ -63,9 +64,10 @@ impl Plan {
         (self.pipeliners, self.members, self.classic_members) = (0, 0, 0);
         (self.abuser, self.tombstones, self.unclean) = (0, 0, 0);
         (self.mixed_clients, self.sessions, self.flush_messages) = (0, 0, 0);
-        let retention = match self.has_right_time() {
-            true => (RETENTION_MS, "2000"),
-            false => (RETENTION_BYTES, "6000"),
+        let retention = if self.has_right_time() {
+            (RETENTION_MS, "2000")
+        } else {
+            (RETENTION_BYTES, "6000")
         };
         let compaction = [
             ("cleanup.policy", "compact"),
@@ -108,7 +110,8 @@ impl Plan {
             let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::Marks]));
             let kind = draw.pick(&[Crash, PowerLoss, HandOver, FalseHint]);
             // The longest outage lets the other replicas compact twice.
-            let (at_ms, for_ms) = (draw.below(self.chaos_ms), draw.pick(&[100, 600, 3_000]));
+            let at_ms = draw.below(self.chaos_ms);
+            let for_ms = draw.pick(&[100, 600, 3_000]);
             self.insert(Fault::new(at_ms, kind, cue, for_ms, draw.below(10_000)));
         }
     }

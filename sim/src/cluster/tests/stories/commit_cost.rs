@@ -26,7 +26,8 @@ impl World {
 
     /// Commits records one at a time, and returns the number of bulk datagrams that arrive meanwhile.
     fn commit_slowly(&mut self, conn: ConnId, records: u64) -> u64 {
-        let (mut datagrams, mut acknowledged) = (0, 0);
+        let mut datagrams = 0;
+        let mut acknowledged = 0;
         for _ in 0..records {
             self.send_request(conn, &request("produce", &[], self.now_us), None);
             let until_us = self.now_us + PACE_US;

@@ -340,13 +340,12 @@ fn tell(script: &str, bug: u16) -> String {
     let mut world = without_clients(&plan, bug);
     // An unclean election may lose records, which the checkers inside the brokers would report as a broken rule.
     world.options.clients_only = verbs.contains("elect-unclean");
-    let (mut told, mut before) = (String::new(), Vec::new());
+    let mut told = String::new();
+    let mut before = Vec::new();
     for line in ["wait"].into_iter().chain(verbs.lines()) {
         told += &format!("{line}\n");
-        let (answers, state) = (
-            world.verb(line, if line == "wait" { 6_000 } else { 500 }),
-            world.state(),
-        );
+        let answers = world.verb(line, if line == "wait" { 6_000 } else { 500 });
+        let state = world.state();
         for news in answers
             .iter()
             .chain(state.iter().filter(|it| !before.contains(*it)))
