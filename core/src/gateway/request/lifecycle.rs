@@ -518,7 +518,7 @@ impl Gateway {
                     self.close(turn, conn, CloseReason::UnansweredFailure);
                     return self.drop_request(turn, token);
                 }
-                let response = if silent {
+                let response = if *silent {
                     Response::Nothing
                 } else {
                     partial.take()
