@@ -1,4 +1,4 @@
-"""Validates the Kubernetes manifests, and takes their pods through what docs/deploy/kubernetes.md describes."""
+"""Validates the Kubernetes manifests, and takes their pods through what docs/deployment.md describes."""
 import json
 import re
 import sys

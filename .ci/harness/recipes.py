@@ -8,12 +8,12 @@ from urllib.request import Request, urlopen
 
 from harness import ROOT
 
-PAGES = ("docs/ecosystem.md", "docs/migration.md")
+PAGE = "docs/ecosystem.md"
 
 
 def recipe(name: str, replacements: dict[str, str]) -> str:
     """The code block after the paragraph that ends with "`name`:". Each replacement must apply."""
-    manual = "".join((ROOT / page).read_text() for page in PAGES)
+    manual = (ROOT / PAGE).read_text()
     blocks: list[str] = re.findall(rf"`{re.escape(name)}`:\n\n```\w+\n(.*?)^```", manual, re.M | re.S)
     assert len(blocks) == 1, f"the manual shows {name} {len(blocks)} times"
     text = blocks[0]

@@ -17,7 +17,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
-/// The highest level of the feature `seedlog.version` that this build supports. docs/formats.md describes each level.
+/// The highest level of the feature `seedlog.version` that this build supports. docs/upgrades.md describes each level.
 pub const LEVEL: i16 = 6;
 /// The level from which the cluster serves transactions.
 pub const TRANSACTIONS_SINCE: i16 = 5;

@@ -1,4 +1,4 @@
-# Three brokers. docs/deploy/kubernetes.md says how to install, update and scale them.
+# Three brokers. docs/deployment.md says how to install, update and scale them.
 apiVersion: v1
 kind: Service
 metadata:

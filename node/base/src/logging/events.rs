@@ -150,7 +150,7 @@ fn torn_tail(shard: &str, blocks: u64) -> String {
 fn cannot_repair(dir: &str, why: &str) -> String {
     format!(
         "{dir}: cannot repair this damaged replica yet: {why}. Retrying. If the partition has other brokers, start \
-         them, and do not wipe any of them: see \"Damage\" in docs/cluster.md"
+         them, and do not wipe any of them: see \"Damage\" in docs/operating.md"
     )
 }
 

@@ -22,7 +22,7 @@ use crate::disk::SimDisk;
 use crate::kernel::clock::Clock;
 use crate::kernel::{Machine, SMALL_POOLS};
 
-/// The length of a lease, as `docs/cluster.md` promises it for a broker that is cut off.
+/// The length of a lease, as `docs/operating.md` promises it for a broker that is cut off.
 pub const LEASE_MS: u64 = 1_500;
 pub const METADATA_JOURNAL: &str = "journal/metadata.ring";
 
