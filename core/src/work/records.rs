@@ -104,13 +104,16 @@ fn find_timestamp(
     if by_broker && i64::from(head.record_count) == head.next_offset() - head.base_offset {
         // All records have the batch's timestamp, and compaction has removed none.
         let offset = head.base_offset.max(from);
-        return Ok(match offset <= head.last_offset() {
-            true if head.max_timestamp >= timestamp => WorkResult::Record {
-                offset,
-                timestamp: head.max_timestamp,
+        return Ok(
+            if offset <= head.last_offset() && head.max_timestamp >= timestamp {
+                WorkResult::Record {
+                    offset,
+                    timestamp: head.max_timestamp,
+                }
+            } else {
+                WorkResult::Nothing
             },
-            _ => WorkResult::Nothing,
-        });
+        );
     }
     let mut plain = BufReader::new(Bounded {
         plain: open(head.attributes, records, plain_max)?,

@@ -74,9 +74,8 @@ pub fn server_connection(input: &[u8]) {
     };
     let mut one = server_side();
     let mut whole = Heard::default();
-    whole.closed = one.arrived(&stream).err();
     // The requests before an invalid frame are decoded first.
-    let ended = whole.closed.take();
+    let ended = one.arrived(&stream).err();
     whole.decode(&mut one);
     whole.closed = whole.closed.take().or(ended);
     let mut other = server_side();

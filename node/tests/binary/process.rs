@@ -201,7 +201,7 @@ pub fn contents(scratch_dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             found.extend(contents(&path))
         } else {
-            drop(found.insert(path.clone(), fs::read(&path).expect("readable")))
+            found.insert(path.clone(), fs::read(&path).expect("readable"));
         }
     }
     found

@@ -113,7 +113,7 @@ pub fn take(host: &mut impl Host, event: Event) {
 
 fn turn_or_owe(host: &mut impl Host, shard: usize) {
     if host.machine().has_tasks {
-        drop(host.parts().machine.owed.insert(shard))
+        host.parts().machine.owed.insert(shard);
     } else {
         turn(host, shard)
     }

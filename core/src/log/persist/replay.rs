@@ -73,10 +73,10 @@ impl Log {
             }
             JournalRecord::Roll(offset) => self.writer.set_roll_at(offset),
             JournalRecord::Faulty(from, to) => {
-                drop(self.mark_range(OffsetRange { from, to }, true))
+                self.mark_range(OffsetRange { from, to }, true);
             }
             JournalRecord::Readable(from, to) => {
-                drop(self.mark_range(OffsetRange { from, to }, false))
+                self.mark_range(OffsetRange { from, to }, false);
             }
         }
         self.needs_block(seq);

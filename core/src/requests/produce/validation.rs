@@ -113,7 +113,7 @@ impl Lane {
             let waiting = self.waiting.get_mut(&id)?;
             let number = waiting.pop_first();
             if waiting.is_empty() {
-                drop(self.waiting.remove(&id))
+                self.waiting.remove(&id);
             } else {
                 self.turn.push_back(id)
             }

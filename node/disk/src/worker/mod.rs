@@ -263,7 +263,7 @@ impl Worker {
                 len,
                 past_cache,
             } => {
-                return Ok(DiskDone::Data(if past_cache {
+                return Ok(DiskDone::Data(if *past_cache {
                     self.read_from_device(file, *offset, *len)?
                 } else {
                     self.reader.read(

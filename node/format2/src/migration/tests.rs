@@ -25,7 +25,7 @@ fn files_below(root: &Path, dir: &Path) -> Files {
         if path.is_dir() {
             files.extend(files_below(root, &path))
         } else {
-            drop(files.insert(name.to_string(), fs::read(&path).expect("read")))
+            files.insert(name.to_string(), fs::read(&path).expect("read"));
         }
     }
     files.remove("lock");

@@ -158,9 +158,9 @@ impl Contents {
     fn separate_deleted(&mut self) {
         for (id, log) in std::mem::take(&mut self.logs) {
             if self.metadata.has_deleted(id.topic, log.seen) {
-                drop(self.deleted.insert(id, log.dir))
+                self.deleted.insert(id, log.dir);
             } else {
-                drop(self.logs.insert(id, log))
+                self.logs.insert(id, log);
             }
         }
         // A partition is also dropped when it moves to another shard.

@@ -92,7 +92,7 @@ impl Pipeliner {
             }
         };
         if is_over {
-            drop(self.window.pop_front())
+            self.window.pop_front();
         } else {
             self.answered += 1
         }

@@ -64,9 +64,10 @@ impl Sasl {
     fn draw_login(&self, scene: &mut Scene) -> ClientLogin {
         let other = USERS[usize::from(self.user == USERS[0])];
         let is_renewal = self.renews_us > 0;
-        let user = match errs(scene, 8) {
-            true if is_renewal => other,
-            _ => self.user,
+        let user = if errs(scene, 8) && is_renewal {
+            other
+        } else {
+            self.user
         };
         let now_ms = scene.wall_ms();
         let salt = scene.history.tenancy.salts.get(user).cloned();
