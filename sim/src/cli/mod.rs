@@ -32,7 +32,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run seeds A..B (B excluded), or fresh seeds for a given time, with all checkers.
-    Run(campaign::Asked),
+    Run(campaign::Arguments),
     /// Run one seed, or a plan from a file, and print its hash.
     Replay {
         #[command(flatten)]
@@ -130,7 +130,7 @@ enum Command {
         count: u64,
     },
     /// Simulate clusters of one, three, five or seven brokers.
-    Cluster(cluster::Asked),
+    Cluster(cluster::Arguments),
     /// Check a history from real clients by the rules for simulated clusters.
     Judge {
         /// The history, with one JSON object per line. See docs/simulation.md.
@@ -183,7 +183,7 @@ pub fn main() -> ExitCode {
         }
     };
     let done = match cli.command {
-        Command::Run(asked) => campaign::run(&asked),
+        Command::Run(requested) => campaign::run(&requested),
         Command::Replay { which, seeds, jobs } => any_world::replay(&which, seeds, jobs),
         Command::Plan { what, shape } => any_world::plan(&Which {
             shape,
@@ -212,7 +212,7 @@ pub fn main() -> ExitCode {
             shrink,
         } => mutate::mutate(only.as_deref(), Duration::from_secs(budget), first, shrink),
         Command::Replicas { first, count } => Ok(replicas(first, count)),
-        Command::Cluster(asked) => cluster::run(&asked),
+        Command::Cluster(requested) => cluster::run(&requested),
         Command::Judge { file } => cluster::judge(&file),
         Command::Bench { seeds, against } => bench::bench(seeds, against.as_deref()),
     };

@@ -10,12 +10,12 @@ use crate::choices::Choices;
 
 /// The most response bytes that a client's socket holds.
 pub const SOCKET_BYTES: usize = 16 << 10;
-/// The time without a read after which a connection loses its `Lent` permit to another (see `sockets.rs`).
+/// The time without a read after which a connection loses its `ReadPermit` permit to another (see `sockets.rs`).
 pub const LENT_FOR_US: u64 = 500_000;
 
 /// The permit for one connection to finish reading its request although its shard has no budget for more bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Lent {
+pub struct ReadPermit {
     pub to: ConnId,
     /// The time at which the connection last read something.
     pub at: u64,
@@ -23,11 +23,11 @@ pub struct Lent {
     pub whole: bool,
 }
 
-impl Lent {
+impl ReadPermit {
     /// Gives the permit to this connection at this time.
-    pub fn new(to: ConnId, at: u64) -> Lent {
+    pub fn new(to: ConnId, at: u64) -> ReadPermit {
         let whole = false;
-        Lent { to, at, whole }
+        ReadPermit { to, at, whole }
     }
 
     /// Whether the connection has left the permit unused for so long that another may take it.
@@ -87,14 +87,14 @@ impl Link {
             to_server: BytesMut::new(),
             carries_up: false,
             arrived: BytesMut::new(),
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
             unsent: 0,
             to_client: BytesMut::new(),
             carries_down: false,
             reads_from: 0,
             closed: false,
             told_leaving: false,
-            told: 0,
+            returned: 0,
             told_whole: false,
             blocked: false,
             starved: false,
@@ -130,23 +130,23 @@ impl Link {
     /// releases, if any.
     pub fn flush(&mut self) -> Option<u64> {
         let mut sent = None;
-        while let Some(answer) = self.answers.front_mut() {
+        while let Some(response) = self.answers.front_mut() {
             let room = SOCKET_BYTES.saturating_sub(self.to_client.len());
-            let taken = room.min(answer.bytes.len());
-            if taken == 0 && !answer.bytes.is_empty() {
+            let taken = room.min(response.bytes.len());
+            if taken == 0 && !response.bytes.is_empty() {
                 break;
             }
             self.to_client
-                .extend_from_slice(&answer.bytes.split_to(taken));
+                .extend_from_slice(&response.bytes.split_to(taken));
             self.unsent -= taken;
-            let whole = answer.bytes.is_empty();
-            let told = if whole {
-                answer.held
+            let whole = response.bytes.is_empty();
+            let returned = if whole {
+                response.held
             } else {
-                answer.held.min(taken as u64)
+                response.held.min(taken as u64)
             };
-            answer.held -= told;
-            *sent.get_or_insert(0) += told;
+            response.held -= returned;
+            *sent.get_or_insert(0) += returned;
             if whole {
                 self.answers.pop_front();
             }

@@ -11,8 +11,8 @@ use seedlog_core::shard::Shard;
 use seedlog_core::work::WorkJob;
 
 use super::clock::Clock;
-use super::link::{Lent, Link};
-use super::pending::Prompt;
+use super::link::{Link, ReadPermit};
+use super::pending::PendingRequests;
 use super::trace::Actor;
 use crate::disk::SimDisk;
 
@@ -83,7 +83,7 @@ pub struct Thread {
     /// The index files that the shard has read, and whose entries are not checked yet.
     pub rows_given: Vec<String>,
     /// The connection that may be read although the shard has no budget.
-    pub lent: Option<Lent>,
+    pub lent: Option<ReadPermit>,
 }
 
 /// A simulated machine. It has no shards while no process runs. Times are in the world's microseconds.
@@ -123,7 +123,7 @@ pub struct Machine {
     pub slow_end: u64,
     /// The files whose bytes a fault has changed.
     pub changed: BTreeSet<String>,
-    pub prompt: Prompt,
+    pub prompt: PendingRequests,
 }
 
 impl Machine {

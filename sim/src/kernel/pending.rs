@@ -9,7 +9,7 @@ use seedlog_core::shard::Shard;
 
 /// A broker's pending Fetch and Produce requests, and the events that may have delayed them.
 #[derive(Clone, Debug, Default)]
-pub struct Prompt {
+pub struct PendingRequests {
     /// Each pending Fetch, with the time at which its shard received it.
     pub open: BTreeMap<(ConnId, CallId), (u64, FetchRequest)>,
     /// The time at which a shard received each pending Produce that needs a response, and its `timeout_ms`.
@@ -20,7 +20,7 @@ pub struct Prompt {
     pub full: BTreeMap<usize, u64>,
 }
 
-impl Prompt {
+impl PendingRequests {
     /// Records an input that a shard is about to handle.
     pub fn given(&mut self, now_us: u64, input: &Input) {
         match input {
@@ -68,7 +68,7 @@ impl Prompt {
 
     /// Forgets all requests, because the broker has died with its connections.
     pub fn clear(&mut self) {
-        *self = Prompt::default();
+        *self = PendingRequests::default();
     }
 
     /// Returns the earliest time at which the shard could have begun a request that it received at `given_us`.

@@ -22,13 +22,13 @@ fn rows(request: &FetchRequest) -> impl Iterator<Item = &PartitionFetch> {
 }
 
 /// Returns each requested partition with its fetch offset.
-fn asked<'a>(
+fn requested_offsets<'a>(
     request: &'a FetchRequest,
     response: &'a FetchResponse,
 ) -> impl Iterator<Item = (PartitionId, i64)> + 'a {
     let topics = request.topics.iter().zip(&response.topics);
-    topics.flat_map(|(asked, TopicFetched { topic, .. })| {
-        asked.partitions.iter().map(|part| {
+    topics.flat_map(|(requested, TopicFetched { topic, .. })| {
+        requested.partitions.iter().map(|part| {
             let id = PartitionId {
                 topic: topic.id,
                 index: part.index as u32,
@@ -44,12 +44,12 @@ fn unknown<'a>(
     response: &'a FetchResponse,
 ) -> impl Iterator<Item = (&'a str, i32)> {
     let topics = request.topics.iter().zip(&response.topics);
-    topics.flat_map(|(asked, told)| {
-        let unknown = told
+    topics.flat_map(|(requested, returned)| {
+        let unknown = returned
             .partitions
             .iter()
             .filter(|it| it.error == ErrorCode::UnknownTopicOrPartition);
-        unknown.map(|it| (&asked.topic.name[..], it.index))
+        unknown.map(|it| (&requested.topic.name[..], it.index))
     })
 }
 
@@ -70,9 +70,9 @@ fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, 
         let bytes = part.records.concat();
         let mut at = 0;
         std::iter::from_fn(move || {
-            let head = parse_header(bytes.get(at..)?).ok()?;
-            at += head.size;
-            Some((id, head.base_offset, head.size as u64))
+            let header = parse_header(bytes.get(at..)?).ok()?;
+            at += header.size;
+            Some((id, header.base_offset, header.size as u64))
         })
     })
 }
@@ -81,22 +81,27 @@ fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, 
 /// may exceed a limit, and only with a single batch (KIP-74).
 fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> {
     let mut total = 0;
-    let told = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let returned = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut rows = rows(request)
-        .zip(told)
-        .filter(|(_, told)| !told.records.is_empty());
-    rows.find_map(|(asked, told)| {
-        let bytes: u64 = told.records.iter().map(|piece| piece.len() as u64).sum();
+        .zip(returned)
+        .filter(|(_, returned)| !returned.records.is_empty());
+    rows.find_map(|(requested, returned)| {
+        let bytes: u64 = returned
+            .records
+            .iter()
+            .map(|piece| piece.len() as u64)
+            .sum();
         let of = |max: i32| u64::try_from(max).unwrap_or(0);
-        let over = bytes > of(asked.max_bytes) || total + bytes > of(request.max_bytes);
+        let over = bytes > of(requested.max_bytes) || total + bytes > of(request.max_bytes);
         let before = total;
         let first = total == 0;
         total += bytes;
-        let one =
-            || parse_header(&told.records.concat()).is_ok_and(|head| head.size as u64 == bytes);
+        let one = || {
+            parse_header(&returned.records.concat()).is_ok_and(|header| header.size as u64 == bytes)
+        };
         (over && !(first && one())).then(|| {
-            let index = asked.index;
-            let limit = asked.max_bytes;
+            let index = requested.index;
+            let limit = requested.max_bytes;
             format!(
                 "partition {index}: {bytes} of {limit} bytes, after {before} of {}",
                 request.max_bytes
@@ -125,7 +130,7 @@ fn enough_at(
 ) -> Option<u64> {
     let batches: Vec<_> = batches(response).collect();
     // Until compaction removed the batch at a fetch offset, the response would have held that one instead.
-    let has_gap = asked(request, response).any(|(id, offset)| {
+    let has_gap = requested_offsets(request, response).any(|(id, offset)| {
         let first = batches.iter().find(|it| it.0 == id);
         first.is_some_and(|it| it.1 > offset)
     });
@@ -148,7 +153,7 @@ fn enough_there_at(
     begun: u64,
 ) -> Option<u64> {
     let mut came = Vec::new();
-    for (row, (id, offset)) in rows(request).zip(asked(request, response)) {
+    for (row, (id, offset)) in rows(request).zip(requested_offsets(request, response)) {
         let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
         for (base, bytes) in host.batch_sizes(id, offset) {
             let Some(at) = host.readable_us(request.isolation, (id, base), begun) else {
@@ -198,7 +203,7 @@ fn due_since(
         enough_at(host, request, response, begun)
             .or_else(|| enough_there_at(host, request, response, begun))
     } else {
-        asked(request, response)
+        requested_offsets(request, response)
             .filter_map(|at| host.readable_us(request.isolation, at, begun))
             .min()
     };
@@ -265,7 +270,7 @@ pub fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::pending::Prompt;
+    use crate::kernel::pending::PendingRequests;
 
     use seedlog_core::api::{PerTopic, TopicFetched};
     use seedlog_core::batch::{build_batch, BatchSpec};
@@ -292,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_fetch_is_begun_when_nothing_before_it_is_left() {
-        let mut prompt = Prompt::default();
+        let mut prompt = PendingRequests::default();
         let conn = ConnId(7);
         let shard = 1;
         let given = |call| Input::Client {
@@ -302,7 +307,7 @@ mod tests {
             held: 100,
         };
         (1..=4).for_each(|call| prompt.given(10 * call, &given(call)));
-        let begun = |prompt: &mut Prompt, now, call| {
+        let begun = |prompt: &mut PendingRequests, now, call| {
             let found = prompt.answered(now, (shard, conn, CallId(call)));
             found.map(|(begun, _)| begun)
         };
@@ -336,19 +341,19 @@ mod tests {
             let mut request = fetch_request();
             request.max_bytes = max_bytes;
             let row = request.topics[0].partitions.remove(0);
-            let mut told = Vec::new();
+            let mut returned = Vec::new();
             for (limit, count) in parts {
                 request.topics[0].partitions.push(PartitionFetch {
                     max_bytes: *limit,
                     ..row
                 });
-                told.push(PartitionFetched {
+                returned.push(PartitionFetched {
                     records: vec![batch.clone(); *count],
                     ..PartitionFetched::default()
                 });
             }
             let response = FetchResponse {
-                topics: vec![TopicFetched::new(request.topics[0].topic.clone(), told)],
+                topics: vec![TopicFetched::new(request.topics[0].topic.clone(), returned)],
                 ..FetchResponse::default()
             };
             too_much(&request, &response).is_some()

@@ -37,7 +37,7 @@ pub fn wrong_entry(log: &Log, segment: &Segment, disk: &SimDisk) -> Option<Strin
     let rows = rows.filter(|row| (segment.base..segment.end).contains(&row.base));
     Some(format!(
         "{path}: {}",
-        untrue(log, rows, &disk.bytes(&path)?)?
+        first_mismatch(log, rows, &disk.bytes(&path)?)?
     ))
 }
 
@@ -54,31 +54,31 @@ fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)>
 }
 
 /// Describes the first index entry that differs from the batch at its position. Damaged batches are skipped.
-fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Option<String> {
+fn first_mismatch(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Option<String> {
     rows.find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
-        let head = verify(stored).ok()?;
+        let header = verify(stored).ok()?;
         // An entry also covers a gap before its batch. Compaction leaves such gaps.
         // So do deleted records that a replica has never had, or that a repair has left out.
-        let may_have_gap = log.config().compacts || head.base_offset <= log.start();
-        let is_after_gap = may_have_gap && row.base < head.base_offset;
+        let may_have_gap = log.config().compacts || header.base_offset <= log.start();
+        let is_after_gap = may_have_gap && row.base < header.base_offset;
         let id = log.id();
         let base = if is_after_gap {
             row.base
         } else {
-            head.base_offset
+            header.base_offset
         };
         let is = (
             base,
-            head.next_offset(),
-            head.size,
+            header.next_offset(),
+            header.size,
             // A lookup by time finds no marker.
-            if head.record_count > 0 && !head.is_control() {
-                head.max_timestamp
+            if header.record_count > 0 && !header.is_control() {
+                header.max_timestamp
             } else {
                 -1
             },
-            seal(log.cluster(), id, row.generation, &head),
+            seal(log.cluster(), id, row.generation, &header),
         );
         let size = row.size as usize;
         let said = (row.base, row.next, size, row.max_timestamp, row.seal);
@@ -100,21 +100,21 @@ mod tests {
         let id = PartitionId { topic, index: 1 };
         let log = Log::empty(id, Uuid([1; 16]), String::new());
         let batch = records::build(&[record(0, 1, 100), record(1, 1, 100)], None).to_vec();
-        let head = verify(&batch).expect("a batch");
-        let base = head.base_offset;
+        let header = verify(&batch).expect("a batch");
+        let base = header.base_offset;
         let row = Row {
             base,
             next: base + 2,
             position: 0,
             size: batch.len() as u32,
-            max_timestamp: head.max_timestamp,
-            seal: seal(log.cluster(), id, 0, &head),
+            max_timestamp: header.max_timestamp,
+            seal: seal(log.cluster(), id, 0, &header),
             generation: 0,
         };
-        let told = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
+        let returned = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
             let mut row = row;
             change(&mut row);
-            untrue(&log, [row].into_iter(), bytes).is_some()
+            first_mismatch(&log, [row].into_iter(), bytes).is_some()
         };
         assert!(!told(&|_| {}, &batch));
         let wrong: [&dyn Fn(&mut Row); 5] = [

@@ -11,7 +11,7 @@ use seedlog_core::ids::ConnId;
 use seedlog_net::server::Call;
 
 use super::host::Host;
-use super::link::{Answer, Lent, Link, LENT_FOR_US};
+use super::link::{Answer, Link, ReadPermit, LENT_FOR_US};
 use super::machine::{Event, LinkEvent, Machine};
 
 /// The bytes that a connection may buffer although its shard has no budget.
@@ -207,8 +207,8 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
             .lent
             .take_if(|it| it.to == conn && it.whole);
     }
-    let told = std::mem::replace(&mut link.told, buffered);
-    if std::mem::replace(&mut link.told_whole, whole) != whole || told != buffered {
+    let returned = std::mem::replace(&mut link.told, buffered);
+    if std::mem::replace(&mut link.told_whole, whole) != whole || returned != buffered {
         let bytes = buffered as u64;
         host.deliver(shard, Input::Receiving { conn, bytes, whole });
     }
@@ -241,7 +241,7 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
         room.frame_bytes as usize
     } else if missing > 0 && lent.is_none_or(|it| it.to == conn || it.is_left(now_us)) {
         lent.take_if(|it| it.to != conn);
-        lent.get_or_insert(Lent::new(conn, now_us));
+        lent.get_or_insert(ReadPermit::new(conn, now_us));
         missing
     } else {
         SMALL_BYTES.saturating_sub(buffered)

@@ -18,8 +18,8 @@ use crate::disk::faults::FaultKind;
 const KEYS: u64 = 16;
 
 pub(super) fn placed(batch: &Bytes, base: i64, epoch: i32) -> Bytes {
-    let (_, head, records) = place(batch, base, epoch, None);
-    [head, records].concat().into()
+    let (_, header, records) = place(batch, base, epoch, None);
+    [header, records].concat().into()
 }
 
 impl Run {
@@ -165,8 +165,8 @@ impl Run {
             .iter()
             .rfind(|it| it.0.producer_id == producer_id);
         let (producer_epoch, base_sequence) = match last {
-            Some((head, _)) if self.choices.chance(1, 10) => (head.producer_epoch + 1, 0),
-            Some((head, _)) => (head.producer_epoch, head.last_sequence() + 1),
+            Some((header, _)) if self.choices.chance(1, 10) => (header.producer_epoch + 1, 0),
+            Some((header, _)) => (header.producer_epoch, header.last_sequence() + 1),
             None => (0, 0),
         };
         let value = self
@@ -226,13 +226,13 @@ impl Run {
         let each = self.models[LEDGER]
             .batches
             .iter()
-            .flat_map(|(head, bytes)| {
+            .flat_map(|(header, bytes)| {
                 let mut plain = &bytes[HEAD_LEN..];
                 let records = std::iter::from_fn(move || take_record(&mut plain).ok());
                 let own = records
                     .filter_map(|it| Counters::decode(it.key, it.value))
                     .filter(|it| it.0 == key);
-                own.map(|(_, value)| (head.next_offset(), value))
+                own.map(|(_, value)| (header.next_offset(), value))
             });
         [(0, 0)].into_iter().chain(each).collect()
     }
@@ -245,7 +245,7 @@ impl Run {
         // A snapshot repeats a value without changing it.
         history.dedup_by_key(|(_, value)| *value);
         let (changed, value) = history.pop().unwrap_or_default();
-        let (rests_on, answer) = match op {
+        let (rests_on, response) = match op {
             Op::Get => (changed, value),
             Op::Add => (model.end() + 1, value + 1),
             Op::Expire => (model.end() + 1, 0),
@@ -264,7 +264,7 @@ impl Run {
             (op, key),
             Some(Call {
                 epoch,
-                answer,
+                response,
                 rests_on,
             }),
         ) {

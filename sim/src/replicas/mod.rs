@@ -227,8 +227,8 @@ impl Run {
                         .stage_log_start(id(LEDGER), start, None);
                     self.mark("ledger-snapshot");
                 }
-                Event::Reply(call, answer) => {
-                    same("ledger", answer, call.answer)?;
+                Event::Reply(call, response) => {
+                    same("ledger", response, call.answer)?;
                     same(
                         "ledger-early",
                         (model.epoch, model.committed.min(call.rests_on)),

@@ -64,13 +64,13 @@ impl Model {
 
     /// Returns the end offset of the last batch that ends at or before this offset.
     pub fn boundary(&self, offset: i64) -> i64 {
-        let ends = self.batches.iter().map(|(head, _)| head.next_offset());
+        let ends = self.batches.iter().map(|(header, _)| header.next_offset());
         ends.rev().find(|end| *end <= offset).unwrap_or(0)
     }
 
     pub fn append(&mut self, batch: Bytes) {
         self.batches
-            .extend(parse_header(&batch).map(|head| (head, batch)));
+            .extend(parse_header(&batch).map(|header| (header, batch)));
         self.empty_epoch = None;
     }
 
@@ -78,7 +78,7 @@ impl Model {
         self.uncut
             .push((self.boundary(offset), self.batches.clone()));
         self.batches
-            .retain(|(head, _)| head.next_offset() <= offset);
+            .retain(|(header, _)| header.next_offset() <= offset);
         self.empty_epoch = None;
     }
 
@@ -104,19 +104,19 @@ impl Model {
     pub fn check_derived(&self, log: &Log) -> Result<(), Broken> {
         same("replica-end", log.end(), self.end())?;
         let mut replayed = Producers::default();
-        for (head, _) in &self.batches {
-            if head.has_producer() {
-                replayed.record(head, 0);
+        for (header, _) in &self.batches {
+            if header.has_producer() {
+                replayed.record(header, 0);
             }
-            if head.last_offset() >= log.start() {
+            if header.last_offset() >= log.start() {
                 let epoch = log
                     .epochs()
                     .iter()
-                    .rfind(|(_, start)| *start <= head.last_offset());
+                    .rfind(|(_, start)| *start <= header.last_offset());
                 same(
                     "replica-epochs",
                     epoch.map(|it| it.0),
-                    Some(head.leader_epoch),
+                    Some(header.leader_epoch),
                 )?;
             }
         }
@@ -144,13 +144,13 @@ impl Model {
             .ok_or(("replica-lost", "it cannot be read".to_string()))?;
         let versions = std::mem::take(&mut self.uncut).into_iter().map(|it| it.1);
         let mut prefixes = versions.chain([self.batches.clone()]).map(|mut batches| {
-            batches.retain(|(head, _)| head.next_offset() <= end);
+            batches.retain(|(header, _)| header.next_offset() <= end);
             batches
         });
         let is_it = |batches: &Vec<(BatchHeader, Bytes)>| {
             let kept = batches
                 .iter()
-                .filter(|(head, _)| head.next_offset() > start);
+                .filter(|(header, _)| header.next_offset() > start);
             Vec::from_iter(kept.map(|it| &it.1[..])).concat() == found
         };
         match prefixes

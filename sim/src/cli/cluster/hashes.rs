@@ -33,12 +33,12 @@ impl Hashes {
     pub fn open(path: &Path, shape: Shape, options: Options) -> io::Result<Hashes> {
         let build = crc32c::crc32c(&fs::read(std::env::current_exe()?)?);
         let world = if shape == Shape::Alone { " alone" } else { "" };
-        let head = format!("# build {build:08x} {options:?}{world}\n");
+        let header = format!("# build {build:08x} {options:?}{world}\n");
         let mut file = File::options().append(true).create(true).open(path)?;
         let text = fs::read_to_string(path)?;
         if text.is_empty() {
-            file.write_all(head.as_bytes())?;
-        } else if !text.starts_with(&head) {
+            file.write_all(header.as_bytes())?;
+        } else if !text.starts_with(&header) {
             return Err(io::Error::other(
                 "it is of another build, or of other options",
             ));

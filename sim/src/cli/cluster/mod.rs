@@ -18,7 +18,7 @@ use one::outcome;
 
 #[derive(Debug, clap::Args)]
 #[command(group(clap::ArgGroup::new("many").multiple(true).conflicts_with_all(["what", "plan", "shrink", "trace", "planted"])))]
-pub struct Asked {
+pub struct Arguments {
     /// A seed or a scenario file. If the run fails, the state of every replica is printed.
     #[arg(required_unless_present_any = ["many", "planted"])]
     what: Option<String>,
@@ -88,23 +88,23 @@ pub fn judge(file: &Path) -> Result<ExitCode, String> {
     Ok(ExitCode::from(u8::from(found.violation.is_some())))
 }
 
-pub fn run(asked: &Asked) -> Result<ExitCode, String> {
+pub fn run(requested: &Arguments) -> Result<ExitCode, String> {
     let options = Options {
-        bug: asked.bug,
-        trace: asked.trace.is_some(),
-        clients_only: asked.clients_only,
+        bug: requested.bug,
+        trace: requested.trace.is_some(),
+        clients_only: requested.clients_only,
     };
-    let Some(what) = &asked.what else {
-        if asked.planted {
-            return Ok(search(asked, options));
+    let Some(what) = &requested.what else {
+        if requested.planted {
+            return Ok(search(requested, options));
         }
         let campaign = Campaign {
-            flags: &asked.campaign,
+            flags: &requested.campaign,
             story: None,
             shape: Shape::Cluster,
             options,
-            no_madsim: asked.no_madsim,
-            jobs: asked.jobs,
+            no_madsim: requested.no_madsim,
+            jobs: requested.jobs,
         };
         return campaign.run();
     };
@@ -114,11 +114,11 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
             .parse()
             .map_err(|why| format!("{what}: {why}"))?,
     };
-    if asked.plan {
+    if requested.plan {
         say(&plan.to_string());
         return Ok(ExitCode::SUCCESS);
     }
-    if asked.shrink {
+    if requested.shrink {
         let small = cluster::shrink_failure(plan, options).ok_or("it does not fail")?;
         say(&format!(
             "# {}\n{small}",
@@ -126,11 +126,11 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
         ));
         return Ok(ExitCode::SUCCESS);
     }
-    let found = one::run(&plan, options, asked.no_madsim);
-    let kinds = asked.trace.as_deref().unwrap_or_default();
+    let found = one::run(&plan, options, requested.no_madsim);
+    let kinds = requested.trace.as_deref().unwrap_or_default();
     for line in found.trace.iter().flat_map(|it| it.split_inclusive('\n')) {
         let kind = line.split(' ').nth(1).unwrap_or_default();
-        let is_meant = line.contains(&asked.only) || ["phase", "fault", "life"].contains(&kind);
+        let is_meant = line.contains(&requested.only) || ["phase", "fault", "life"].contains(&kind);
         if is_meant && kinds.split(',').any(|it| it == kind || it == "all") {
             say(line);
         }
@@ -165,8 +165,8 @@ pub fn replay_seeds(
     campaign.run()
 }
 
-fn search(asked: &Asked, one: Options) -> ExitCode {
-    let bugs = match asked.tenth {
+fn search(requested: &Arguments, one: Options) -> ExitCode {
+    let bugs = match requested.tenth {
         _ if one.bug != 0 => vec![one],
         Some(first) => planted::all()
             .into_iter()
@@ -175,7 +175,7 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
             .collect(),
         None => planted::all(),
     };
-    let found = side_by_side(&bugs, asked.jobs, |&options| {
+    let found = side_by_side(&bugs, requested.jobs, |&options| {
         let name = format!(
             "{}{}",
             options.bug,
@@ -197,7 +197,7 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
                 options.bug, plan.seed
             );
         }
-        let small = asked
+        let small = requested
             .shrink
             .then(|| cluster::shrink_failure(plan, options))
             .flatten();

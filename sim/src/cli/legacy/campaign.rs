@@ -21,7 +21,7 @@ use crate::cli::which::{mode, Shape};
 /// What `run` is asked.
 #[derive(Debug, Args)]
 #[command(group(clap::ArgGroup::new("many").multiple(true).required(true)))]
-pub struct Asked {
+pub struct Arguments {
     #[command(flatten)]
     campaign: Flags,
     /// The world whose plans the seeds draw.
@@ -50,35 +50,35 @@ struct Reports {
     cpu: Option<f64>,
 }
 
-pub fn run(asked: &Asked) -> Result<ExitCode, String> {
-    let flags = &asked.campaign;
-    let is_plain = asked.shape == Shape::Alone && flags.is_plain();
+pub fn run(requested: &Arguments) -> Result<ExitCode, String> {
+    let flags = &requested.campaign;
+    let is_plain = requested.shape == Shape::Alone && flags.is_plain();
     match flags.seeds.filter(|_| is_plain) {
-        Some(seeds) => summarise(asked, seeds),
-        None if asked.record || asked.percent < 100 => Err(
+        Some(seeds) => summarise(requested, seeds),
+        None if requested.record || requested.percent < 100 => Err(
             "--record and --percent go only with --seeds of a single broker, --hashes and --expect"
                 .into(),
         ),
         None => Campaign {
             flags,
             story: None,
-            shape: asked.shape,
+            shape: requested.shape,
             options: Default::default(),
-            no_madsim: asked.no_madsim,
-            jobs: asked.jobs,
+            no_madsim: requested.no_madsim,
+            jobs: requested.jobs,
         }
         .run(),
     }
 }
 
 /// Runs these seeds of a single broker, and judges whether together they have exercised enough.
-fn summarise(asked: &Asked, (from, to): (u64, u64)) -> Result<ExitCode, String> {
-    let mut draw = Choices::new(asked.sample, "sample", 0);
-    let kept = |_: &u64| draw.chance(asked.percent, 100);
+fn summarise(requested: &Arguments, (from, to): (u64, u64)) -> Result<ExitCode, String> {
+    let mut draw = Choices::new(requested.sample, "sample", 0);
+    let kept = |_: &u64| draw.chance(requested.percent, 100);
     let seeds: Vec<u64> = (from..to).filter(kept).collect();
-    let reports = with_progress(&seeds, asked.jobs, mode(asked.no_madsim));
-    if let Some(file) = &asked.campaign.expect {
-        return compare(&reports, file, asked.no_madsim);
+    let reports = with_progress(&seeds, requested.jobs, mode(requested.no_madsim));
+    if let Some(file) = &requested.campaign.expect {
+        return compare(&reports, file, requested.no_madsim);
     }
     let summary = Summary::of(&reports.all, reports.started, reports.cpu);
     let bad = |report: &&Report| !report.violations.is_empty() || report.undecided;
@@ -91,12 +91,12 @@ fn summarise(asked: &Asked, (from, to): (u64, u64)) -> Result<ExitCode, String> 
         );
     }
     say(&summary.to_string());
-    if let Some(file) = &asked.campaign.hashes {
+    if let Some(file) = &requested.campaign.hashes {
         let lines: String = reports.all.iter().map(line).collect();
         std::fs::write(file, lines).map_err(|error| format!("{}: {error}", file.display()))?;
     }
-    if asked.record {
-        let percent = Some(asked.percent).filter(|percent| *percent < 100);
+    if requested.record {
+        let percent = Some(requested.percent).filter(|percent| *percent < 100);
         say(&record::append(
             (from, to),
             percent,

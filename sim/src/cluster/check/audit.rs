@@ -9,7 +9,7 @@ use seedlog_net::records::Record;
 
 use super::monitor::setting;
 use super::transactions::Fold;
-use crate::cluster::faults::wounds::log_of;
+use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{batches_of, is_commit_marker, records_in, records_of};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
@@ -27,12 +27,12 @@ impl World {
             for log in node.replicas().map(|it| it.log()) {
                 let named =
                     |(rule, text)| (rule, format!("{:?} on {:?}: {text}", log.id(), node.id));
-                if self.monitor.forfeited.contains(&log.id()) {
-                    self.audit_forfeited(log, &node.disk).map_err(named)?;
+                if self.monitor.lossy.contains(&log.id()) {
+                    self.audit_lossy_log(log, &node.disk).map_err(named)?;
                     continue;
                 }
                 self.audit_config(log).map_err(named)?;
-                self.audit_fates(log, &node.disk).map_err(named)?;
+                self.audit_outcomes(log, &node.disk).map_err(named)?;
                 self.audit_log(log, &node.disk).map_err(named)?;
                 self.audit_producers(log, &node.disk).map_err(named)?;
             }
@@ -77,7 +77,7 @@ impl World {
             };
             let may_stay = |path: &str| {
                 is_torn(path)
-                    || self.damage.may_be_aside(node.index, path)
+                    || self.damage.may_be_set_aside(node.index, path)
                     || (self.damage.is_foreign(node.index, path)
                         && (path.contains(SET_ASIDE) || !is_scanned(path)))
             };
@@ -134,14 +134,14 @@ impl World {
             let is_plain = self.monitor.commits[&log.id()]
                 .batches
                 .get(base)
-                .is_some_and(|(head, _)| !head.is_transactional());
+                .is_some_and(|(header, _)| !header.is_transactional());
             require!(
                 !is_plain
                     || Some(*base) < expired_below
                     || stored
                         .iter()
-                        .any(|(head, _)| head.producer_id == *producer
-                            && head.last_offset() >= *base),
+                        .any(|(header, _)| header.producer_id == *producer
+                            && header.last_offset() >= *base),
                 "producer-head",
                 "the last batch of producer {producer} is gone from offset {base}"
             );
@@ -154,15 +154,15 @@ impl World {
         let batches = self.monitor.commits[&log.id()].batches.range(log.start()..);
         let fold = self.transactions.fold(log.id());
         let mut lasts = BTreeMap::new();
-        for head in batches.map(|(_, it)| it.0).filter(|it| it.has_producer()) {
-            let producer = head.producer_id;
-            if head.base_sequence >= 0 {
-                lasts.insert(producer, (head.base_offset, head.producer_epoch));
+        for header in batches.map(|(_, it)| it.0).filter(|it| it.has_producer()) {
+            let producer = header.producer_id;
+            if header.base_sequence >= 0 {
+                lasts.insert(producer, (header.base_offset, header.producer_epoch));
             } else if let Some(&(base, epoch)) = lasts.get(&producer) {
-                let is_aborted = fold.is_some_and(|it| it.fate(base) == Some(false));
+                let is_aborted = fold.is_some_and(|it| it.outcome_of(base) == Some(false));
                 // A replica that has copied a compacted log has not seen every commit marker.
                 let may_miss = log.config().compacts && known.contains_key(&producer);
-                if is_aborted || (head.producer_epoch > epoch && !may_miss) {
+                if is_aborted || (header.producer_epoch > epoch && !may_miss) {
                     lasts.remove(&producer);
                 }
             }
@@ -194,7 +194,7 @@ impl World {
     }
 
     /// Checks that all replicas have the same batches, in a partition that may lose committed records.
-    fn audit_forfeited(&self, log: &Log, disk: &SimDisk) -> Verdict {
+    fn audit_lossy_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let own = stored_bytes(log, disk).concat();
         for node in &self.nodes {
             let other = log_of(node, log.id()).map(|it| stored_bytes(it, &node.disk).concat());
@@ -209,20 +209,22 @@ impl World {
     }
 
     /// Checks that the replica's own batches and markers commit and abort the same records as the committed log.
-    fn audit_fates(&self, log: &Log, disk: &SimDisk) -> Verdict {
+    fn audit_outcomes(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let Some(committed) = self.transactions.fold(log.id()) else {
             return Ok(());
         };
         let mut own = Fold::default();
         let mut offsets = Vec::new();
-        for (head, records) in batches_of(&stored_bytes(log, disk))? {
-            let marker = head.is_control().then(|| is_commit_marker(&head, &records));
-            own.take(&head, marker.transpose()?);
+        for (header, records) in batches_of(&stored_bytes(log, disk))? {
+            let marker = header
+                .is_control()
+                .then(|| is_commit_marker(&header, &records));
+            own.take(&header, marker.transpose()?);
             offsets.extend(records.iter().map(|it| it.offset));
         }
         for offset in offsets.into_iter().filter(|it| *it >= log.start()) {
-            let is = own.fate(offset);
-            let was = committed.fate(offset);
+            let is = own.outcome_of(offset);
+            let was = committed.outcome_of(offset);
             require!(
                 is == was,
                 "fates-differ",
@@ -244,8 +246,10 @@ impl World {
         let markers = batches.clone().filter(|it| it.0.is_control());
         let markers = BTreeSet::from_iter(markers.map(|it| it.0.base_offset));
         let fold = self.transactions.fold(log.id());
-        let is_aborted = |it: &Record| fold.is_some_and(|fold| fold.fate(it.offset) == Some(false));
-        let committed = batches.flat_map(|(head, body)| records_in(head, body).unwrap_or_default());
+        let is_aborted =
+            |it: &Record| fold.is_some_and(|fold| fold.outcome_of(it.offset) == Some(false));
+        let committed =
+            batches.flat_map(|(header, body)| records_in(header, body).unwrap_or_default());
         let committed: Vec<Record> = committed.filter(is_kept).collect();
         let last: BTreeMap<_, _> = committed
             .iter()
@@ -261,7 +265,7 @@ impl World {
             .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
             .fold(log.cleaned_to(), i64::max);
         for record in &committed {
-            // The offset that compaction must have passed to remove the record. `audit_fates` judges removed markers.
+            // The offset that compaction must have passed to remove the record. `audit_outcomes` judges removed markers.
             let removed_at = match record.offset {
                 offset if markers.contains(&offset) => Some(i64::MAX),
                 offset if is_aborted(record) => Some(offset),

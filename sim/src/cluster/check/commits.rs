@@ -16,7 +16,7 @@ use crate::cluster::report::words::InWords;
 
 /// The role and the offsets of a replica, which the monitor reads after each turn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Marks {
+pub struct ReplicaOffsets {
     pub life: u64,
     /// The leader epoch, if the replica leads.
     pub leads: Option<i32>,
@@ -30,10 +30,10 @@ pub struct Marks {
     pub last_epoch: Option<(i32, i64)>,
 }
 
-impl Marks {
-    pub fn of(replica: &Replica, life: u64) -> Marks {
+impl ReplicaOffsets {
+    pub fn of(replica: &Replica, life: u64) -> ReplicaOffsets {
         let log = replica.log();
-        Marks {
+        ReplicaOffsets {
             life,
             leads: Some(replica.leader_epoch()).filter(|it| *it >= 0),
             follows: replica.is_follower(),
@@ -48,7 +48,7 @@ impl Marks {
     }
 }
 
-impl std::fmt::Display for Marks {
+impl std::fmt::Display for ReplicaOffsets {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let epoch = self.last_epoch.map_or(-1, |it| it.0);
         let end = self.end;
@@ -62,12 +62,12 @@ impl std::fmt::Display for Marks {
 
 /// The last observed state of a replica. Its synced records stay durable while its broker is down.
 #[derive(Clone, Debug, Default)]
-pub struct Held {
-    pub marks: Marks,
+pub struct LastSeen {
+    pub marks: ReplicaOffsets,
     pub epochs: Vec<(i32, i64)>,
 }
 
-impl Held {
+impl LastSeen {
     pub fn epoch_before(&self, end: i64) -> Option<i32> {
         self.epochs.iter().rfind(|it| it.1 < end).map(|it| it.0)
     }
@@ -93,23 +93,23 @@ pub struct Commits {
     pub leaders: BTreeMap<i32, (usize, u64)>,
     /// The time of the last election.
     pub elected_us: u64,
-    pub held: BTreeMap<usize, Held>,
+    pub held: BTreeMap<usize, LastSeen>,
     /// The marks of each node's current replica over time. `ends` has the values of `end` over time.
-    pub marks: BTreeMap<usize, Versions<u64, Marks>>,
+    pub marks: BTreeMap<usize, Versions<u64, ReplicaOffsets>>,
     pub ends: Versions<u64, i64>,
     /// The time at which a replica first reached each log end offset.
     appended: Versions<i64, u64>,
     /// The highest log start that has been judged.
     pub start: i64,
     /// The last states of wiped or removed replicas. A leader may still count the progress that they have reported.
-    pub wiped: Vec<(usize, Held)>,
+    pub wiped: Vec<(usize, LastSeen)>,
 }
 
 impl Commits {
-    pub fn note_marks(&mut self, node: usize, marks: Marks, now_us: u64) {
-        self.marks.entry(node).or_default().push(now_us, marks);
-        if self.appended.since(marks.end).is_empty() {
-            self.appended.push(marks.end, now_us);
+    pub fn note_offsets(&mut self, node: usize, offsets: ReplicaOffsets, now_us: u64) {
+        self.marks.entry(node).or_default().push(now_us, offsets);
+        if self.appended.since(offsets.end).is_empty() {
+            self.appended.push(offsets.end, now_us);
         }
     }
 
@@ -141,7 +141,7 @@ impl Commits {
             .batches
             .range(..=offsets.start)
             .next_back()
-            .filter(|(_, (head, _))| head.next_offset() > offsets.start);
+            .filter(|(_, (header, _))| header.next_offset() > offsets.start);
         let first = around.map_or(offsets.start, |(base, _)| *base);
         self.batches
             .range(
@@ -162,7 +162,7 @@ impl Commits {
             .map(|(_, batch)| batch);
         self.overlapping(offset..self.end)
             .chain(open)
-            .map(|(head, _)| head.size as u64)
+            .map(|(header, _)| header.size as u64)
             .sum()
     }
 
@@ -174,13 +174,13 @@ impl Commits {
         judge: impl Fn(&Image, &Image) -> Verdict,
     ) -> Result<Image, Violation> {
         let mut image = old.clone();
-        for (_, (head, body)) in self.batches.range(old.offset()..new.offset()) {
-            let values = records::read(head, body.clone()).unwrap_or_default();
+        for (_, (header, body)) in self.batches.range(old.offset()..new.offset()) {
+            let values = records::read(header, body.clone()).unwrap_or_default();
             let decided = values
                 .into_iter()
                 .filter_map(|it| decode_records(it.value?));
             let before = image.clone();
-            image.apply(&Vec::from_iter(decided.flatten()), head.next_offset());
+            image.apply(&Vec::from_iter(decided.flatten()), header.next_offset());
             judge(&before, &image)?;
         }
         Ok(image)
@@ -223,41 +223,43 @@ impl Commits {
         let from = from.min(self.end);
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
         for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
-            let head = header_alone(&batch.pieces[0])
+            let header = header_alone(&batch.pieces[0])
                 .map_err(|_| ("diverged", "a batch has a malformed header".into()))?;
-            if head.base_offset >= self.end {
-                let seen = self.uncommitted.get(&(head.base_offset, head.leader_epoch));
+            if header.base_offset >= self.end {
+                let seen = self
+                    .uncommitted
+                    .get(&(header.base_offset, header.leader_epoch));
                 require!(
-                    seen.is_some_and(|it| it.0 == head),
+                    seen.is_some_and(|it| it.0 == header),
                     "diverged",
                     "it commits {}, and its leader has appended {}",
-                    head.words(),
+                    header.words(),
                     if seen.is_some() { "another" } else { "none" }
                 );
                 self.batches
-                    .extend(seen.map(|it| (head.base_offset, it.clone())));
+                    .extend(seen.map(|it| (header.base_offset, it.clone())));
                 continue;
             }
-            let known = self.batches.get(&head.base_offset).map(|it| it.0);
+            let known = self.batches.get(&header.base_offset).map(|it| it.0);
             // The final audit compares the remains of a compacted batch record by record.
             let is_thinned = |it: BatchHeader| {
                 // A batch that keeps all its records is still rewritten for the delete horizon of its tombstones. The
                 // horizon replaces the base timestamp, which stays if a later pass clears the flag.
-                let had_horizon = head.base_timestamp != it.base_timestamp
-                    && head.max_timestamp == it.max_timestamp;
+                let had_horizon = header.base_timestamp != it.base_timestamp
+                    && header.max_timestamp == it.max_timestamp;
                 // Compaction also clears the transactional flag of a committed batch.
-                let is_plain_now = it.is_transactional() && !head.is_transactional();
-                let is_smaller = head.record_count < it.record_count
-                    || ((had_horizon || is_plain_now) && head.record_count == it.record_count);
-                is_smaller && head.leader_epoch == it.leader_epoch
+                let is_plain_now = it.is_transactional() && !header.is_transactional();
+                let is_smaller = header.record_count < it.record_count
+                    || ((had_horizon || is_plain_now) && header.record_count == it.record_count);
+                is_smaller && header.leader_epoch == it.leader_epoch
             };
             let is_compacted =
-                compacts && (head.record_count == 0 || known.is_some_and(is_thinned));
+                compacts && (header.record_count == 0 || known.is_some_and(is_thinned));
             require!(
-                known == Some(head) || is_compacted,
+                known == Some(header) || is_compacted,
                 "diverged",
                 "it has {}, and committed is {}",
-                head.words(),
+                header.words(),
                 known.words()
             );
         }
@@ -268,11 +270,11 @@ impl Commits {
         self.uncommitted = self.uncommitted.split_off(&(self.end, i32::MIN));
         let newest = log.tail().iter().rev();
         for batch in newest.take_while(|it| it.row.next > self.end && !log.is_cold(it)) {
-            let head = header_alone(&batch.pieces[0])
+            let header = header_alone(&batch.pieces[0])
                 .map_err(|_| ("diverged", "a batch has a malformed header".into()))?;
-            let key = (head.base_offset, head.leader_epoch);
+            let key = (header.base_offset, header.leader_epoch);
             // The first observed copy is kept, so that no replica is compared with itself.
-            let first = || (head, batch.pieces[1].clone());
+            let first = || (header, batch.pieces[1].clone());
             self.uncommitted.entry(key).or_insert_with(first);
         }
         Ok(())
@@ -319,7 +321,7 @@ impl Commits {
 
     /// Whether this replica holds all committed records below its offset `end`. Logs that agree on an offset's epoch
     /// agree up to that offset (Raft's log matching).
-    fn is_in(&self, held: &Held, end: i64) -> bool {
+    fn is_in(&self, held: &LastSeen, end: i64) -> bool {
         let is_known = held.marks.watermark >= self.end;
         // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
         let is_all_deleted = held.marks.start >= self.end;

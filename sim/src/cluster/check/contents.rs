@@ -9,19 +9,19 @@ use seedlog_core::ids::PartitionId;
 
 use super::audit::stored_bytes;
 use super::monitor::setting;
-use crate::cluster::faults::wounds::log_of;
+use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{records_in, records_of};
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::TABLE;
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
 
 /// The origin of the batches under check.
 #[derive(Clone, Copy)]
 pub enum Source {
     File,
-    Fetch { place: Place, since_us: u64 },
+    Fetch { place: ShardAddress, since_us: u64 },
 }
 
 impl World {
@@ -34,8 +34,8 @@ impl World {
         source: Source,
     ) -> Verdict {
         let commits = &self.monitor.commits[&id];
-        let mut batches = batches.iter().filter(|(head, _)| {
-            head.next_offset() > offsets.start && head.base_offset < offsets.end
+        let mut batches = batches.iter().filter(|(header, _)| {
+            header.next_offset() > offsets.start && header.base_offset < offsets.end
         });
         if !self
             .monitor
@@ -45,23 +45,25 @@ impl World {
         {
             let lacking = commits
                 .overlapping(offsets.clone())
-                .find(|(head, _)| batches.next().is_none_or(|it| it.0 != *head));
-            return lacking.map_or(Ok(()), |(head, _)| {
-                self.history.contradicted.0 =
-                    Some(Fact::Committed(id, head.base_offset..head.next_offset()));
+                .find(|(header, _)| batches.next().is_none_or(|it| it.0 != *header));
+            return lacking.map_or(Ok(()), |(header, _)| {
+                self.history.contradicted.0 = Some(Fact::Committed(
+                    id,
+                    header.base_offset..header.next_offset(),
+                ));
                 Err((
                     "lost",
                     format!(
                         "{id:?} lacks the committed batch at offset {}",
-                        head.base_offset
+                        header.base_offset
                     ),
                 ))
             });
         }
         self.tables.entry(id).or_default().catch_up(commits)?;
         let mut next = offsets.start;
-        for (head, batch) in batches.filter(|(head, _)| !head.is_control()) {
-            for record in records_in(head, &batch.slice(HEAD_LEN..))?
+        for (header, batch) in batches.filter(|(header, _)| !header.is_control()) {
+            for record in records_in(header, &batch.slice(HEAD_LEN..))?
                 .iter()
                 .filter(|it| offsets.contains(&it.offset))
             {

@@ -46,8 +46,8 @@ pub fn check_undisturbed(old: &Image, new: &Image, frozen: u8) -> Verdict {
 pub fn check_levels(log: &Commits, old: &Image, new: &Image) -> Verdict {
     let judge = |old: &Image, new: &Image| {
         let level = old.level().max(new.level());
-        for (head, body) in log.overlapping(old.offset()..new.offset()) {
-            let values = records_in(head, body)?
+        for (header, body) in log.overlapping(old.offset()..new.offset()) {
+            let values = records_in(header, body)?
                 .into_iter()
                 .filter_map(|it| decode_records(it.value?));
             // A snapshot replaces the record of a downgrade.
@@ -57,7 +57,7 @@ pub fn check_levels(log: &Commits, old: &Image, new: &Image) -> Verdict {
                     .all(|it| it.level() <= level || matches!(it, metadata::Record::Level(_))),
                 "feature-level",
                 "the metadata at offset {} needs a higher level than {level}",
-                head.base_offset
+                header.base_offset
             );
         }
         require!(

@@ -4,14 +4,14 @@ use seedlog_core::ids::NodeId;
 
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::{FLUSH_MS, UNSYNCED};
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
 
 /// The time allowed for a flush, which waits for the previous journal block and then writes its own.
 const FLUSH_TAKES_US: u64 = 60_000;
 
 impl World {
-    pub fn check_flushes(&mut self, place: Place) -> Verdict {
+    pub fn check_flushes(&mut self, place: ShardAddress) -> Verdict {
         if self.plan.flush_messages == 0 {
             return Ok(());
         }

@@ -78,8 +78,8 @@ pub struct StoredGroups {
 }
 
 /// Decodes the records in a data batch of `__consumer_offsets`.
-pub fn group_records(head: &BatchHeader, body: &Bytes) -> Result<Vec<group::Record>, Violation> {
-    let decoded = records_in(head, body)?.into_iter().map(|it| {
+pub fn group_records(header: &BatchHeader, body: &Bytes) -> Result<Vec<group::Record>, Violation> {
+    let decoded = records_in(header, body)?.into_iter().map(|it| {
         let record = group::Record::decode(&it.key.unwrap_or_default(), it.value.as_deref());
         record.map_err(|it| ("garbled", it.0.to_string()))
     });
@@ -125,23 +125,23 @@ impl StoredGroup {
         }
     }
 
-    fn apply(&mut self, change: Change, head: &BatchHeader, now_us: u64) {
+    fn apply(&mut self, change: Change, header: &BatchHeader, now_us: u64) {
         match change {
             Change::Offset(topic, index, Some(it)) => {
                 let value = StoredOffset {
                     offset: it.offset,
                     metadata: it.metadata.into(),
                     topic_id: it.topic_id,
-                    stored_at: head.base_offset,
+                    stored_at: header.base_offset,
                     expires_us: if it.expires_ms < 0 {
                         now_us + EXPIRES_AFTER_US
                     } else {
                         now_us
                     },
                 };
-                if head.is_transactional() {
+                if header.is_transactional() {
                     self.pending
-                        .insert(((topic, index), head.producer_id), value);
+                        .insert(((topic, index), header.producer_id), value);
                 } else {
                     self.set_offset((topic, index), value);
                 }
@@ -238,20 +238,20 @@ impl StoredGroups {
     ) -> Verdict {
         let commits = &monitor.commits[&id];
         let from = self.ends.insert(id, commits.end).unwrap_or(0);
-        for (head, body) in commits.overlapping(from..commits.end) {
+        for (header, body) in commits.overlapping(from..commits.end) {
             let mut changed = BTreeMap::new();
-            if head.is_control() {
-                let is_commit = is_commit_marker(head, &records_in(head, body)?)?;
+            if header.is_control() {
+                let is_commit = is_commit_marker(header, &records_in(header, body)?)?;
                 for (name, group) in self.newest().filter(|(name, it)| {
                     !it.pending.is_empty() && partition_of(name, OFFSETS_PARTITIONS) == id.index
                 }) {
                     changed
                         .entry(name.clone())
                         .or_insert(group.clone())
-                        .end_transaction(head.producer_id, is_commit);
+                        .end_transaction(header.producer_id, is_commit);
                 }
             } else {
-                for record in group_records(head, body)?
+                for record in group_records(header, body)?
                     .into_iter()
                     .filter(|it| !it.group.is_empty())
                 {
@@ -259,7 +259,7 @@ impl StoredGroups {
                     changed
                         .entry(record.group)
                         .or_insert_with(|| before.cloned().unwrap_or_default())
-                        .apply(record.change, head, findings.now_us);
+                        .apply(record.change, header, findings.now_us);
                 }
             }
             for (name, group) in changed {
@@ -267,7 +267,7 @@ impl StoredGroups {
                 self.versions
                     .entry(name)
                     .or_default()
-                    .push(head.base_offset, group);
+                    .push(header.base_offset, group);
             }
         }
         Ok(())
@@ -321,13 +321,13 @@ impl StoredGroups {
                 continue;
             }
             let (topic, index) = key;
-            let is_asked = self.deletions.get(name).is_some_and(|it| *it > 0);
+            let is_requested = self.deletions.get(name).is_some_and(|it| *it > 0);
             require!(
-                is_asked || findings.now_us >= value.expires_us,
+                is_requested || findings.now_us >= value.expires_us,
                 "commit-lost",
                 "{name} loses its offset of {topic}/{index} without a cause"
             );
-            findings.count(if is_asked {
+            findings.count(if is_requested {
                 "offset-deleted"
             } else {
                 "offset-expired"

@@ -73,7 +73,7 @@ impl Promises {
             }
             Promise::Topic(change) => {
                 self.apply(change, monitor.newest());
-                self.topics_are_as_told(monitor.newest())
+                self.check_topic_changes(monitor.newest())
             }
             Promise::Reassigned(id, target) => is_reassigned(id, target, monitor.newest()),
             Promise::Level(level) => {
@@ -111,7 +111,7 @@ impl Promises {
     }
 
     /// Checks that the metadata has every acknowledged topic change, and otherwise only changes that are in doubt.
-    fn topics_are_as_told(&mut self, image: &Image) -> Verdict {
+    fn check_topic_changes(&mut self, image: &Image) -> Verdict {
         for (id, topic) in image.topics() {
             let Some(tag) = setting(topic, TAG).and_then(|it| it.checked_sub(FIRST_TAG)) else {
                 continue;

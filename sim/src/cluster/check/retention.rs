@@ -28,7 +28,7 @@ impl World {
         let start = commits.held.get(&node).map_or(0, |it| it.marks.start);
         let from = commits
             .start
-            .max(self.responses.deletion_asked(topic.name(), id.index));
+            .max(self.responses.requests_deletion(topic.name(), id.index));
         commits.start = commits.start.max(start);
         if start <= from {
             return Ok(());
@@ -50,7 +50,7 @@ impl World {
             let fold = self.transactions.fold(id);
             records.all(|it| table.is_obsolete(it, fold) || is_old(it.offset, it.timestamp))
         } else {
-            let mut batches = commits.overlapping(from..start).map(|(head, _)| head);
+            let mut batches = commits.overlapping(from..start).map(|(header, _)| header);
             batches.all(|it| it.is_control() || is_old(it.base_offset, it.max_timestamp))
         };
         let is_due =
@@ -64,7 +64,7 @@ impl World {
         );
         self.findings.count("retained");
         let known = self.history.log(id);
-        known.start_asked = known.start_asked.max(start);
+        known.requested_start = known.requested_start.max(start);
         Ok(())
     }
 
@@ -111,12 +111,12 @@ impl World {
                 for (producer, ..) in log
                     .producers()
                     .remembered()
-                    .filter(|_| !self.monitor.forfeited.contains(&log.id()))
+                    .filter(|_| !self.monitor.lossy.contains(&log.id()))
                 {
                     require!(
                         commits
                             .overlapping(dated_from..commits.end)
-                            .any(|(head, _)| head.producer_id == producer),
+                            .any(|(header, _)| header.producer_id == producer),
                         "not-expired",
                         "{:?} on {:?} knows producer {producer} after days",
                         log.id(),

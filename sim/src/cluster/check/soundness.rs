@@ -43,7 +43,7 @@ impl World {
         {
             self.history.sound_us = Some(self.now_us);
             self.findings
-                .tell("phase", format_args!("the cluster is sound"));
+                .trace("phase", format_args!("the cluster is sound"));
             self.find_available_partitions();
             if self.history.phase == Phase::Minority {
                 self.findings.count("sound-majority");

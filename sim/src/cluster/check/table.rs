@@ -23,18 +23,18 @@ pub struct Table {
 impl Table {
     /// Whether this record is aborted, or a later committed record has its key. `fold` has the log's transactions.
     pub fn is_obsolete(&self, record: &Record, fold: Option<&Fold>) -> bool {
-        let fate = |offset| fold.map_or(Some(true), |it| it.fate(offset));
+        let outcome = |offset| fold.map_or(Some(true), |it| it.outcome_of(offset));
         let same_key = self.offsets_by_key[&record.key].iter().rev();
         let mut later = same_key.take_while(|it| **it > record.offset);
-        later.any(|it| fate(*it) == Some(true)) || fate(record.offset) == Some(false)
+        later.any(|it| outcome_of(*it) == Some(true)) || outcome_of(record.offset) == Some(false)
     }
 
     pub fn catch_up(&mut self, commits: &Commits) -> Verdict {
-        for (head, body) in commits
+        for (header, body) in commits
             .overlapping(self.end..commits.end)
-            .filter(|(head, _)| !head.is_control())
+            .filter(|(header, _)| !header.is_control())
         {
-            for record in records_in(head, body)? {
+            for record in records_in(header, body)? {
                 self.offsets_by_key
                     .entry(record.key.clone())
                     .or_default()

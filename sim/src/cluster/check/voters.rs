@@ -13,7 +13,7 @@ fn mask_of(set: &VoterSet) -> u8 {
     set.nodes.iter().fold(0, |all, it| all | 1 << it.0)
 }
 
-pub fn are_most(some: u8, voters: u8) -> bool {
+pub fn is_majority(some: u8, voters: u8) -> bool {
     2 * (some & voters).count_ones() > voters.count_ones()
 }
 
@@ -65,14 +65,14 @@ impl Voters {
                 .unwrap_or_default();
             let is_step = (old ^ mask_of(set)).count_ones() == 1;
             require!(
-                is_step && are_most(holders, old),
+                is_step && is_majority(holders, old),
                 "early-change",
                 "n{node} makes {} the voters in epoch {epoch}, before most voters have the last change", set.nodes.words()
             );
             // A later leader commits with its own voter set.
             let is_last = log.leaders.range(epoch + 1..).next().is_none();
             require!(
-                !is_last || are_most(log.holders(0), old),
+                !is_last || is_majority(log.holders(0), old),
                 "early-change",
                 "n{node} makes {} the voters, and most of the old ones lack offset {}",
                 set.nodes.words(),
@@ -89,7 +89,7 @@ impl Voters {
         let votes = ballots.fold(1 << node, |all, it| all | 1 << it.2);
         let voters = self.of(node);
         require!(
-            are_most(votes, voters),
+            is_majority(votes, voters),
             "too-few-votes",
             "n{node} wins epoch {epoch} with {} of {} votes",
             (votes & voters).count_ones(),

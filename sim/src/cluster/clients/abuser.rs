@@ -6,7 +6,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
@@ -19,11 +19,11 @@ pub struct Abuser {
 }
 
 /// Returns a Produce whose batch has one flipped bit. If a broker accepts it, a reader will detect the corruption.
-fn corrupt(route: &Route, scene: &mut Scene) -> Request {
-    let time = scene.wall_ms();
-    let record = scene.history.record(route.id, 0, 100, time);
+fn corrupt(route: &Route, cx: &mut Context) -> Request {
+    let time = cx.wall_ms();
+    let record = cx.history.record(route.id, 0, 100, time);
     let mut batch = records::build(&[record], None).to_vec();
-    let at = batch.len() - 1 - scene.draw.below(100) as usize;
+    let at = batch.len() - 1 - cx.draw.below(100) as usize;
     batch[at] ^= 1;
     route.produce(batch.into(), TIMEOUT_MS)
 }
@@ -38,14 +38,14 @@ fn fetch(route: &Route, current_leader_epoch: i32, offset: i64) -> Request {
 }
 
 impl Script for Abuser {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         use ErrorCode::*;
-        let route = scene.any_of(routes.values())?;
-        let offset = scene.draw.pick(&[i64::MIN, -7, FAR_OFFSET, i64::MAX]);
+        let route = cx.any_of(routes.values())?;
+        let offset = cx.draw.pick(&[i64::MIN, -7, FAR_OFFSET, i64::MAX]);
         // The first node id that holds no replicas belongs to a dedicated controller, or to no node.
-        let stranger = [0, scene.plan.holders() as i32];
+        let stranger = [0, cx.plan.holders() as i32];
         let request;
-        (request, self.refusals) = match scene.draw.below(6) {
+        (request, self.refusals) = match cx.draw.below(6) {
             0 => (fetch(route, -1, offset), &[OffsetOutOfRange][..]),
             1 => (fetch(route, i32::MAX, 0), &[UnknownLeaderEpoch][..]),
             2 => (
@@ -53,37 +53,37 @@ impl Script for Abuser {
                 &[OffsetOutOfRange, PolicyViolation][..],
             ),
             3 => {
-                let nodes = scene.draw.pick(&[&[][..], &[0, 0], &[-1], &stranger]);
+                let nodes = cx.draw.pick(&[&[][..], &[0, 0], &[-1], &stranger]);
                 let replicas = nodes.iter().copied().map(NodeId).collect();
                 (
                     route.reassign(Some(replicas), TIMEOUT_MS),
                     &[InvalidReplicaAssignment][..],
                 )
             }
-            _ => (corrupt(route, scene), &[CorruptMessage][..]),
+            _ => (corrupt(route, cx), &[CorruptMessage][..]),
         };
         Some((route.leader, request))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = match &response {
             Response::Produce(it) => it.topics[0].partitions[0].error,
             Response::Fetch(it) => it.topics[0].partitions[0].error,
             Response::DeleteRecords(it) => it.topics[0].partitions[0].error,
             Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
-            other => return Err(unasked(other)),
+            other => return Err(unexpected_response(other)),
         };
         require!(
             error != ErrorCode::None,
             "abuse-taken",
             "an impossible {} succeeds",
-            scene.api.name
+            cx.api.name
         );
         // The controller may already know that the topic is deleted.
         let refusals = &[ErrorCode::UnknownTopicOrPartition][..];
-        scene.allows(error, &[self.refusals, refusals].concat())?;
+        cx.allows(error, &[self.refusals, refusals].concat())?;
         if error == self.refusals[0] {
-            scene.findings.count("abuse-refused");
+            cx.findings.count("abuse-refused");
         }
         Ok(false)
     }

@@ -9,7 +9,7 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::{Phase, Promise, TopicChange};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
@@ -32,40 +32,39 @@ pub struct Admin {
 }
 
 impl Admin {
-    fn configs(&mut self, scene: &mut Scene) -> Vec<NewConfig> {
-        record(TopicChange::Sent(self.calls), scene);
+    fn configs(&mut self, cx: &mut Context) -> Vec<NewConfig> {
+        record(TopicChange::Sent(self.calls), cx);
         let mut configs = vec![NewConfig::new(TAG, &(FIRST_TAG + self.calls).to_string())];
-        if scene.draw.chance(1, 3) {
-            let least =
-                scene
-                    .draw
-                    .pick(&[scene.plan.least_copies, 2, 2, scene.plan.least_copies, 3]);
+        if cx.draw.chance(1, 3) {
+            let least = cx
+                .draw
+                .pick(&[cx.plan.least_copies, 2, 2, cx.plan.least_copies, 3]);
             configs.push(NewConfig::new("min.insync.replicas", &least.to_string()));
         }
         configs
     }
 
-    fn create(&mut self, name: &str, scene: &mut Scene) -> Request {
-        let mut configs = self.configs(scene);
+    fn create(&mut self, name: &str, cx: &mut Context) -> Request {
+        let mut configs = self.configs(cx);
         configs.push(NewConfig::new("internal.segment.bytes", "16384"));
         if name == KEYED {
             configs.push(NewConfig::new("cleanup.policy", "compact"));
             configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
         }
-        let copies = match name == PLAIN || scene.draw.chance(1, 2) {
-            true => scene.draw.pick(&[-1, scene.plan.holders().min(3) as i16]),
+        let copies = match name == PLAIN || cx.draw.chance(1, 2) {
+            true => cx.draw.pick(&[-1, cx.plan.holders().min(3) as i16]),
             // A transaction must also end in a partition that has no leader for a while.
-            false if name == TRIMMED && scene.plan.has_transactions() => {
-                scene.plan.least_copies.min(scene.plan.holders()) as i16
+            false if name == TRIMMED && cx.plan.has_transactions() => {
+                cx.plan.least_copies.min(cx.plan.holders()) as i16
             }
-            false => scene.draw.between(
-                scene.plan.least_copies.min(scene.plan.holders()),
-                scene.plan.holders().min(5),
+            false => cx.draw.between(
+                cx.plan.least_copies.min(cx.plan.holders()),
+                cx.plan.holders().min(5),
             ) as i16,
         };
         let topic = NewTopic {
             name: name.into(),
-            partitions: scene.draw.pick(&[1, 1, 2]),
+            partitions: cx.draw.pick(&[1, 1, 2]),
             replication_factor: copies,
             assignments: Vec::new(),
             configs,
@@ -77,7 +76,7 @@ impl Admin {
         })
     }
 
-    fn alter(&mut self, scene: &mut Scene) -> Request {
+    fn alter(&mut self, cx: &mut Context) -> Request {
         let change = |NewConfig { name, value }| ConfigChange {
             name,
             operation: OPERATION_SET,
@@ -86,9 +85,9 @@ impl Admin {
         let mut resources = vec![ConfigChanges {
             resource_type: RESOURCE_TOPIC,
             resource_name: self.name.into(),
-            configs: self.configs(scene).into_iter().map(change).collect(),
+            configs: self.configs(cx).into_iter().map(change).collect(),
         }];
-        if scene.plan.ballast_bytes > 0 {
+        if cx.plan.ballast_bytes > 0 {
             let config = NewConfig::new(
                 "consumer.session.timeout.ms",
                 &(45_000 + self.calls).to_string(),
@@ -97,7 +96,7 @@ impl Admin {
                 resource_type: RESOURCE_GROUP,
                 resource_name: (self.calls % 3)
                     .to_string()
-                    .repeat(scene.plan.ballast_bytes as usize),
+                    .repeat(cx.plan.ballast_bytes as usize),
                 configs: vec![change(config)],
             });
         }
@@ -107,8 +106,8 @@ impl Admin {
         })
     }
 
-    fn grow(&mut self, scene: &mut Scene) -> Request {
-        self.total = scene.draw.pick(&[2, 2, 3]);
+    fn grow(&mut self, cx: &mut Context) -> Request {
+        self.total = cx.draw.pick(&[2, 2, 3]);
         let topics = vec![TopicGrowth {
             name: self.name.into(),
             total: self.total as i32,
@@ -121,19 +120,19 @@ impl Admin {
         })
     }
 
-    fn create_or_delete(&mut self, routes: &Routes, scene: &mut Scene) -> Request {
-        let name = scene.draw.pick(&PASSING);
+    fn create_or_delete(&mut self, routes: &Routes, cx: &mut Context) -> Request {
+        let name = cx.draw.pick(&PASSING);
         // No directory name can hold the longest topic name.
-        let name = &name.repeat(if scene.plan.mixed_clients > 0 && name == PASSING[0] {
+        let name = &name.repeat(if cx.plan.mixed_clients > 0 && name == PASSING[0] {
             249
         } else {
             1
         })[..];
         let Some(route) = routes.values().find(|it| it.name == name) else {
-            return self.create(name, scene);
+            return self.create(name, cx);
         };
         self.id = route.id.topic;
-        record(TopicChange::Deleting(self.id), scene);
+        record(TopicChange::Deleting(self.id), cx);
         let topics = vec![TopicToDelete {
             name: None,
             id: self.id,
@@ -146,28 +145,28 @@ impl Admin {
     }
 }
 
-fn record(change: TopicChange, scene: &mut Scene) {
-    scene.history.promises.push(Promise::Topic(change));
+fn record(change: TopicChange, cx: &mut Context) {
+    cx.history.promises.push(Promise::Topic(change));
 }
 
 impl Script for Admin {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;
         }
         self.calls += 1;
-        self.name = scene.draw.pick(&LASTING);
-        let request = match (LASTING.get(self.made), phase, scene.draw.below(16)) {
-            (Some(name), ..) => self.create(name, scene),
-            (_, Phase::Chaos, 0) => self.grow(scene),
-            (_, Phase::Chaos, 1..=5) => self.create_or_delete(routes, scene),
-            _ => self.alter(scene),
+        self.name = cx.draw.pick(&LASTING);
+        let request = match (LASTING.get(self.made), phase, cx.draw.below(16)) {
+            (Some(name), ..) => self.create(name, cx),
+            (_, Phase::Chaos, 0) => self.grow(cx),
+            (_, Phase::Chaos, 1..=5) => self.create_or_delete(routes, cx),
+            _ => self.alter(cx),
         };
-        Some((scene.any_node(), request))
+        Some((cx.any_node(), request))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let (counter, error, refusal) = match &response {
             Response::CreateTopics(it) => (
                 "topic-created",
@@ -187,12 +186,12 @@ impl Script for Admin {
             Response::IncrementalAlterConfigs(it) => {
                 ("topic-altered", it.results[0].error, ErrorCode::None)
             }
-            other => return Err(unasked(other)),
+            other => return Err(unexpected_response(other)),
         };
-        scene.allows(error, &[refusal])?;
+        cx.allows(error, &[refusal])?;
         if error == ErrorCode::None || error == refusal {
             self.made = LASTING.len().min(self.made + 1);
-            self.served_in = scene.history.phase;
+            self.served_in = cx.history.phase;
         }
         let change = match &response {
             _ if [ErrorCode::RequestTimedOut, ErrorCode::KafkaStorageError].contains(&error) => {
@@ -204,10 +203,9 @@ impl Script for Admin {
             Response::CreatePartitions(_) => TopicChange::Grown(self.name, self.total),
             _ => TopicChange::Altered(self.name, self.calls),
         };
-        scene
-            .findings
+        cx.findings
             .count_many(counter, (error == ErrorCode::None).into());
-        record(change, scene);
+        record(change, cx);
         Ok(false)
     }
 

@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 
@@ -35,12 +35,12 @@ fn change(name: &str, value: Option<&str>) -> ConfigChange {
 }
 
 impl Balancer {
-    fn of_cluster(&mut self, scene: &mut Scene) -> (String, Vec<ConfigChange>) {
+    fn of_cluster(&mut self, cx: &mut Context) -> (String, Vec<ConfigChange>) {
         self.counter = "rebalancing-switched";
-        let is_on = scene.draw.pick(&["true", "true", "true", "false"]);
-        let delay_ms = scene.draw.pick(&["1", "1000", "4000"]);
+        let is_on = cx.draw.pick(&["true", "true", "true", "false"]);
+        let delay_ms = cx.draw.pick(&["1", "1000", "4000"]);
         // The mixed clients write more than the low rate would let a follower copy within a phase.
-        let is_slow = scene.plan.mixed_clients == 0 && scene.draw.chance(1, 2);
+        let is_slow = cx.plan.mixed_clients == 0 && cx.draw.chance(1, 2);
         let changes = vec![
             change(AUTO_REBALANCE, Some(is_on)),
             change(REBALANCE_DELAY_MS, Some(delay_ms)),
@@ -49,13 +49,13 @@ impl Balancer {
         (String::new(), changes)
     }
 
-    fn of_node(&mut self, scene: &mut Scene) -> Option<(String, Vec<ConfigChange>)> {
+    fn of_node(&mut self, cx: &mut Context) -> Option<(String, Vec<ConfigChange>)> {
         // A wiped node finds the cluster through the last node. A plan that loses directories needs three voters.
-        let kept = if scene.plan.loses_folders() { 3 } else { 1 };
-        let nodes = 0..scene.plan.brokers.saturating_sub(kept) as i32;
-        let node = scene.any_of(nodes.map(NodeId).filter(|it| !self.cancelled.contains(it)))?;
-        let cancels = !scene.history.decommissioned.insert(node) && scene.draw.chance(1, 4);
-        scene.history.unregistered.insert(node);
+        let kept = if cx.plan.loses_directories() { 3 } else { 1 };
+        let nodes = 0..cx.plan.brokers.saturating_sub(kept) as i32;
+        let node = cx.any_of(nodes.map(NodeId).filter(|it| !self.cancelled.contains(it)))?;
+        let cancels = !cx.history.decommissioned.insert(node) && cx.draw.chance(1, 4);
+        cx.history.unregistered.insert(node);
         self.cancelled.extend(cancels.then_some(node));
         self.counter = if cancels {
             "decommissioning-cancelled"
@@ -68,16 +68,16 @@ impl Balancer {
 }
 
 impl Script for Balancer {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.phase != Phase::Chaos {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.phase != Phase::Chaos {
             return None;
         }
         // Internal topics keep the replication factor that they are created with.
-        let has_internal_topics = self.internal_topics >= scene.plan.internal_topics();
-        let (resource_name, configs) = if has_internal_topics && scene.draw.chance(1, 2) {
-            self.of_node(scene)?
+        let has_internal_topics = self.internal_topics >= cx.plan.internal_topics();
+        let (resource_name, configs) = if has_internal_topics && cx.draw.chance(1, 2) {
+            self.of_node(cx)?
         } else {
-            self.of_cluster(scene)
+            self.of_cluster(cx)
         };
         let resource = ConfigChanges {
             resource_type: RESOURCE_BROKER,
@@ -88,21 +88,21 @@ impl Script for Balancer {
             resources: vec![resource],
             validate_only: false,
         };
-        Some((scene.any_node(), Request::IncrementalAlterConfigs(request)))
+        Some((cx.any_node(), Request::IncrementalAlterConfigs(request)))
     }
 
-    fn learn(&mut self, told: &MetadataResponse) {
-        self.internal_topics = told.topics.iter().filter(|it| it.is_internal).count();
+    fn on_metadata(&mut self, response: &MetadataResponse) {
+        self.internal_topics = response.topics.iter().filter(|it| it.is_internal).count();
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::IncrementalAlterConfigs(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::IncrementalAlterConfigs(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        let error = told.results[0].error;
-        scene.allows(error, REFUSALS)?;
+        let error = returned.results[0].error;
+        cx.allows(error, REFUSALS)?;
         if error == ErrorCode::None {
-            scene.findings.count(self.counter);
+            cx.findings.count(self.counter);
         }
         Ok(true)
     }

@@ -6,7 +6,7 @@ use seedlog_core::api::{OffsetCommitRequest, PartitionCommit, Request, Response,
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -17,7 +17,7 @@ pub struct Committer {
     group: String,
     /// The group's coordinator. Each request clears it, and a successful response restores it.
     coordinator: Option<NodeId>,
-    asked: NodeId,
+    sent_to: NodeId,
     partition: PartitionId,
     must_be_current: bool,
     /// The last offset that was sent.
@@ -41,7 +41,7 @@ impl Committer {
         }
     }
 
-    fn read(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
+    fn read(&mut self, offset: i64, cx: &mut Context) -> Verdict {
         let group = &self.group;
         let stands = self.stands;
         require!(
@@ -52,15 +52,14 @@ impl Committer {
         if self.must_be_current {
             let holds = offset == stands || self.maybe.remove(&offset);
             require!(
-                scene
-                    .history
+                cx.history
                     .contradicted
                     .unless(holds, || Fact::GroupOffset(group.clone(), self.partition)),
                 "commit-lost",
                 "group {group} has {offset}, and had {stands}"
             );
-            scene.findings.count("offset-fetched");
-            (self.stands, self.read_in) = (offset, scene.history.phase);
+            cx.findings.count("offset-fetched");
+            (self.stands, self.read_in) = (offset, cx.history.phase);
         }
         self.is_read = true;
         Ok(())
@@ -68,8 +67,8 @@ impl Committer {
 }
 
 impl Script for Committer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         let group_id = self.group.clone();
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;
@@ -79,11 +78,11 @@ impl Script for Committer {
         self.partition = route.id;
         let Some(node) = self.coordinator.take() else {
             self.is_read = false;
-            return Some(scene.find_coordinator(&group_id));
+            return Some(cx.find_coordinator(&group_id));
         };
-        self.asked = node;
-        if !self.is_read || self.read_in != phase || scene.draw.chance(1, 4) {
-            self.must_be_current = scene.must_be_current(scene.home_of(&group_id), node);
+        self.sent_to = node;
+        if !self.is_read || self.read_in != phase || cx.draw.chance(1, 4) {
+            self.must_be_current = cx.must_be_current(cx.offsets_partition_of(&group_id), node);
             return Some((node, route.fetch_offset(&group_id, false)));
         }
         self.sent += 1;
@@ -104,32 +103,32 @@ impl Script for Committer {
         ))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = match response {
-            Response::FindCoordinator(told) => {
-                self.asked = told.coordinators[0].node;
-                told.coordinators[0].error
+            Response::FindCoordinator(returned) => {
+                self.sent_to = returned.coordinators[0].node;
+                returned.coordinators[0].error
             }
-            Response::OffsetCommit(told) => {
-                let error = told.topics[0].partitions[0].error;
+            Response::OffsetCommit(returned) => {
+                let error = returned.topics[0].partitions[0].error;
                 if error == ErrorCode::None {
-                    scene.findings.count("offset-committed");
+                    cx.findings.count("offset-committed");
                     self.maybe.remove(&self.sent);
-                    (self.stands, self.committed_in) = (self.sent, scene.history.phase);
+                    (self.stands, self.committed_in) = (self.sent, cx.history.phase);
                 }
                 error
             }
-            Response::OffsetFetch(told) => {
-                let group = &told.groups[0];
+            Response::OffsetFetch(returned) => {
+                let group = &returned.groups[0];
                 if group.error == ErrorCode::None {
-                    self.read(group.topics[0].partitions[0].offset, scene)?;
+                    self.read(group.topics[0].partitions[0].offset, cx)?;
                 }
                 group.error
             }
-            other => return Err(unasked(&other)),
+            other => return Err(unexpected_response(&other)),
         };
-        self.coordinator = (error == ErrorCode::None).then_some(self.asked);
-        scene.allows(error, &[]).map(|()| error == ErrorCode::None)
+        self.coordinator = (error == ErrorCode::None).then_some(self.sent_to);
+        cx.allows(error, &[]).map(|()| error == ErrorCode::None)
     }
 
     fn is_done(&self, phase: Phase) -> bool {

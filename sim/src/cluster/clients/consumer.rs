@@ -9,7 +9,7 @@ use seedlog_core::api::{
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -19,9 +19,9 @@ use crate::cluster::scenario::workload::{EARLIEST, LATEST};
 pub struct Consumer {
     positions: BTreeMap<PartitionId, i64>,
     phase: Phase,
-    /// The partition of the last request. `asked` is its offset, `EARLIEST` or `LATEST`.
+    /// The partition of the last request. `requested` is its offset, `EARLIEST` or `LATEST`.
     route: Route,
-    asked: i64,
+    requested: i64,
     /// The offset and the timestamp of the known record that the last request looks up by time.
     sought: Option<(i64, i64)>,
     /// The lowest log start that the response may report. `least_end` is the lowest log end.
@@ -33,12 +33,12 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    fn fetched(&mut self, told: &PartitionFetched, scene: &mut Scene) -> Verdict {
+    fn fetched(&mut self, returned: &PartitionFetched, cx: &mut Context) -> Verdict {
         let id = self.route.id;
-        let from = self.asked;
-        if told.error == ErrorCode::OffsetOutOfRange {
-            let may_be = from < scene.history.log(id).start_asked || from > self.least_end;
-            let may_be = scene
+        let from = self.requested;
+        if returned.error == ErrorCode::OffsetOutOfRange {
+            let may_be = from < cx.history.log(id).requested_start || from > self.least_end;
+            let may_be = cx
                 .history
                 .contradicted
                 .unless(may_be, || Fact::record(id, (from - 1).max(0)));
@@ -46,60 +46,60 @@ impl Consumer {
             self.positions.remove(&id);
             return Ok(());
         }
-        if told.error != ErrorCode::None {
-            return scene.allows(told.error, &[]);
+        if returned.error != ErrorCode::None {
+            return cx.allows(returned.error, &[]);
         }
         // A fetch of committed records needs no lease. So a former leader may serve some that were deleted since, or
         // redirect the consumer to a follower for them.
-        let is_sent_on = told.preferred_read_replica.0 >= 0 && from < told.high_watermark;
-        if (told.bytes() > 0 || is_sent_on) && !scene.has_led(id) {
+        let is_sent_on = returned.preferred_read_replica.0 >= 0 && from < returned.high_watermark;
+        if (returned.bytes() > 0 || is_sent_on) && !cx.has_led(id) {
             self.least_start = 0;
         }
-        self.starts_at(told.log_start_offset, scene)?;
-        self.sent_on = Some(told.preferred_read_replica).filter(|it| it.0 >= 0);
-        let compacts = scene.plan.workload.is_compacted(&self.route.name);
-        let next = scene.history.read(id, from, &told.records, compacts)?;
+        self.starts_at(returned.log_start_offset, cx)?;
+        self.sent_on = Some(returned.preferred_read_replica).filter(|it| it.0 >= 0);
+        let compacts = cx.plan.workload.is_compacted(&self.route.name);
+        let next = cx.history.read(id, from, &returned.records, compacts)?;
         if next > from {
-            scene.findings.count("read");
+            cx.findings.count("read");
             require!(
-                next <= told.high_watermark,
+                next <= returned.high_watermark,
                 "implausible",
                 "{id:?}: a fetch reads up to {next}, beyond the high watermark"
             );
         }
         self.positions.insert(id, next);
         if self.phase == Phase::Reading
-            && next >= told.high_watermark.max(scene.history.log(id).end())
+            && next >= returned.high_watermark.max(cx.history.log(id).end())
         {
-            scene.history.done.insert(id);
+            cx.history.done.insert(id);
         }
         Ok(())
     }
 
     /// Repeats the fetch at a follower, which may lag but must serve only committed records and cause no false reset.
-    fn ask_follower(&mut self, scene: &mut Scene) -> Option<Call> {
+    fn follower_request(&mut self, cx: &mut Context) -> Option<Call> {
         let follower = self.sent_on.take().filter(|_| self.phase == Phase::Chaos)?;
-        scene.findings.count("sent-to-follower");
+        cx.findings.count("sent-to-follower");
         self.least_start = 0;
         Some((follower, Request::Fetch(self.fetch.clone())))
     }
 
-    fn fetch_of(&mut self, current_leader_epoch: i32, scene: &mut Scene) -> Request {
-        let max_bytes = scene.draw.pick(&[2_000, 100_000]);
+    fn fetch_of(&mut self, current_leader_epoch: i32, cx: &mut Context) -> Request {
+        let max_bytes = cx.draw.pick(&[2_000, 100_000]);
         let partition = PartitionFetch {
             index: self.route.id.index as i32,
             current_leader_epoch,
-            fetch_offset: self.asked,
+            fetch_offset: self.requested,
             max_bytes,
             ..Default::default()
         };
         self.fetch = FetchRequest {
-            max_wait_ms: scene.draw.pick(&[0, 100]),
+            max_wait_ms: cx.draw.pick(&[0, 100]),
             min_bytes: 1,
             max_bytes,
             by_id: true,
-            rack_id: match scene.plan.racks {
-                racks @ 1.. if self.phase == Phase::Chaos => scene.draw.below(racks).to_string(),
+            rack_id: match cx.plan.racks {
+                racks @ 1.. if self.phase == Phase::Chaos => cx.draw.below(racks).to_string(),
                 _ => String::new(),
             },
             topics: vec![TopicFetch {
@@ -112,55 +112,52 @@ impl Consumer {
     }
 
     /// Sometimes picks a record to look up by its timestamp, in a topic from which nothing is deleted.
-    fn choose_sought(&self, scene: &mut Scene) -> Option<(i64, i64)> {
-        let workload = &scene.plan.workload;
+    fn choose_sought(&self, cx: &mut Context) -> Option<(i64, i64)> {
+        let workload = &cx.plan.workload;
         let name = &self.route.name;
         // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
         let is_whole = workload.topic_names().contains(&name.as_str())
             && !workload.is_trimmed(name)
             && !workload.is_compacted(name);
-        let is_due = self.phase == Phase::Chaos && self.least_end > 0 && scene.draw.chance(1, 2);
-        let offset =
-            (is_whole && is_due).then(|| scene.draw.below(self.least_end as u64) as i64)?;
-        Some((offset, scene.history.timestamp_at(self.route.id, offset)?))
+        let is_due = self.phase == Phase::Chaos && self.least_end > 0 && cx.draw.chance(1, 2);
+        let offset = (is_whole && is_due).then(|| cx.draw.below(self.least_end as u64) as i64)?;
+        Some((offset, cx.history.timestamp_at(self.route.id, offset)?))
     }
 
-    fn starts_at(&self, start: i64, scene: &mut Scene) -> Verdict {
+    fn starts_at(&self, start: i64, cx: &mut Context) -> Verdict {
         let id = self.route.id;
         let least = self.least_start;
         require!(
-            scene
-                .history
+            cx.history
                 .contradicted
                 .unless(start >= least, || Fact::LogStart(id)),
             "undeleted",
             "{id:?} starts at {start}, and {least} was acknowledged"
         );
-        let asked = scene.history.log(id).start_asked;
+        let requested = cx.history.log(id).requested_start;
         require!(
-            scene
+            cx
                 .history
                 .contradicted
-                .unless(start <= asked, || Fact::record(id, asked)),
+                .unless(start <= requested, || Fact::record(id, requested)),
             "lost",
-            "{id:?} starts at {start}, and neither a request nor retention allows a start beyond {asked}"
+            "{id:?} starts at {start}, and neither a request nor retention allows a start beyond {requested}"
         );
         Ok(())
     }
 
-    fn listed(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
+    fn listed(&mut self, offset: i64, cx: &mut Context) -> Verdict {
         let id = self.route.id;
         let least = self.least_end;
         if let Some((known, timestamp)) = self.sought {
-            scene.findings.count("looked-up");
-            let is_old = scene
+            cx.findings.count("looked-up");
+            let is_old = cx
                 .history
                 .timestamp_at(id, offset)
                 .is_some_and(|it| it < timestamp);
             let is_right = (0..=known).contains(&offset) && !is_old;
             require!(
-                scene
-                    .history
+                cx.history
                     .contradicted
                     .unless(is_right, || Fact::record(id, known)),
                 "wrong-time",
@@ -168,13 +165,12 @@ impl Consumer {
             );
             return Ok(());
         }
-        if self.asked == EARLIEST {
+        if self.requested == EARLIEST {
             self.positions.insert(id, offset);
-            return self.starts_at(offset, scene);
+            return self.starts_at(offset, cx);
         }
         require!(
-            scene
-                .history
+            cx.history
                 .contradicted
                 .unless(offset >= least, || Fact::record(id, least - 1)),
             "end-back",
@@ -185,43 +181,40 @@ impl Consumer {
 }
 
 impl Script for Consumer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        if std::mem::replace(&mut self.phase, scene.history.phase) != self.phase {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        if std::mem::replace(&mut self.phase, cx.history.phase) != self.phase {
             self.positions.clear();
         }
         let is_chaos = self.phase == Phase::Chaos;
-        if let Some(call) = self.ask_follower(scene) {
+        if let Some(call) = self.follower_request(cx) {
             return Some(call);
         }
-        let route = scene
+        let route = cx
             .any_due(routes)
             .filter(|_| is_chaos || self.phase == Phase::Reading)?;
         let id = route.id;
         let index = route.id.index as i32;
         self.route = route.clone();
-        (self.least_start, self.least_end) = if scene.must_be_current(id, route.leader) {
-            (
-                scene.history.log(id).start_acked,
-                scene.history.log(id).end(),
-            )
+        (self.least_start, self.least_end) = if cx.must_be_current(id, route.leader) {
+            (cx.history.log(id).start_acked, cx.history.log(id).end())
         } else {
             (0, 0)
         };
-        let workload = &scene.plan.workload;
+        let workload = &cx.plan.workload;
         let is_first = route.name == workload.first_topic();
-        self.asked = match self.positions.get(&id) {
-            _ if is_chaos && is_first && scene.draw.chance(1, 3) => LATEST,
-            Some(position) if !is_chaos || scene.draw.chance(9, 10) => *position,
+        self.requested = match self.positions.get(&id) {
+            _ if is_chaos && is_first && cx.draw.chance(1, 3) => LATEST,
+            Some(position) if !is_chaos || cx.draw.chance(9, 10) => *position,
             _ if workload.is_trimmed(&route.name) => EARLIEST,
             _ => 0,
         };
-        let current_leader_epoch = scene.draw.pick(&[-1, route.epoch]);
-        self.sought = self.choose_sought(scene);
-        if self.asked < 0 || self.sought.is_some() {
+        let current_leader_epoch = cx.draw.pick(&[-1, route.epoch]);
+        self.sought = self.choose_sought(cx);
+        if self.requested < 0 || self.sought.is_some() {
             let partitions = vec![PartitionOffsetQuery {
                 index,
                 current_leader_epoch,
-                timestamp: self.sought.map_or(self.asked, |it| it.1),
+                timestamp: self.sought.map_or(self.requested, |it| it.1),
             }];
             let topics = vec![TopicOffsetQuery {
                 topic: route.by_name(),
@@ -235,24 +228,24 @@ impl Script for Consumer {
                 }),
             ));
         }
-        Some((route.leader, self.fetch_of(current_leader_epoch, scene)))
+        Some((route.leader, self.fetch_of(current_leader_epoch, cx)))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::Fetch(told) => {
-                scene.allows(told.error, &[])?;
-                let told = &told.topics[0].partitions[0];
-                self.fetched(told, scene)
-                    .map(|()| told.error == ErrorCode::None)
+            Response::Fetch(returned) => {
+                cx.allows(returned.error, &[])?;
+                let returned = &returned.topics[0].partitions[0];
+                self.fetched(returned, cx)
+                    .map(|()| returned.error == ErrorCode::None)
             }
-            Response::ListOffsets(told) => match told.topics[0].partitions[0] {
-                told if told.error == ErrorCode::None => {
-                    self.listed(told.offset, scene).map(|()| true)
+            Response::ListOffsets(returned) => match returned.topics[0].partitions[0] {
+                returned if returned.error == ErrorCode::None => {
+                    self.listed(returned.offset, cx).map(|()| true)
                 }
-                told => scene.allows(told.error, &[]).map(|()| false),
+                returned => cx.allows(returned.error, &[]).map(|()| false),
             },
-            other => Err(unasked(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 }

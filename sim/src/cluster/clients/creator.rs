@@ -3,7 +3,7 @@
 use seedlog_core::api::{CreateTopicsRequest, NewConfig, NewTopic, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::TopicPlan;
@@ -48,18 +48,18 @@ impl TopicPlan {
 }
 
 impl Script for Creator {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
         let topic = self.missing.last()?;
-        Some((scene.any_node(), topic.request()))
+        Some((cx.any_node(), topic.request()))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::CreateTopics(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::CreateTopics(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        match told.topics[0].error {
+        match returned.topics[0].error {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(self.missing.pop()),
-            error => scene.allows(error, &[])?,
+            error => cx.allows(error, &[])?,
         }
         Ok(false)
     }

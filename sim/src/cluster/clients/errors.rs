@@ -4,7 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode::{self, *};
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::Scene;
+use super::context::Context;
 use crate::cluster::history::Promise;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -52,7 +52,7 @@ pub fn is_retriable(key: i16, error: ErrorCode) -> bool {
     lists.iter().any(|it| it.contains(&error))
 }
 
-impl Scene<'_> {
+impl Context<'_> {
     /// Checks that `error` is NONE, retriable, or one of the `refusals` that the request may get.
     pub fn allows(&self, error: ErrorCode, refusals: &[ErrorCode]) -> Verdict {
         require!(
@@ -106,18 +106,24 @@ impl Scene<'_> {
     }
 
     /// Checks the response to an InitProducerId without a transactional id. Returns the producer id on success.
-    pub fn producer_id(&mut self, told: &InitProducerIdResponse) -> Result<Option<i64>, Violation> {
-        self.allows(told.error, &[])?;
-        let id = (told.error == None).then_some(told.producer_id);
+    pub fn producer_id(
+        &mut self,
+        response: &InitProducerIdResponse,
+    ) -> Result<Option<i64>, Violation> {
+        self.allows(response.error, &[])?;
+        let id = (response.error == None).then_some(response.producer_id);
         id.map_or(Ok(()), |it| self.history.producer_id(it))?;
         Ok(id)
     }
 
     /// Checks the response to a FindCoordinator. Returns the coordinator on success.
-    pub fn coordinator(&self, told: &FindCoordinatorResponse) -> Result<Option<NodeId>, Violation> {
-        let told = &told.coordinators[0];
-        self.allows(told.error, &[])
-            .map(|()| (told.error == None).then_some(told.node))
+    pub fn coordinator(
+        &self,
+        response: &FindCoordinatorResponse,
+    ) -> Result<Option<NodeId>, Violation> {
+        let response = &response.coordinators[0];
+        self.allows(response.error, &[])
+            .map(|()| (response.error == None).then_some(response.node))
     }
 }
 

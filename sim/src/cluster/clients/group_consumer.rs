@@ -8,7 +8,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::groups::Group;
 use crate::cluster::history::metadata::LEASE_US;
 use crate::cluster::history::Phase;
@@ -46,9 +46,9 @@ pub struct GroupConsumer {
     down_until_us: u64,
     /// The heartbeat that leaves the group, until it is sent.
     farewell: Option<Call>,
-    /// The receiver of the last coordinator request, sent at `asked_us`. The next two are the last request's position.
-    asked: NodeId,
-    asked_us: u64,
+    /// The receiver of the last coordinator request, sent at `requested_us`. The next two are the last request's position.
+    sent_to: NodeId,
+    requested_us: u64,
     partition: PartitionId,
     offset: i64,
     /// Whether the receiver of the last request cannot have been a former coordinator or leader.
@@ -72,8 +72,8 @@ impl GroupConsumer {
         format!("{}-{}-{}", self.group, self.index, self.life)
     }
 
-    fn group<'s>(&self, scene: &'s mut Scene) -> &'s mut Group {
-        scene.history.groups.entry(self.group.clone()).or_default()
+    fn group<'s>(&self, cx: &'s mut Context) -> &'s mut Group {
+        cx.history.groups.entry(self.group.clone()).or_default()
     }
 
     fn heartbeat(&self, member_epoch: i32) -> Request {
@@ -154,48 +154,48 @@ impl GroupConsumer {
     }
 
     /// Sends a request to the coordinator, or looks for the coordinator first.
-    fn ask_coordinator(&mut self, request: Request, scene: &mut Scene) -> Call {
+    fn coordinator_request(&mut self, request: Request, cx: &mut Context) -> Call {
         let Some(node) = self.session.coordinator.take() else {
-            return scene.find_coordinator(&self.group);
+            return cx.find_coordinator(&self.group);
         };
-        (self.asked, self.asked_us) = (node, scene.findings.now_us);
-        self.is_current = scene.must_be_current(scene.home_of(&self.group), node);
+        (self.sent_to, self.requested_us) = (node, cx.findings.now_us);
+        self.is_current = cx.must_be_current(cx.offsets_partition_of(&self.group), node);
         (node, request)
     }
 
     /// Returns the next request for one assigned partition: an OffsetFetch, a commit of what was read, or a Fetch.
-    fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         let positions = &self.session.positions;
-        let route = scene.any_of(routes.values().filter(|it| positions.contains_key(&it.id)))?;
+        let route = cx.any_of(routes.values().filter(|it| positions.contains_key(&it.id)))?;
         self.partition = route.id;
         let Some(position) = positions[&route.id] else {
-            return Some(self.ask_coordinator(self.fetch_offset(route), scene));
+            return Some(self.coordinator_request(self.fetch_offset(route), cx));
         };
         self.offset = position;
-        let progress = self.group(scene).partitions.entry(route.id).or_default();
+        let progress = self.group(cx).partitions.entry(route.id).or_default();
         if position <= progress.committed {
             return Some((route.leader, self.fetch(route)));
         }
         progress.sent = progress.sent.max(position);
-        Some(self.ask_coordinator(self.commit(route), scene))
+        Some(self.coordinator_request(self.commit(route), cx))
     }
 
     /// Gives up all partitions, and joins again with the next heartbeat.
-    fn rejoin(&mut self, scene: &mut Scene) {
-        self.group(scene).revoke(self.index);
+    fn rejoin(&mut self, cx: &mut Context) {
+        self.group(cx).revoke(self.index);
         self.session = Session::default();
     }
 
-    fn heard_heartbeat(
+    fn on_heartbeat(
         &mut self,
-        told: ConsumerGroupHeartbeatResponse,
-        scene: &mut Scene,
+        response: ConsumerGroupHeartbeatResponse,
+        cx: &mut Context,
     ) -> Verdict {
-        let now_us = scene.findings.now_us;
-        let until_us = self.asked_us + OWNS_US;
-        match told.error {
+        let now_us = cx.findings.now_us;
+        let until_us = self.requested_us + OWNS_US;
+        match response.error {
             // This is the response to the heartbeat that left the group.
-            _ if told.member_epoch < 0 => return Ok(()),
+            _ if response.member_epoch < 0 => return Ok(()),
             ErrorCode::None => {}
             error => {
                 let is_forgotten = error == ErrorCode::UnknownMemberId && self.is_current;
@@ -206,14 +206,14 @@ impl GroupConsumer {
                     self.group,
                     self.index
                 );
-                self.rejoin(scene);
+                self.rejoin(cx);
                 return Ok(());
             }
         }
         let session = &mut self.session;
-        (session.epoch, session.owns_until_us) = (told.member_epoch, until_us);
-        session.heartbeat_due_us = self.asked_us + HEARTBEAT_MS * 1_000;
-        if let Some(assignment) = told.assignment {
+        (session.epoch, session.owns_until_us) = (response.member_epoch, until_us);
+        session.heartbeat_due_us = self.requested_us + HEARTBEAT_MS * 1_000;
+        if let Some(assignment) = response.assignment {
             let before = std::mem::take(&mut session.positions);
             for assigned in assignment.topics {
                 for index in assigned.partitions {
@@ -231,154 +231,154 @@ impl GroupConsumer {
         }
         // A member acts on the response of a former coordinator too, but that proves no ownership.
         if self.is_current {
-            return self.claim_partitions(scene);
+            return self.claim_partitions(cx);
         }
-        self.group(scene).revoke(self.index);
+        self.group(cx).revoke(self.index);
         Ok(())
     }
 
-    fn claim_partitions(&self, scene: &mut Scene) -> Verdict {
+    fn claim_partitions(&self, cx: &mut Context) -> Verdict {
         let owned = Vec::from_iter(self.session.positions.keys().copied());
         let group = &self.group;
         let member = self.index;
-        let now_us = scene.findings.now_us;
-        if let Some((id, owner)) = self.group(scene).contested(member, &owned, now_us) {
-            scene.history.contradicted.0 = Some(Fact::Assignment(group.clone(), id));
+        let now_us = cx.findings.now_us;
+        if let Some((id, owner)) = self.group(cx).contested(member, &owned, now_us) {
+            cx.history.contradicted.0 = Some(Fact::Assignment(group.clone(), id));
             let text = format!(
                 "{id:?} is assigned to {group}/{member}, and {group}/{owner} still owns it"
             );
             return Err(("two-owners", text));
         }
         let taken_over = self
-            .group(scene)
+            .group(cx)
             .assign(member, &owned, self.session.owns_until_us);
-        scene.findings.count_many("taken-over", taken_over);
+        cx.findings.count_many("taken-over", taken_over);
         Ok(())
     }
 
-    fn heard_fetch(&mut self, told: &PartitionFetched, scene: &mut Scene) -> Verdict {
+    fn on_fetch(&mut self, returned: &PartitionFetched, cx: &mut Context) -> Verdict {
         let id = self.partition;
         let from = self.offset;
-        let next = match told.error {
+        let next = match returned.error {
             ErrorCode::None => {
-                let compacts = scene.plan.workload.is_compacted(&self.topic);
-                scene.history.read(id, from, &told.records, compacts)?
+                let compacts = cx.plan.workload.is_compacted(&self.topic);
+                cx.history.read(id, from, &returned.records, compacts)?
             }
             // The position was committed, so only a deletion can have put it out of range.
             ErrorCode::OffsetOutOfRange => {
-                let start = scene.history.log(id).start_asked;
+                let start = cx.history.log(id).requested_start;
                 let may_be = from < start || !self.is_current;
                 require!(may_be, "lost", "{id:?}: {from} is out of range");
-                let next = from.max(start.min(scene.history.log(id).end()));
+                let next = from.max(start.min(cx.history.log(id).end()));
                 self.session.positions.insert(id, Some(next));
                 return Ok(());
             }
-            error => return scene.allows(error, &[]),
+            error => return cx.allows(error, &[]),
         };
-        scene.findings.count_many("consumed", (next - from) as u64);
+        cx.findings.count_many("consumed", (next - from) as u64);
         self.session.positions.insert(id, Some(next));
         Ok(())
     }
 
     /// Handles a response of the coordinator. Returns its error, unless that is already handled.
-    fn heard_coordinator(
+    fn on_coordinator_response(
         &mut self,
         response: Response,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<ErrorCode, Violation> {
         let id = self.partition;
         Ok(match response {
-            Response::FindCoordinator(told) => {
-                (self.asked, self.is_current) = (told.coordinators[0].node, true);
-                told.coordinators[0].error
+            Response::FindCoordinator(returned) => {
+                (self.sent_to, self.is_current) = (returned.coordinators[0].node, true);
+                returned.coordinators[0].error
             }
-            Response::ConsumerGroupHeartbeat(told) => match told.error {
-                ErrorCode::None | ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self
-                    .heard_heartbeat(told, scene)
-                    .map(|()| ErrorCode::None)?,
+            Response::ConsumerGroupHeartbeat(returned) => match returned.error {
+                ErrorCode::None | ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {
+                    self.on_heartbeat(returned, cx).map(|()| ErrorCode::None)?
+                }
                 error => error,
             },
-            Response::OffsetFetch(told) => {
-                let group = &told.groups[0];
+            Response::OffsetFetch(returned) => {
+                let group = &returned.groups[0];
                 if group.error == ErrorCode::None {
                     let offset = group.topics[0].partitions[0].offset;
                     let verdict = if self.is_current {
-                        self.group(scene).fetched(id, offset)
+                        self.group(cx).fetched(id, offset)
                     } else {
                         Ok(())
                     };
                     let fact = || Fact::GroupOffset(self.group.clone(), id);
-                    scene.history.contradicted.unless(verdict.is_ok(), fact);
+                    cx.history.contradicted.unless(verdict.is_ok(), fact);
                     verdict?;
                     self.session.positions.insert(id, Some(offset.max(0)));
                 }
                 group.error
             }
-            Response::OffsetCommit(told) => {
-                let error = told.topics[0].partitions[0].error;
+            Response::OffsetCommit(returned) => {
+                let error = returned.topics[0].partitions[0].error;
                 if error == ErrorCode::None {
-                    let progress = self.group(scene).partitions.entry(id).or_default();
+                    let progress = self.group(cx).partitions.entry(id).or_default();
                     progress.committed = progress.committed.max(self.offset);
                 }
                 error
             }
-            other => return Err(unasked(&other)),
+            other => return Err(unexpected_response(&other)),
         })
     }
 
-    fn has_group_finished(&self, routes: &Routes, scene: &mut Scene) -> bool {
+    fn has_group_finished(&self, routes: &Routes, cx: &mut Context) -> bool {
         let mut ids = routes
             .values()
             .filter(|it| it.name == self.topic)
             .peekable();
         ids.peek().is_some()
             && ids.all(|route| {
-                let end = scene.history.log(route.id).end();
-                let progress = self.group(scene).partitions.get(&route.id);
+                let end = cx.history.log(route.id).end();
+                let progress = self.group(cx).partitions.get(&route.id);
                 progress.is_some_and(|it| it.committed >= end)
             })
     }
 }
 
 impl Script for GroupConsumer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let now_us = scene.findings.now_us;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let now_us = cx.findings.now_us;
         if let Some(call) = self.farewell.take() {
-            self.group(scene).revoke(self.index);
+            self.group(cx).revoke(self.index);
             self.is_current = false;
             return Some(call);
         }
         self.is_finished =
-            scene.history.phase == Phase::Reading && self.has_group_finished(routes, scene);
+            cx.history.phase == Phase::Reading && self.has_group_finished(routes, cx);
         if self.session.epoch > 0 && now_us >= self.session.owns_until_us {
-            self.rejoin(scene);
+            self.rejoin(cx);
         }
         if now_us >= self.session.heartbeat_due_us {
-            return Some(self.ask_coordinator(self.heartbeat(self.session.epoch), scene));
+            return Some(self.coordinator_request(self.heartbeat(self.session.epoch), cx));
         }
-        let call = self.consume(routes, scene)?;
+        let call = self.consume(routes, cx)?;
         if matches!(call.1, Request::Fetch(_)) {
-            self.is_current = scene.must_be_current(self.partition, call.0);
+            self.is_current = cx.must_be_current(self.partition, call.0);
         }
         Some(call)
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        if let Response::Fetch(told) = &response {
-            scene.allows(told.error, &[])?;
-            let told = &told.topics[0].partitions[0];
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        if let Response::Fetch(returned) = &response {
+            cx.allows(returned.error, &[])?;
+            let returned = &returned.topics[0].partitions[0];
             return self
-                .heard_fetch(told, scene)
-                .map(|()| told.error == ErrorCode::None);
+                .on_fetch(returned, cx)
+                .map(|()| returned.error == ErrorCode::None);
         }
-        let error = self.heard_coordinator(response, scene)?;
+        let error = self.on_coordinator_response(response, cx)?;
         let is_out_of_date = OUT_OF_DATE.contains(&error);
         if is_out_of_date {
             self.session.heartbeat_due_us = 0;
         }
         let is_there = error == ErrorCode::None || is_out_of_date;
-        self.session.coordinator = is_there.then_some(self.asked);
-        scene.allows(error, OUT_OF_DATE)?;
+        self.session.coordinator = is_there.then_some(self.sent_to);
+        cx.allows(error, OUT_OF_DATE)?;
         Ok(is_there)
     }
 
@@ -391,7 +391,7 @@ impl Script for GroupConsumer {
     }
 
     fn end_process(&mut self, is_clean: bool, until_us: u64) {
-        let coordinator = self.session.coordinator.unwrap_or(self.asked);
+        let coordinator = self.session.coordinator.unwrap_or(self.sent_to);
         if is_clean && self.session.epoch > 0 {
             self.farewell = Some((coordinator, self.heartbeat(-1)));
         }

@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
 
@@ -42,22 +42,22 @@ pub struct Librdkafka {
 }
 
 impl Librdkafka {
-    fn enqueue(&mut self, producer: i64, routes: &Routes, scene: &mut Scene) {
-        let time = scene.wall_ms();
-        let lasting = scene.plan.workload.topic_names();
+    fn enqueue(&mut self, producer: i64, routes: &Routes, cx: &mut Context) {
+        let time = cx.wall_ms();
+        let lasting = cx.plan.workload.topic_names();
         for route in routes.values().filter(|it| lasting.contains(&&it.name[..])) {
             let partition = self.partitions.entry(route.id).or_default();
             partition.leader = route.leader;
-            if scene.history.phase != Phase::Chaos {
+            if cx.history.phase != Phase::Chaos {
                 continue;
             }
             // Stale metadata may name any broker as the leader.
-            if scene.draw.chance(1, 4) {
-                partition.leader = scene.any_node();
+            if cx.draw.chance(1, 4) {
+                partition.leader = cx.any_node();
             }
-            for _ in partition.queue.len()..scene.draw.pick(&[0, 2, IN_FLIGHT_MAX]) {
-                let record = scene.history.record(route.id, 0, 20, time);
-                scene.history.sent_by(producer, &record);
+            for _ in partition.queue.len()..cx.draw.pick(&[0, 2, IN_FLIGHT_MAX]) {
+                let record = cx.history.record(route.id, 0, 20, time);
+                cx.history.sent_by(producer, &record);
                 partition.queue.push_back(record);
             }
         }
@@ -95,40 +95,38 @@ impl Librdkafka {
     fn produced(
         &mut self,
         id: PartitionId,
-        told: &PartitionProduced,
-        scene: &mut Scene,
+        returned: &PartitionProduced,
+        cx: &mut Context,
     ) -> Verdict {
         let (Some(producer), Some(partition)) = (self.id, self.partitions.get_mut(&id)) else {
             return Ok(());
         };
-        match told.error {
+        match returned.error {
             ErrorCode::None => {
-                scene.findings.count("librdkafka-acknowledged");
+                cx.findings.count("librdkafka-acknowledged");
                 let record = Record {
-                    offset: told.base_offset,
+                    offset: returned.base_offset,
                     ..partition.queue[partition.failed].clone()
                 };
                 // librdkafka treats the earlier batches as written too.
                 partition.sequence += partition.queue.drain(..=partition.failed).count() as i32;
                 partition.failed = 0;
-                partition.acknowledged_by = Some(scene.call.node);
-                scene
-                    .history
+                partition.acknowledged_by = Some(cx.call.node);
+                cx.history
                     .promises
-                    .push(Promise::Committed(id, told.base_offset + 1));
-                return scene.history.acknowledged(id, &record);
+                    .push(Promise::Committed(id, returned.base_offset + 1));
+                return cx.history.acknowledged(id, &record);
             }
             ErrorCode::OutOfOrderSequenceNumber
-                if partition.failed == 0
-                    || (partition.skips_oldest && scene.may_be_deposed(id)) =>
+                if partition.failed == 0 || (partition.skips_oldest && cx.may_be_deposed(id)) =>
             {
-                scene.judge_refused_oldest(id, producer, partition.sequence)?;
+                cx.judge_refused_oldest(id, producer, partition.sequence)?;
                 *self = Librdkafka::default();
                 return Ok(());
             }
             ErrorCode::OutOfOrderSequenceNumber => self.must_raise_epoch = true,
 
-            error => scene.allows(error, &[])?,
+            error => cx.allows(error, &[])?,
         }
         partition.failed += 1;
         Ok(())
@@ -136,27 +134,26 @@ impl Librdkafka {
 }
 
 impl Script for Librdkafka {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         let Some(producer) = self.id else {
-            let is_chaos = scene.history.phase == Phase::Chaos;
-            return is_chaos.then(|| scene.ask_for_producer_id());
+            let is_chaos = cx.history.phase == Phase::Chaos;
+            return is_chaos.then(|| cx.producer_id_request());
         };
         if std::mem::take(&mut self.must_raise_epoch) {
-            scene.findings.count("librdkafka-epoch-raised");
+            cx.findings.count("librdkafka-epoch-raised");
             self.epoch += 1;
             self.partitions.values_mut().for_each(|it| it.sequence = 0);
         }
         self.partitions.values_mut().for_each(|it| it.failed = 0);
-        self.enqueue(producer, routes, scene);
+        self.enqueue(producer, routes, cx);
         let waiting = self.partitions.values().filter(|it| !it.queue.is_empty());
-        let node = scene.any_of(waiting.map(|it| it.leader))?;
+        let node = cx.any_of(waiting.map(|it| it.leader))?;
         for partition in self.partitions.values_mut().filter(|it| it.leader == node) {
             let has_moved = partition
                 .acknowledged_by
                 .take_if(|it| *it != node)
                 .is_some();
-            partition.skips_oldest =
-                has_moved && partition.queue.len() > 1 && scene.draw.chance(1, 2);
+            partition.skips_oldest = has_moved && partition.queue.len() > 1 && cx.draw.chance(1, 2);
             partition.failed = usize::from(partition.skips_oldest);
         }
         self.unsent = (1..IN_FLIGHT_MAX)
@@ -165,31 +162,31 @@ impl Script for Librdkafka {
         Some((node, self.request(node, 0)?))
     }
 
-    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+    fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
         self.unsent
             .drain(..)
-            .map(|it| (scene.draw.pick(&[0, 1_000, 30_000, 100_000]), it))
+            .map(|it| (cx.draw.pick(&[0, 1_000, 30_000, 100_000]), it))
             .collect()
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::InitProducerId(told) => self.id = scene.producer_id(&told)?,
-            Response::Produce(told) => {
-                for TopicProduced { topic, partitions } in &told.topics {
-                    for told in partitions {
+            Response::InitProducerId(returned) => self.id = cx.producer_id(&returned)?,
+            Response::Produce(returned) => {
+                for TopicProduced { topic, partitions } in &returned.topics {
+                    for returned in partitions {
                         self.produced(
                             PartitionId {
                                 topic: topic.id,
-                                index: told.index as u32,
+                                index: returned.index as u32,
                             },
-                            told,
-                            scene,
+                            returned,
+                            cx,
                         )?;
                     }
                 }
             }
-            other => return Err(unasked(&other)),
+            other => return Err(unexpected_response(&other)),
         }
         Ok(self.partitions.values().all(|it| it.failed == 0))
     }

@@ -5,6 +5,7 @@ mod admin;
 mod balancer;
 mod committer;
 mod consumer;
+mod context;
 mod creator;
 pub mod errors;
 mod group_consumer;
@@ -20,7 +21,6 @@ mod producer;
 mod rescuer;
 mod roster;
 mod sasl;
-mod scene;
 mod security_admin;
 mod tenant;
 mod timeouts;
@@ -39,9 +39,9 @@ use super::history::Phase;
 use super::report::findings::{require, Verdict, Violation};
 use super::scenario::plan::Plan;
 use super::scenario::workload::COMMITTER_GROUPS;
-use scene::{Call, LastCall, Routes, Script};
+use context::{Call, LastCall, Routes, Script};
 
-pub use scene::{Route, Scene};
+pub use context::{Context, Route};
 
 /// The shortest timeout that a healthy broker never reaches.
 pub const PATIENT_US: u64 = 1_500_000;
@@ -99,42 +99,42 @@ impl Client {
         self.script.is_done(phase) && !is_writing
     }
 
-    pub fn ask(&mut self, scene: &mut Scene) -> Option<Call> {
+    pub fn next_request(&mut self, cx: &mut Context) -> Option<Call> {
         if matches!(
-            scene.history.phase,
+            cx.history.phase,
             Phase::Healed | Phase::Idle | Phase::Resting | Phase::Expiring
         ) {
             self.trusts_routes = false;
             return None;
         }
-        if !self.script.is_running(scene.findings.now_us) || self.naps(scene) {
+        if !self.script.is_running(cx.findings.now_us) || self.sleeps(cx) {
             return None;
         }
-        if self.script.wakes_us().is_none() && (!self.trusts_routes || scene.draw.chance(1, 12)) {
-            return Some(scene.fetch_metadata());
+        if self.script.wakes_us().is_none() && (!self.trusts_routes || cx.draw.chance(1, 12)) {
+            return Some(cx.fetch_metadata());
         }
-        self.script.ask(&self.routes, scene)
+        self.script.next_request(&self.routes, cx)
     }
 
-    fn naps(&mut self, scene: &mut Scene) -> bool {
-        let plan = scene.plan;
-        let now_us = scene.findings.now_us;
+    fn sleeps(&mut self, cx: &mut Context) -> bool {
+        let plan = cx.plan;
+        let now_us = cx.findings.now_us;
         if plan.nap_ms == 0 || now_us >= plan.chaos_ms * 1_000 {
             return false;
         }
-        if now_us >= self.naps_until_us && scene.draw.chance(1, 50) {
-            scene.findings.count("nap");
-            self.naps_until_us = now_us + scene.draw.below(plan.nap_ms * 1_000);
+        if now_us >= self.naps_until_us && cx.draw.chance(1, 50) {
+            cx.findings.count("nap");
+            self.naps_until_us = now_us + cx.draw.below(plan.nap_ms * 1_000);
         }
         now_us < self.naps_until_us
     }
 
     /// Returns how long the client waits after a step in which it had nothing to send.
-    pub fn idle_us(&self, scene: &Scene) -> u64 {
-        let now_us = scene.findings.now_us;
+    pub fn idle_us(&self, cx: &Context) -> u64 {
+        let now_us = cx.findings.now_us;
         let wakes_us = self.script.wakes_us().filter(|it| *it > now_us);
         let wakes_us = wakes_us.unwrap_or(now_us + POLL_US);
-        wakes_us.max(scene.history.idle_until_us) - now_us
+        wakes_us.max(cx.history.idle_until_us) - now_us
     }
 
     pub fn peer(&self) -> Option<Peer> {
@@ -158,9 +158,9 @@ impl Client {
     pub fn requests(
         &mut self,
         first: Request,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> (Vec<(u64, Request, Option<i16>)>, u64) {
-        let first = self.script.instead(scene).unwrap_or(first);
+        let first = self.script.login_request(cx).unwrap_or(first);
         let is_metadata =
             matches!(&first, Request::Metadata(it) if it.topics.is_none()) && self.peer().is_none();
         self.metadata_calls = if is_metadata {
@@ -172,7 +172,7 @@ impl Client {
         let version = self.script.version();
         let mut requests = vec![(0, first, version)];
         if !is_metadata {
-            let behind = self.script.behind(scene).into_iter();
+            let behind = self.script.pipelined(cx).into_iter();
             requests.extend(behind.map(|(after_us, request)| (after_us, request, version)));
         }
         let is_answered =
@@ -182,7 +182,7 @@ impl Client {
             .filter(|it| is_answered(&it.1))
             .map(|it| it.1.api())
             .collect();
-        let timeout_us = self.script.timeout_us(scene);
+        let timeout_us = self.script.timeout_us(cx);
         self.call.is_patient = timeout_us >= PATIENT_US;
         (requests, timeout_us)
     }
@@ -198,15 +198,15 @@ impl Client {
             .unwrap_or(&MetadataRequest::API)
     }
 
-    pub fn check(&mut self, scene: &mut Scene) -> Verdict {
-        self.script.check(scene)
+    pub fn check(&mut self, cx: &mut Context) -> Verdict {
+        self.script.check(cx)
     }
 
     /// Handles a response, or `None` if no more will come. After the last, returns the microseconds to the next step.
     pub fn take(
         &mut self,
         response: Option<Response>,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Option<u64>, Violation> {
         self.expected.drain(
             ..if response.is_some() {
@@ -216,31 +216,31 @@ impl Client {
             },
         );
         match response {
-            Some(Response::Metadata(told)) if self.metadata_calls > 0 => {
-                self.learn(&told, scene)?;
+            Some(Response::Metadata(returned)) if self.metadata_calls > 0 => {
+                self.on_metadata(&returned, cx)?;
                 return Ok(Some(if self.metadata_calls > 1 {
                     POLL_US
                 } else {
                     100
                 }));
             }
-            Some(response) => self.trusts_routes = self.script.hear(response, scene)?,
+            Some(response) => self.trusts_routes = self.script.on_response(response, cx)?,
             None => {
                 self.trusts_routes = false;
-                self.script.missed(scene);
+                self.script.on_no_response(cx);
             }
         }
-        Ok(self.expected.is_empty().then(|| self.pause_us(scene)))
+        Ok(self.expected.is_empty().then(|| self.pause_us(cx)))
     }
 
-    fn pause_us(&self, scene: &mut Scene) -> u64 {
-        let plan = scene.plan;
-        let now_us = scene.findings.now_us;
+    fn pause_us(&self, cx: &mut Context) -> u64 {
+        let plan = cx.plan;
+        let now_us = cx.findings.now_us;
         if let Some(wakes_us) = self.script.wakes_us() {
             return wakes_us.saturating_sub(now_us);
         }
-        let pace_ms = match scene.history.phase {
-            Phase::Chaos if self.script.is_done(Phase::Chaos) && scene.draw.chance(3, 4) => {
+        let pace_ms = match cx.history.phase {
+            Phase::Chaos if self.script.is_done(Phase::Chaos) && cx.draw.chance(3, 4) => {
                 // The fastest clients ignore the pace.
                 (plan.pace_ms * self.slowness).max(plan.pace_ms.min(20))
             }
@@ -248,21 +248,21 @@ impl Client {
             _ if self.trusts_routes => 2,
             _ => 50,
         };
-        scene.draw.below(pace_ms * 2_000)
+        cx.draw.below(pace_ms * 2_000)
     }
 
-    fn learn(&mut self, told: &MetadataResponse, scene: &Scene) -> Verdict {
+    fn on_metadata(&mut self, response: &MetadataResponse, cx: &Context) -> Verdict {
         self.routes.clear();
         self.trusts_routes = true;
-        self.script.learn(told);
+        self.script.on_metadata(response);
         let is_private = self.script.is_private();
-        let topics = told.topics.iter();
-        let topics = topics.filter(|it| !it.is_internal && !scene.plan.is_of_tenants(it.name()));
-        for topic in topics.filter(|it| scene.plan.is_private(it.name()) == is_private) {
-            scene.allows(topic.error, &[])?;
+        let topics = response.topics.iter();
+        let topics = topics.filter(|it| !it.is_internal && !cx.plan.is_of_tenants(it.name()));
+        for topic in topics.filter(|it| cx.plan.is_private(it.name()) == is_private) {
+            cx.allows(topic.error, &[])?;
             for partition in topic.partitions.iter().filter(|it| it.leader.0 >= 0) {
                 let leader = partition.leader;
-                let host = told
+                let host = response
                     .brokers
                     .iter()
                     .find(|it| it.node == leader)

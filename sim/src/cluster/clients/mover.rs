@@ -9,7 +9,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
 use crate::cluster::scenario::workload::UNSYNCED;
@@ -34,17 +34,17 @@ pub struct Mover {
 }
 
 impl Mover {
-    fn reassign(&mut self, name: String, replicas: &[NodeId], scene: &mut Scene) -> Request {
-        let mut target = Vec::from_iter((0..scene.plan.holders() as i32).map(NodeId));
-        let least = scene.plan.least_copies;
-        let count = scene.draw.between(least, 4) as usize;
-        target.sort_by_cached_key(|_| scene.draw.below(1 << 20));
-        if scene.draw.chance(1, 5) {
+    fn reassign(&mut self, name: String, replicas: &[NodeId], cx: &mut Context) -> Request {
+        let mut target = Vec::from_iter((0..cx.plan.holders() as i32).map(NodeId));
+        let least = cx.plan.least_copies;
+        let count = cx.draw.between(least, 4) as usize;
+        target.sort_by_cached_key(|_| cx.draw.below(1 << 20));
+        if cx.draw.chance(1, 5) {
             target.retain(|it| replicas.contains(it))
         } else {
             target.truncate(count)
         }
-        let cancels = std::mem::take(&mut self.cancels_next) || scene.draw.chance(1, 8);
+        let cancels = std::mem::take(&mut self.cancels_next) || cx.draw.chance(1, 8);
         self.target = Some(target).filter(|_| !cancels);
         *self.open.entry(self.id).or_default() += 1;
         let route = Route {
@@ -56,41 +56,41 @@ impl Mover {
     }
 
     /// Handles the response to a reassignment. An acknowledged one must be in the metadata.
-    fn reassigned(&mut self, error: ErrorCode, scene: &mut Scene) -> Verdict {
+    fn reassigned(&mut self, error: ErrorCode, cx: &mut Context) -> Verdict {
         let refusals = [
             ErrorCode::InvalidReplicaAssignment,
             ErrorCode::NoReassignmentInProgress,
         ];
         let refusals = [NOT_NOW, &refusals[..=usize::from(self.target.is_none())]].concat();
-        scene.allows(error, &refusals)?;
+        cx.allows(error, &refusals)?;
         let open = self.open.entry(self.id).or_default();
         *open -= u64::from(error != ErrorCode::RequestTimedOut);
         if error != ErrorCode::None {
             return Ok(());
         }
-        self.cancels_next = self.target.is_some() && scene.draw.chance(1, 4);
-        scene.findings.count(if self.target.is_some() {
+        self.cancels_next = self.target.is_some() && cx.draw.chance(1, 4);
+        cx.findings.count(if self.target.is_some() {
             "reassigned"
         } else {
             "reassignment-cancelled"
         });
         // A late request may have been meant for a deleted topic of the same name.
-        let lasting = scene.plan.workload.topic_names();
+        let lasting = cx.plan.workload.topic_names();
         let name = &self.partitions[&self.id].0[..];
         let is_lasting =
             lasting.contains(&name) || [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name);
         // With a balancer, the controller may have moved the partition again already.
-        if *open == 0 && is_lasting && scene.plan.balancer == 0 {
+        if *open == 0 && is_lasting && cx.plan.balancer == 0 {
             let promise = Promise::Reassigned(self.id, self.target.clone());
-            scene.history.promises.push(promise);
+            cx.history.promises.push(promise);
         }
         Ok(())
     }
 }
 
-fn throttle(topic: String, scene: &mut Scene) -> Request {
-    let keys = scene.draw.pick(&ThrottleKeys::BOTH);
-    let operation = scene
+fn throttle(topic: String, cx: &mut Context) -> Request {
+    let keys = cx.draw.pick(&ThrottleKeys::BOTH);
+    let operation = cx
         .draw
         .pick(&[OPERATION_SET, OPERATION_SET, OPERATION_DELETE]);
     let resource = |resource_type, resource_name, name: &str, value: &str| ConfigChanges {
@@ -107,7 +107,7 @@ fn throttle(topic: String, scene: &mut Scene) -> Request {
             RESOURCE_BROKER,
             String::new(),
             keys.rate,
-            scene.draw.pick(&RATES),
+            cx.draw.pick(&RATES),
         ),
         resource(RESOURCE_TOPIC, topic, keys.replicas, "*"),
     ];
@@ -118,22 +118,22 @@ fn throttle(topic: String, scene: &mut Scene) -> Request {
 }
 
 impl Script for Mover {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.phase != Phase::Chaos {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.phase != Phase::Chaos {
             self.cancels_next = false;
             return None;
         }
-        let stays = self.cancels_next || scene.draw.chance(1, 2);
+        let stays = self.cancels_next || cx.draw.chance(1, 2);
         if !stays || !self.partitions.contains_key(&self.id) {
-            self.id = scene.any_of(self.partitions.keys().copied())?;
+            self.id = cx.any_of(self.partitions.keys().copied())?;
         }
         let (name, replicas) = self.partitions[&self.id].clone();
-        let request = match scene.draw.below(8) {
-            _ if self.cancels_next => self.reassign(name, &replicas, scene),
+        let request = match cx.draw.below(8) {
+            _ if self.cancels_next => self.reassign(name, &replicas, cx),
             // The mixed clients write more than the rates would let a follower copy within a phase.
-            0 if scene.plan.mixed_clients == 0 => throttle(name, scene),
+            0 if cx.plan.mixed_clients == 0 => throttle(name, cx),
             1 | 2 => {
-                let topics = scene.draw.chance(1, 2).then(|| {
+                let topics = cx.draw.chance(1, 2).then(|| {
                     vec![TopicElections {
                         name,
                         partitions: vec![self.id.index as i32],
@@ -145,19 +145,19 @@ impl Script for Mover {
                     timeout_ms: TIMEOUT_MS,
                 })
             }
-            _ => self.reassign(name, &replicas, scene),
+            _ => self.reassign(name, &replicas, cx),
         };
-        Some((scene.any_node(), request))
+        Some((cx.any_node(), request))
     }
 
     fn wakes_us(&self) -> Option<u64> {
         self.cancels_next.then_some(0)
     }
 
-    fn learn(&mut self, told: &MetadataResponse) {
+    fn on_metadata(&mut self, response: &MetadataResponse) {
         self.partitions.clear();
         // A second replica would end this topic's opt-out of syncing.
-        for topic in told.topics.iter().filter(|it| it.name() != UNSYNCED) {
+        for topic in response.topics.iter().filter(|it| it.name() != UNSYNCED) {
             for it in &topic.partitions {
                 let id = PartitionId {
                     topic: topic.id,
@@ -169,26 +169,26 @@ impl Script for Mover {
         }
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::AlterPartitionReassignments(told) => {
-                self.reassigned(told.topics[0].partitions[0].error, scene)?
+            Response::AlterPartitionReassignments(returned) => {
+                self.reassigned(returned.topics[0].partitions[0].error, cx)?
             }
-            Response::ElectLeaders(told) => {
-                scene.allows(told.error, &[])?;
-                for it in told.topics.iter().flat_map(|it| &it.partitions) {
+            Response::ElectLeaders(returned) => {
+                cx.allows(returned.error, &[])?;
+                for it in returned.topics.iter().flat_map(|it| &it.partitions) {
                     match it.error {
-                        ErrorCode::None => scene.findings.count("preferred-elected"),
+                        ErrorCode::None => cx.findings.count("preferred-elected"),
                         ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => {}
-                        error => scene.allows(error, NOT_NOW)?,
+                        error => cx.allows(error, NOT_NOW)?,
                     }
                 }
             }
-            Response::IncrementalAlterConfigs(told) => told
+            Response::IncrementalAlterConfigs(returned) => returned
                 .results
                 .iter()
-                .try_for_each(|it| scene.allows(it.error, NOT_NOW))?,
-            other => return Err(unasked(&other)),
+                .try_for_each(|it| cx.allows(it.error, NOT_NOW))?,
+            other => return Err(unexpected_response(&other)),
         }
         Ok(true)
     }

@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::{PLAIN, TRIMMED};
@@ -36,42 +36,41 @@ impl Pipeliner {
         self.route.produce(batch, 1_500)
     }
 
-    fn fill(&mut self, producer: i64, scene: &mut Scene) {
+    fn fill(&mut self, producer: i64, cx: &mut Context) {
         let id = self.route.id;
-        let time = scene.wall_ms();
+        let time = cx.wall_ms();
         let next = self.sequences.entry(id).or_default();
-        for _ in 0..scene.draw.between(2, 5) {
-            let record = scene.history.record(id, 0, 20, time);
-            scene.history.sent_by(producer, &record);
+        for _ in 0..cx.draw.between(2, 5) {
+            let record = cx.history.record(id, 0, 20, time);
+            cx.history.sent_by(producer, &record);
             self.window.push_back((*next, record));
             *next += 1;
         }
     }
 
-    fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Verdict {
+    fn produced(&mut self, returned: &PartitionProduced, cx: &mut Context) -> Verdict {
         let id = self.route.id;
         let is_first = self.answered == 0;
         let (sequence, record) = self.window[self.answered].clone();
-        let before = std::mem::replace(&mut self.last_error, told.error);
-        let is_over = match told.error {
+        let before = std::mem::replace(&mut self.last_error, returned.error);
+        let is_over = match returned.error {
             ErrorCode::None => {
-                scene.findings.count("pipelined");
-                scene
-                    .history
+                cx.findings.count("pipelined");
+                cx.history
                     .promises
-                    .push(Promise::Committed(id, told.base_offset + 1));
-                scene.history.acknowledged(
+                    .push(Promise::Committed(id, returned.base_offset + 1));
+                cx.history.acknowledged(
                     id,
                     &Record {
-                        offset: told.base_offset,
+                        offset: returned.base_offset,
                         ..record
                     },
                 )?;
                 is_first
             }
             ErrorCode::OutOfOrderSequenceNumber if is_first => {
-                scene.judge_refused_oldest(id, self.id.unwrap_or(-1), sequence)?;
-                !scene.may_be_deposed(id)
+                cx.judge_refused_oldest(id, self.id.unwrap_or(-1), sequence)?;
+                !cx.may_be_deposed(id)
             }
             ErrorCode::OutOfOrderSequenceNumber => {
                 require!(
@@ -87,7 +86,7 @@ impl Pipeliner {
             }
 
             error => {
-                scene.allows(error, &[])?;
+                cx.allows(error, &[])?;
                 false
             }
         };
@@ -101,45 +100,45 @@ impl Pipeliner {
 }
 
 impl Script for Pipeliner {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let is_chaos = scene.history.phase == Phase::Chaos;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let is_chaos = cx.history.phase == Phase::Chaos;
         if self.window.is_empty() {
             let lasting = routes
                 .values()
                 .filter(|it| is_chaos && [PLAIN, TRIMMED].contains(&&it.name[..]));
-            self.route = scene.any_of(lasting)?.clone();
-            match self.id.filter(|_| scene.draw.chance(2, 3)) {
-                Some(id) => self.fill(id, scene),
-                None => return Some(scene.ask_for_producer_id()),
+            self.route = cx.any_of(lasting)?.clone();
+            match self.id.filter(|_| cx.draw.chance(2, 3)) {
+                Some(id) => self.fill(id, cx),
+                None => return Some(cx.producer_id_request()),
             }
         }
         // Stale metadata may name any broker as the leader.
         let leader = routes
             .get(&self.route.id)
-            .filter(|_| !is_chaos || scene.draw.chance(2, 3));
-        let node = leader.map_or_else(|| scene.any_node(), |it| it.leader);
+            .filter(|_| !is_chaos || cx.draw.chance(2, 3));
+        let node = leader.map_or_else(|| cx.any_node(), |it| it.leader);
         self.answered = 0;
         self.unsent = self.window.iter().map(|it| self.request(it)).collect();
         Some((node, self.unsent.remove(0)))
     }
 
-    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+    fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
         self.unsent
             .drain(..)
-            .map(|it| (scene.draw.pick(&[0, 1_000, 30_000, 200_000]), it))
+            .map(|it| (cx.draw.pick(&[0, 1_000, 30_000, 200_000]), it))
             .collect()
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::InitProducerId(told) => {
-                if let Some(id) = scene.producer_id(&told)? {
+            Response::InitProducerId(returned) => {
+                if let Some(id) = cx.producer_id(&returned)? {
                     self.id = Some(id);
                     self.sequences.clear();
                 }
             }
-            Response::Produce(told) => self.produced(&told.topics[0].partitions[0], scene)?,
-            other => return Err(unasked(&other)),
+            Response::Produce(returned) => self.produced(&returned.topics[0].partitions[0], cx)?,
+            other => return Err(unexpected_response(&other)),
         }
         Ok(self.answered == 0)
     }

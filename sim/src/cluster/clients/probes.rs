@@ -5,7 +5,7 @@ use seedlog_core::batch::into_transactional;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::Scene;
+use super::context::Context;
 use crate::cluster::history::tenancy::{GROUPS, PASSING, TAG, TRANSACTIONAL_IDS};
 
 /// A name that no user, group member or feature has.
@@ -28,9 +28,9 @@ fn first_partition(topic: &str) -> Vec<TopicIndexes> {
     }]
 }
 
-fn next_serial(scene: &mut Scene) -> u64 {
-    scene.history.tenancy.serial += 1;
-    scene.history.tenancy.serial
+fn next_serial(cx: &mut Context) -> u64 {
+    cx.history.tenancy.serial += 1;
+    cx.history.tenancy.serial
 }
 
 pub fn new_topic(name: &str, validate_only: bool) -> Request {
@@ -65,11 +65,11 @@ pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> R
 }
 
 /// Returns a Produce of one record with a unique value.
-pub fn produce(topic: TopicRef, scene: &mut Scene) -> Request {
-    let serial = next_serial(scene);
-    let width = scene.draw.between(20, 600) as usize;
+pub fn produce(topic: TopicRef, cx: &mut Context) -> Request {
+    let serial = next_serial(cx);
+    let width = cx.draw.between(20, 600) as usize;
     let record = Record {
-        timestamp: scene.wall_ms(),
+        timestamp: cx.wall_ms(),
         value: Some(format!("{serial:width$}").into()),
         ..Record::default()
     };
@@ -103,24 +103,24 @@ pub fn fetch(topic: TopicRef, fetch_offset: i64, max_wait_ms: i32) -> FetchReque
 }
 
 /// Returns a request of this API that names `topic` and `group` where it can, or `None` for the SASL APIs.
-pub fn probe(key: i16, topic: &str, group: &str, scene: &mut Scene) -> Option<Request> {
+pub fn probe(key: i16, topic: &str, group: &str, cx: &mut Context) -> Option<Request> {
     let mut request = Request::empty(key)?;
     match &mut request {
         Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return None,
-        Request::Produce(_) => request = produce(named(topic), scene),
+        Request::Produce(_) => request = produce(named(topic), cx),
         Request::Fetch(it) => *it = fetch(named(topic), 0, 0),
         Request::CreateTopics(_) => request = new_topic(topic, topic != PASSING),
         Request::IncrementalAlterConfigs(_) => {
-            let tag = (1_000_000 + next_serial(scene)).to_string();
+            let tag = (1_000_000 + next_serial(cx)).to_string();
             request = set_configs(RESOURCE_TOPIC, topic, &[(TAG, &tag)]);
         }
         other => {
-            name_topic(other, topic, scene.draw.chance(1, 3));
-            name_group(other, group, topic, scene.draw.chance(1, 3));
+            name_topic(other, topic, cx.draw.chance(1, 3));
+            name_group(other, group, topic, cx.draw.chance(1, 3));
             make_harmless(other);
         }
     }
-    name_transaction(&mut request, group, topic, scene);
+    name_transaction(&mut request, group, topic, cx);
     Some(request)
 }
 
@@ -239,7 +239,7 @@ fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) 
 }
 
 /// Puts a transactional id into a request. The producer id belongs to no transactional id, so no transaction begins.
-fn name_transaction(request: &mut Request, group: &str, topic: &str, scene: &mut Scene) {
+fn name_transaction(request: &mut Request, group: &str, topic: &str, cx: &mut Context) {
     // Two probes that differ only in their topic must get equal responses, so nothing is drawn here.
     let is_transactional = group == GROUPS[1];
     let id = TRANSACTIONAL_IDS[usize::from(is_transactional)].to_string();
@@ -252,7 +252,7 @@ fn name_transaction(request: &mut Request, group: &str, topic: &str, scene: &mut
             it.transactional_id = Some(id);
             let batch = records::build(
                 &[Record {
-                    timestamp: scene.wall_ms(),
+                    timestamp: cx.wall_ms(),
                     ..Record::default()
                 }],
                 Some((NO_PRODUCER, 0, 0)),

@@ -10,7 +10,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Route, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{Verdict, Violation};
@@ -49,25 +49,21 @@ impl Producer {
         phase == Phase::Minority && lane.is_none_or(|it| it.tried_in != phase)
     }
 
-    fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
+    fn batch(&mut self, route: &Route, cx: &mut Context) -> PartitionProduce {
         let id = route.id;
         let lane = self.lanes.entry(route.id).or_default();
-        let counts = route.name == scene.plan.workload.first_topic()
-            && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
-        lane.counted = counts.then_some(scene.history.goodput.len());
-        scene.history.goodput.extend(counts.then_some(false));
-        lane.tried_in = scene.history.phase;
+        let counts = route.name == cx.plan.workload.first_topic()
+            && cx.findings.now_us >= cx.plan.chaos_ms * 1_000;
+        lane.counted = counts.then_some(cx.history.goodput.len());
+        cx.history.goodput.extend(counts.then_some(false));
+        lane.tried_in = cx.history.phase;
         if lane.records.is_empty() || !self.is_idempotent {
-            let time = scene.wall_ms();
-            let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
-            let count = scene.draw.between(1, 3);
-            let record = |_| {
-                scene
-                    .history
-                    .record(id, scene.draw.below(8) as u8, size, time)
-            };
+            let time = cx.wall_ms();
+            let size = cx.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
+            let count = cx.draw.between(1, 3);
+            let record = |_| cx.history.record(id, cx.draw.below(8) as u8, size, time);
             lane.records = (0..count).map(record).collect();
-            lane.made_in = scene.history.phase;
+            lane.made_in = cx.history.phase;
         }
         let producer = self.id.map(|id| (id, 0, lane.sequence));
         PartitionProduce {
@@ -79,64 +75,64 @@ impl Producer {
     fn produced(
         &mut self,
         id: PartitionId,
-        told: &PartitionProduced,
-        scene: &mut Scene,
+        returned: &PartitionProduced,
+        cx: &mut Context,
     ) -> Verdict {
         let lane = self.lanes.entry(id).or_default();
-        if told.error == ErrorCode::OutOfOrderSequenceNumber
-            && scene
+        if returned.error == ErrorCode::OutOfOrderSequenceNumber
+            && cx
                 .findings
-                .excuses(Excuse::FormerLeader, scene.may_be_deposed(id))
+                .excuses(Excuse::FormerLeader, cx.may_be_deposed(id))
         {
             return Ok(());
         }
-        scene.allows(told.error, &[])?;
-        match told.error {
+        cx.allows(returned.error, &[])?;
+        match returned.error {
             ErrorCode::None => {}
             ErrorCode::NotEnoughReplicas => {
-                scene.findings.count("not-enough-replicas");
+                cx.findings.count("not-enough-replicas");
                 let mut given_up = lane.records.iter().filter(|_| !self.is_idempotent);
-                return given_up.try_for_each(|it| scene.history.refused(it));
+                return given_up.try_for_each(|it| cx.history.refused(it));
             }
             _ => return Ok(()),
         }
-        scene.findings.count("acknowledged");
+        cx.findings.count("acknowledged");
         if let Some(at) = lane.counted {
-            scene.history.goodput[at] = true;
+            cx.history.goodput[at] = true;
         }
         lane.sequence += lane.records.len() as i32;
-        let promise = Promise::Committed(id, told.base_offset + lane.records.len() as i64);
-        scene.history.promises.push(promise);
-        if lane.made_in == scene.history.phase && lane.made_in != Phase::Chaos {
-            scene.history.done.insert(id);
+        let promise = Promise::Committed(id, returned.base_offset + lane.records.len() as i64);
+        cx.history.promises.push(promise);
+        if lane.made_in == cx.history.phase && lane.made_in != Phase::Chaos {
+            cx.history.done.insert(id);
         }
-        let mut placed = lane.records.drain(..).zip(told.base_offset..);
+        let mut placed = lane.records.drain(..).zip(returned.base_offset..);
         placed.try_for_each(|(record, offset)| {
-            scene.history.acknowledged(id, &Record { offset, ..record })
+            cx.history.acknowledged(id, &Record { offset, ..record })
         })
     }
 }
 
 impl Script for Producer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.phase == Phase::Reading {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.phase == Phase::Reading {
             return None;
         }
-        if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 15)) {
-            return Some(scene.ask_for_producer_id());
+        if self.is_idempotent && (self.id.is_none() || cx.draw.chance(1, 15)) {
+            return Some(cx.producer_id_request());
         }
-        let phase = scene.history.phase;
+        let phase = cx.history.phase;
         let untried = routes.values().filter(|it| self.is_untried(it, phase));
-        let first = scene.any_of(untried).or_else(|| scene.any_due(routes))?;
+        let first = cx.any_of(untried).or_else(|| cx.any_due(routes))?;
         let mut topics: Vec<TopicProduce> = Vec::new();
         for route in routes.values().filter(|it| it.leader == first.leader) {
             if route.id != first.id
                 && !self.is_untried(route, phase)
-                && (phase != Phase::Chaos || scene.draw.chance(1, 2))
+                && (phase != Phase::Chaos || cx.draw.chance(1, 2))
             {
                 continue;
             }
-            let batch = self.batch(route, scene);
+            let batch = self.batch(route, cx);
             match topics.last_mut().filter(|it| it.topic.id == route.id.topic) {
                 Some(topic) => topic.partitions.push(batch),
                 None => topics.push(TopicProduce {
@@ -149,9 +145,9 @@ impl Script for Producer {
             acks: if self.is_idempotent {
                 -1
             } else {
-                scene.draw.pick(&[-1, 1])
+                cx.draw.pick(&[-1, 1])
             },
-            timeout_ms: scene.draw.pick(&[300, 1_500, 30_000]),
+            timeout_ms: cx.draw.pick(&[300, 1_500, 30_000]),
             by_id: true,
             topics,
             ..ProduceRequest::default()
@@ -159,32 +155,32 @@ impl Script for Producer {
         Some((first.leader, Request::Produce(request)))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let mut is_well = true;
         match response {
-            Response::InitProducerId(told) if told.error == ErrorCode::None => {
-                scene.findings.count("producer-id");
-                scene.history.producer_id(told.producer_id)?;
+            Response::InitProducerId(returned) if returned.error == ErrorCode::None => {
+                cx.findings.count("producer-id");
+                cx.history.producer_id(returned.producer_id)?;
                 // The producer requests later ids only to check that they are unique.
-                self.id.get_or_insert(told.producer_id);
+                self.id.get_or_insert(returned.producer_id);
             }
-            Response::InitProducerId(told) => {
-                scene.allows(told.error, &[])?;
+            Response::InitProducerId(returned) => {
+                cx.allows(returned.error, &[])?;
                 is_well = false;
             }
-            Response::Produce(told) => {
-                for topic in &told.topics {
+            Response::Produce(returned) => {
+                for topic in &returned.topics {
                     for partition in &topic.partitions {
                         let id = PartitionId {
                             topic: topic.topic.id,
                             index: partition.index as u32,
                         };
-                        self.produced(id, partition, scene)?;
+                        self.produced(id, partition, cx)?;
                         is_well &= partition.error == ErrorCode::None;
                     }
                 }
             }
-            other => return Err(unasked(&other)),
+            other => return Err(unexpected_response(&other)),
         }
         Ok(is_well)
     }

@@ -11,8 +11,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
+use super::context::{Call, Context, Route, Routes, Script};
 use super::errors::first_error;
-use super::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::UNCLEAN;
@@ -52,7 +52,7 @@ impl Rescuer {
     }
 
     /// Queries the next replica's log end. Once all are known, moves the longest log to the front, or elects it.
-    fn compare_logs(&self, scene: &mut Scene) -> Call {
+    fn compare_logs(&self, cx: &mut Context) -> Call {
         let mut replicas = self.route.replicas.clone();
         if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {
             let index = self.route.id.index as i32;
@@ -70,28 +70,27 @@ impl Rescuer {
         } else {
             self.route.reassign(Some(replicas), 1_500)
         };
-        (scene.any_node(), request)
+        (cx.any_node(), request)
     }
 
-    fn described(&mut self, told: &PartitionProducers, scene: &mut Scene) {
-        let Some(open) = told
+    fn described(&mut self, returned: &PartitionProducers, cx: &mut Context) {
+        let Some(open) = returned
             .producers
             .iter()
             .find(|it| it.current_txn_start_offset >= 0)
         else {
             self.clean
-                .extend((scene.history.phase == Phase::Reading).then_some(self.route.id));
+                .extend((cx.history.phase == Phase::Reading).then_some(self.route.id));
             return;
         };
         let producer_id = open.producer_id;
         let producer_epoch = open.producer_epoch as i16;
-        scene
-            .history
+        cx.history
             .aborted_by_hand
             .insert((producer_id, producer_epoch));
         let topics = vec![WritableTxnTopic {
             name: self.route.name.clone(),
-            partitions: vec![told.index],
+            partitions: vec![returned.index],
         }];
         let markers = vec![WritableTxnMarker {
             producer_id,
@@ -106,11 +105,11 @@ impl Rescuer {
 }
 
 impl Script for Rescuer {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
         if let Some(call) = self.next.take() {
             return Some(call);
         }
-        let is_chaos = scene.history.phase == Phase::Chaos;
+        let is_chaos = cx.history.phase == Phase::Chaos;
         let is_due = |it: &&Route| {
             if is_chaos {
                 it.leader.0 < 0 || !self.has_all_partitions
@@ -118,16 +117,16 @@ impl Script for Rescuer {
                 it.leader.0 >= 0 && !self.clean.contains(&it.id)
             }
         };
-        self.route = scene
+        self.route = cx
             .any_of(self.partitions.iter().filter(is_due))
-            .filter(|_| is_chaos || scene.history.phase == Phase::Reading)?
+            .filter(|_| is_chaos || cx.history.phase == Phase::Reading)?
             .clone();
         if is_chaos && self.has_all_partitions {
             self.ends.clear();
-            return Some(self.compare_logs(scene));
+            return Some(self.compare_logs(cx));
         }
-        if is_chaos && (self.route.leader.0 < 0 || scene.draw.chance(1, 2)) {
-            return Some((scene.any_node(), Rescuer::elect(&self.route)));
+        if is_chaos && (self.route.leader.0 < 0 || cx.draw.chance(1, 2)) {
+            return Some((cx.any_node(), Rescuer::elect(&self.route)));
         }
         let topics = vec![TopicIndexes {
             topic: self.route.by_name(),
@@ -139,43 +138,42 @@ impl Script for Rescuer {
         ))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         match (&response, first_error(&response)) {
-            (Response::DescribeProducers(told), None) => {
-                self.described(&told.topics[0].partitions[0], scene);
+            (Response::DescribeProducers(returned), None) => {
+                self.described(&returned.topics[0].partitions[0], cx);
                 return Ok(true);
             }
-            (Response::DescribeQuorum(told), None) => {
-                let told = &told.topics[0].partitions[0];
-                let own = &told.observers[0];
+            (Response::DescribeQuorum(returned), None) => {
+                let returned = &returned.topics[0].partitions[0];
+                let own = &returned.observers[0];
                 self.ends
-                    .insert(own.node, (told.leader_epoch, own.log_end_offset));
-                self.next = Some(self.compare_logs(scene));
+                    .insert(own.node, (returned.leader_epoch, own.log_end_offset));
+                self.next = Some(self.compare_logs(cx));
                 return Ok(true);
             }
             (Response::AlterPartitionReassignments(_), None) => {
-                self.next = Some((scene.any_node(), Rescuer::elect(&self.route)));
+                self.next = Some((cx.any_node(), Rescuer::elect(&self.route)));
                 return Ok(true);
             }
             // The metadata may still name a lost replica, and a survivor may still be starting.
-            (Response::DescribeQuorum(_) | Response::AlterPartitionReassignments(_), error) => {
-                scene.allows(
-                    error,
-                    &[
-                        NotLeaderOrFollower,
-                        UnknownTopicOrPartition,
-                        InvalidReplicaAssignment,
-                    ],
-                )?
-            }
-            (Response::ElectLeaders(_), None) => scene.findings.count("elected-uncleanly"),
+            (Response::DescribeQuorum(_) | Response::AlterPartitionReassignments(_), error) => cx
+                .allows(
+                error,
+                &[
+                    NotLeaderOrFollower,
+                    UnknownTopicOrPartition,
+                    InvalidReplicaAssignment,
+                ],
+            )?,
+            (Response::ElectLeaders(_), None) => cx.findings.count("elected-uncleanly"),
             (Response::ElectLeaders(_), error) => {
-                scene.allows(error, &[ElectionNotNeeded, EligibleLeadersNotAvailable])?
+                cx.allows(error, &[ElectionNotNeeded, EligibleLeadersNotAvailable])?
             }
-            (_, None) => scene.findings.count("aborted-by-hand"),
+            (_, None) => cx.findings.count("aborted-by-hand"),
             // The transaction may have ended meanwhile.
-            (_, error) => scene.allows(
+            (_, error) => cx.allows(
                 error,
                 &[
                     InvalidProducerEpoch,
@@ -187,8 +185,8 @@ impl Script for Rescuer {
         Ok(false)
     }
 
-    fn learn(&mut self, told: &MetadataResponse) {
-        let topics = told
+    fn on_metadata(&mut self, response: &MetadataResponse) {
+        let topics = response
             .topics
             .iter()
             .filter(|it| self.has_all_partitions || it.name() == UNCLEAN);

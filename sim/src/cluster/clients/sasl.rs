@@ -7,7 +7,7 @@ use seedlog_core::ids::ConnId;
 use seedlog_core::sasl::{ClientLogin, Mechanism, SaslClient};
 use seedlog_core::secret::Secret;
 
-use super::scene::Scene;
+use super::context::Context;
 use crate::cluster::history::tenancy::{password_of, USERS};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Verdict;
@@ -30,12 +30,12 @@ pub struct Sasl {
 }
 
 impl Sasl {
-    pub fn new(conn: ConnId, user: &'static str, scene: &mut Scene) -> Sasl {
-        let skips_login = errs(scene, 25);
+    pub fn new(conn: ConnId, user: &'static str, cx: &mut Context) -> Sasl {
+        let skips_login = makes_mistake(cx, 25);
         Sasl {
             conn,
             user,
-            mechanism: scene.draw.pick(&Mechanism::ALL),
+            mechanism: cx.draw.pick(&Mechanism::ALL),
             pending: None,
             has_handshake: false,
             renews_us: if skips_login { u64::MAX } else { 0 },
@@ -43,13 +43,13 @@ impl Sasl {
     }
 
     /// Returns the next request of a login that is due. It must precede any other request.
-    pub fn next_request(&mut self, scene: &mut Scene) -> Option<Request> {
-        if self.pending.is_none() && scene.findings.now_us >= self.renews_us {
-            let login = self.draw_login(scene);
-            let random = *scene.draw.seed().first_chunk()?;
+    pub fn next_request(&mut self, cx: &mut Context) -> Option<Request> {
+        if self.pending.is_none() && cx.findings.now_us >= self.renews_us {
+            let login = self.draw_login(cx);
+            let random = *cx.draw.seed().first_chunk()?;
             self.pending = Some(SaslClient::start(login.clone(), random));
             self.has_handshake = false;
-            scene.history.tenancy.logins.insert(self.conn, login);
+            cx.history.tenancy.logins.insert(self.conn, login);
         }
         let auth_bytes = self.pending.as_ref()?.1.clone();
         Some(if self.has_handshake {
@@ -61,28 +61,28 @@ impl Sasl {
         })
     }
 
-    fn draw_login(&self, scene: &mut Scene) -> ClientLogin {
+    fn draw_login(&self, cx: &mut Context) -> ClientLogin {
         let other = USERS[usize::from(self.user == USERS[0])];
         let is_renewal = self.renews_us > 0;
-        let user = if errs(scene, 8) && is_renewal {
+        let user = if makes_mistake(cx, 8) && is_renewal {
             other
         } else {
             self.user
         };
-        let now_ms = scene.wall_ms();
-        let salt = scene.history.tenancy.salts.get(user).cloned();
-        let secret = match (self.mechanism, errs(scene, 8)) {
+        let now_ms = cx.wall_ms();
+        let salt = cx.history.tenancy.salts.get(user).cloned();
+        let secret = match (self.mechanism, makes_mistake(cx, 8)) {
             (Mechanism::OAuthBearer, false) => token::issue(user, now_ms + MONTH_MS),
             // The broker allows 30 s of skew, so the second of these tokens expires about now.
-            (Mechanism::OAuthBearer, true) => match scene.draw.below(3) {
+            (Mechanism::OAuthBearer, true) => match cx.draw.below(3) {
                 0 => token::issue(user, now_ms - MONTH_MS),
-                1 => token::issue(user, now_ms - scene.draw.between(27_000, 31_000) as i64),
+                1 => token::issue(user, now_ms - cx.draw.between(27_000, 31_000) as i64),
                 _ => Secret::new(b"unsigned"),
             },
             (_, false) => password_of(salt.unwrap_or_default().as_bytes()),
             (_, true) => password_of(b"wrong"),
         };
-        let authorization_id = errs(scene, 8).then(|| scene.draw.pick(&[user, other]).into());
+        let authorization_id = makes_mistake(cx, 8).then(|| cx.draw.pick(&[user, other]).into());
         ClientLogin {
             mechanism: self.mechanism,
             user: user.into(),
@@ -92,19 +92,19 @@ impl Sasl {
     }
 
     /// Handles the response to [`Sasl::next_request`]. After an error, the broker closes the connection.
-    pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
+    pub fn on_response(&mut self, response: &Response, cx: &mut Context) -> Verdict {
         self.has_handshake = true;
-        let (Response::SaslAuthenticate(told), Some((client, message))) =
+        let (Response::SaslAuthenticate(returned), Some((client, message))) =
             (response, &mut self.pending)
         else {
             return Ok(());
         };
-        if told.error != ErrorCode::None {
+        if returned.error != ErrorCode::None {
             (self.pending, self.renews_us) = (None, u64::MAX);
             return Ok(());
         }
-        let tenancy = &mut scene.history.tenancy;
-        let next = client.step_with(&told.auth_bytes, |hash, password, salt, _| {
+        let tenancy = &mut cx.history.tenancy;
+        let next = client.step_with(&returned.auth_bytes, |hash, password, salt, _| {
             // A wrong password fails anyway, so it is not hashed.
             if password == password_of(salt).expose() {
                 tenancy.salted_password(hash, salt)
@@ -115,13 +115,13 @@ impl Sasl {
         match next.map_err(|why| ("login", why.to_string()))? {
             Some(next) => *message = next,
             None => {
-                let lifetime_us = told.session_lifetime_ms as u64 * 1_000;
-                let after_us = if errs(scene, 4) {
+                let lifetime_us = returned.session_lifetime_ms as u64 * 1_000;
+                let after_us = if makes_mistake(cx, 4) {
                     u64::MAX
                 } else {
                     RENEWAL_PAUSE_US.max(lifetime_us / 2)
                 };
-                self.renews_us = scene.findings.now_us.saturating_add(after_us);
+                self.renews_us = cx.findings.now_us.saturating_add(after_us);
                 self.pending = None;
             }
         }
@@ -130,6 +130,6 @@ impl Sasl {
 }
 
 /// Whether the client makes a deliberate mistake now. The chance is one in `times`, and only during the faults.
-pub fn errs(scene: &mut Scene, times: u64) -> bool {
-    scene.history.phase == Phase::Chaos && scene.draw.chance(1, times)
+pub fn makes_mistake(cx: &mut Context, times: u64) -> bool {
+    cx.history.phase == Phase::Chaos && cx.draw.chance(1, times)
 }

@@ -6,8 +6,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::sasl::ScramHash;
 
+use super::context::{Call, Context, Routes, Script};
 use super::probes::{new_topic, set_configs};
-use super::scene::{Call, Routes, Scene, Script};
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
@@ -42,9 +42,9 @@ fn set_mode(mode: &str) -> Request {
     set_configs(RESOURCE_BROKER, "", &configs)
 }
 
-fn set_password(user: &'static str, scene: &mut Scene) -> Request {
-    let salt = format!("{user}-{}", scene.draw.below(2));
-    let tenancy = &mut scene.history.tenancy;
+fn set_password(user: &'static str, cx: &mut Context) -> Request {
+    let salt = format!("{user}-{}", cx.draw.below(2));
+    let tenancy = &mut cx.history.tenancy;
     let upsertions = ScramHash::ALL.map(|hash| {
         let salted = tenancy.salted_password(hash, salt.as_bytes());
         CredentialUpsertion {
@@ -197,13 +197,13 @@ fn delete_acl(acl: AclBinding) -> Request {
 
 impl SecurityAdmin {
     /// Returns the next set-up request. The steps follow the guide for securing a running cluster.
-    fn set_up(&mut self, scene: &mut Scene) -> Option<Request> {
+    fn set_up(&mut self, cx: &mut Context) -> Option<Request> {
         Some(match self.steps_done {
             0 => set_mode("log"),
-            step @ (1 | 2) => set_password(USERS[step - 1], scene),
+            step @ (1 | 2) => set_password(USERS[step - 1], cx),
             3 => {
-                let has_broad = scene.draw.chance(1, 2);
-                self.acls = Vec::from_iter((0..ACLS_MAX / 2).map(|_| draw_acl(&mut scene.draw)));
+                let has_broad = cx.draw.chance(1, 2);
+                self.acls = Vec::from_iter((0..ACLS_MAX / 2).map(|_| draw_acl(&mut cx.draw)));
                 // A request that needs rights on several resources would seldom have them all by chance.
                 let broad = [Topic, Group, AclResourceType::TransactionalId].map(|it| AclBinding {
                     principal: format!("User:{}", USERS[0]),
@@ -220,10 +220,10 @@ impl SecurityAdmin {
         })
     }
 
-    fn change(&mut self, scene: &mut Scene) -> Request {
-        let user = scene.draw.pick(&USERS);
-        let draw = &mut scene.draw;
-        let is_deleted = !scene.history.tenancy.salts.contains_key(user);
+    fn change(&mut self, cx: &mut Context) -> Request {
+        let user = cx.draw.pick(&USERS);
+        let draw = &mut cx.draw;
+        let is_deleted = !cx.history.tenancy.salts.contains_key(user);
         match draw.below(100) {
             _ if self.is_logging => {
                 self.is_logging = false;
@@ -234,10 +234,10 @@ impl SecurityAdmin {
                 set_mode("log")
             }
             1..=3 => {
-                scene.history.tenancy.salts.remove(user);
+                cx.history.tenancy.salts.remove(user);
                 delete_user(user)
             }
-            choice if is_deleted || choice < 8 => set_password(user, scene),
+            choice if is_deleted || choice < 8 => set_password(user, cx),
             8..=19 => change_quota(draw),
             20..=24 => Request::DescribeAcls(DescribeAclsRequest::default()),
             _ if draw.below(ACLS_MAX as u64) + 3 < self.acls.len() as u64 => {
@@ -254,30 +254,30 @@ impl SecurityAdmin {
 }
 
 impl Script for SecurityAdmin {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
         if self.unacknowledged.is_none() {
-            let step = self.set_up(scene);
-            scene.history.tenancy.is_set_up = step.is_none();
-            let has_faults = matches!(scene.history.phase, Phase::Chaos | Phase::Minority);
-            self.unacknowledged = step.or_else(|| has_faults.then(|| self.change(scene)));
+            let step = self.set_up(cx);
+            cx.history.tenancy.is_set_up = step.is_none();
+            let has_faults = matches!(cx.history.phase, Phase::Chaos | Phase::Minority);
+            self.unacknowledged = step.or_else(|| has_faults.then(|| self.change(cx)));
         }
         let request = self.unacknowledged.clone()?;
-        Some((scene.any_node(), request))
+        Some((cx.any_node(), request))
     }
 
     fn peer(&self) -> Option<Peer> {
         Some(ROOT)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
-        self.wakes_us = scene.findings.now_us + scene.draw.below(50_000);
+    fn on_no_response(&mut self, cx: &mut Context) {
+        self.wakes_us = cx.findings.now_us + cx.draw.below(50_000);
     }
 
     fn wakes_us(&self) -> Option<u64> {
         Some(self.wakes_us)
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let mut errors = Vec::new();
         response.for_each_error(|it| errors.push(it));
         // An earlier attempt may have taken effect.
@@ -290,15 +290,15 @@ impl Script for SecurityAdmin {
             _ => &[],
         };
         for error in &errors {
-            scene.allows(*error, refusals)?;
+            cx.allows(*error, refusals)?;
         }
-        let is_set_up = scene.history.tenancy.is_set_up;
+        let is_set_up = cx.history.tenancy.is_set_up;
         let pause_us = if is_set_up { 200_000 } else { 5_000 };
-        self.wakes_us = scene.findings.now_us + scene.draw.below(pause_us);
+        self.wakes_us = cx.findings.now_us + cx.draw.below(pause_us);
         if errors.is_empty() {
             self.unacknowledged = None;
             self.steps_done += usize::from(!is_set_up);
-            scene.findings.count("security-changed");
+            cx.findings.count("security-changed");
         }
         Ok(true)
     }

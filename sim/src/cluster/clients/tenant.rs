@@ -10,9 +10,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
+use super::context::{Call, Context, Routes, Script};
 use super::probes::{fetch, probe, produce};
-use super::sasl::{errs, Sasl};
-use super::scene::{Call, Routes, Scene, Script};
+use super::sasl::{makes_mistake, Sasl};
 use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -52,21 +52,16 @@ pub struct Tenant {
     served: u64,
 }
 
-fn leader_of(id: PartitionId, scene: &mut Scene) -> NodeId {
-    let leader = scene
-        .history
-        .metadata
-        .partitions
-        .get(&id)
-        .map(|it| it.leader);
-    let leader = leader.filter(|it| it.0 >= 0 && scene.history.frozen & 1 << it.0 == 0);
-    leader.unwrap_or_else(|| scene.any_node())
+fn leader_of(id: PartitionId, cx: &mut Context) -> NodeId {
+    let leader = cx.history.metadata.partitions.get(&id).map(|it| it.leader);
+    let leader = leader.filter(|it| it.0 >= 0 && cx.history.frozen & 1 << it.0 == 0);
+    leader.unwrap_or_else(|| cx.any_node())
 }
 
 /// Refers to a topic by its id or by its name, at random.
-fn refer_to(topic: &str, scene: &mut Scene) -> TopicRef {
-    let id = scene.history.metadata.partition(topic, 0).topic;
-    if id.is_zero() || scene.draw.chance(1, 2) {
+fn refer_to(topic: &str, cx: &mut Context) -> TopicRef {
+    let id = cx.history.metadata.partition(topic, 0).topic;
+    if id.is_zero() || cx.draw.chance(1, 2) {
         TopicRef {
             name: topic.into(),
             ..TopicRef::default()
@@ -96,56 +91,56 @@ impl Tenant {
         }
     }
 
-    fn plan_steps(&mut self, scene: &mut Scene) {
-        let topic = scene.draw.pick(&TOPICS[..3]);
-        let group = scene.draw.pick(&GROUPS);
-        let count = scene.draw.between(2, 10) as usize;
-        let leader = leader_of(scene.history.metadata.partition(topic, 0), scene);
-        let coordinator = leader_of(scene.home_of(group), scene);
-        let any_api = |scene: &mut Scene| scene.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
+    fn plan_steps(&mut self, cx: &mut Context) {
+        let topic = cx.draw.pick(&TOPICS[..3]);
+        let group = cx.draw.pick(&GROUPS);
+        let count = cx.draw.between(2, 10) as usize;
+        let leader = leader_of(cx.history.metadata.partition(topic, 0), cx);
+        let coordinator = leader_of(cx.offsets_partition_of(group), cx);
+        let any_api = |cx: &mut Context| cx.any_of(CORE_APIS.iter()).map_or(0, |it| it.key);
         let steps;
-        (self.node, steps) = match scene.draw.below(18) {
+        (self.node, steps) = match cx.draw.below(18) {
             0..=2 => (leader, vec![Step::Produce(topic); count]),
             3 => (leader, vec![Step::Fetch(topic, false); count]),
             4 => (leader, vec![Step::Fetch(topic, true); 2]),
             5 => (leader, vec![Step::FetchInSession(topic); count]),
-            6 | 7 if scene.history.tenancy.is_set_up => {
-                let coordinator = leader_of(scene.home_of(GROUPS[1]), scene);
+            6 | 7 if cx.history.tenancy.is_set_up => {
+                let coordinator = leader_of(cx.offsets_partition_of(GROUPS[1]), cx);
                 (coordinator, vec![Step::Heartbeat; 2])
             }
             8 | 9 => {
-                let keys = Vec::from_iter((0..count).map(|_| any_api(scene)));
+                let keys = Vec::from_iter((0..count).map(|_| any_api(cx)));
                 let twins = |key| [HIDDEN, ABSENT].map(|it| Step::Probe(key, it, group));
-                (scene.any_node(), keys.into_iter().flat_map(twins).collect())
+                (cx.any_node(), keys.into_iter().flat_map(twins).collect())
             }
             // The controller authorizes these requests a second time.
             10 | 11 => {
                 let key = IncrementalAlterConfigsRequest::API.key;
                 let steps = TOPICS[..3].iter().map(|it| Step::Probe(key, it, group));
-                (scene.any_node(), steps.collect())
+                (cx.any_node(), steps.collect())
             }
             _ => {
-                let any = scene.any_node();
-                let topic = scene.draw.pick(&[topic, topic, PASSING]);
-                let probes = (0..count).map(|_| Step::Probe(any_api(scene), topic, group));
+                let any = cx.any_node();
+                let topic = cx.draw.pick(&[topic, topic, PASSING]);
+                let probes = (0..count).map(|_| Step::Probe(any_api(cx), topic, group));
                 let probes = probes.collect();
-                (scene.draw.pick(&[any, leader, coordinator]), probes)
+                (cx.draw.pick(&[any, leader, coordinator]), probes)
             }
         };
         (self.steps, self.session) = (steps.into(), (0, 0));
     }
 
-    fn request(&mut self, step: Step, scene: &mut Scene) -> Option<Request> {
+    fn request(&mut self, step: Step, cx: &mut Context) -> Option<Request> {
         Some(match step {
             Step::Probe(key, topic, group) => {
                 self.fetched = topic;
-                probe(key, topic, group, scene)?
+                probe(key, topic, group, cx)?
             }
-            Step::Produce(topic) => produce(refer_to(topic, scene), scene),
+            Step::Produce(topic) => produce(refer_to(topic, cx), cx),
             Step::Fetch(topic, waits) => {
                 self.fetched = topic;
                 let end = self.ends.get(topic).filter(|_| waits).copied();
-                Request::Fetch(fetch(refer_to(topic, scene), end.unwrap_or(0), 400))
+                Request::Fetch(fetch(refer_to(topic, cx), end.unwrap_or(0), 400))
             }
             Step::FetchInSession(topic) => {
                 self.fetched = topic;
@@ -170,22 +165,22 @@ impl Tenant {
         })
     }
 
-    fn hear_fetch(&mut self, told: &FetchResponse) {
-        let partition = told.topics.first().map(|it| &it.partitions[0]);
+    fn on_fetch(&mut self, response: &FetchResponse) {
+        let partition = response.topics.first().map(|it| &it.partitions[0]);
         if let Some(partition) = partition.filter(|it| it.error == ErrorCode::None) {
             self.ends.insert(self.fetched, partition.high_watermark);
         }
-        self.session = match told.session_id {
+        self.session = match response.session_id {
             0 => (0, 0),
             id => (id, self.session.1 + 1),
         };
     }
 
-    fn hear_heartbeat(&mut self, told: ConsumerGroupHeartbeatResponse) {
-        match told.error {
+    fn on_heartbeat(&mut self, response: ConsumerGroupHeartbeatResponse) {
+        match response.error {
             ErrorCode::None => {
-                self.member.0 = told.member_epoch;
-                if let Some(assigned) = told.assignment {
+                self.member.0 = response.member_epoch;
+                if let Some(assigned) = response.assignment {
                     self.member.1 = assigned.topics;
                 }
             }
@@ -195,17 +190,17 @@ impl Tenant {
 }
 
 impl Script for Tenant {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         if !matches!(phase, Phase::Chaos | Phase::Minority) && self.is_done(phase) {
             return None;
         }
         loop {
             let Some(step) = self.steps.front().copied() else {
-                self.plan_steps(scene);
+                self.plan_steps(cx);
                 continue;
             };
-            match self.request(step, scene) {
+            match self.request(step, cx) {
                 Some(request) => return Some((self.node, request)),
                 None => self.steps.pop_front(),
             };
@@ -216,12 +211,12 @@ impl Script for Tenant {
         Some(self.peer)
     }
 
-    fn instead(&mut self, scene: &mut Scene) -> Option<Request> {
-        if let (Login::Sasl(user), Some(conn)) = (self.peer.login, scene.call.conn) {
+    fn login_request(&mut self, cx: &mut Context) -> Option<Request> {
+        if let (Login::Sasl(user), Some(conn)) = (self.peer.login, cx.call.conn) {
             if self.logins.get(&self.node).is_none_or(|it| it.conn != conn) {
-                self.logins.insert(self.node, Sasl::new(conn, user, scene));
+                self.logins.insert(self.node, Sasl::new(conn, user, cx));
             }
-            if let Some(request) = self.logins.get_mut(&self.node)?.next_request(scene) {
+            if let Some(request) = self.logins.get_mut(&self.node)?.next_request(cx) {
                 return Some(request);
             }
         }
@@ -230,45 +225,45 @@ impl Script for Tenant {
     }
 
     /// Mostly waits out the throttle time, which proves that a throttled connection resumes.
-    fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        if errs(scene, 2) {
+    fn timeout_us(&self, cx: &mut Context) -> u64 {
+        if makes_mistake(cx, 2) {
             700_000
         } else {
             2_000_000 + self.throttle_us.get(&self.node).copied().unwrap_or(0)
         }
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
+    fn on_no_response(&mut self, cx: &mut Context) {
         self.steps.clear();
-        self.wakes_us = scene.findings.now_us + scene.draw.below(50_000);
+        self.wakes_us = cx.findings.now_us + cx.draw.below(50_000);
     }
 
     fn wakes_us(&self) -> Option<u64> {
         Some(self.wakes_us)
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        self.wakes_us = scene.findings.now_us + scene.draw.between(500, 20_000);
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        self.wakes_us = cx.findings.now_us + cx.draw.between(500, 20_000);
         let mut throttle_ms = 0;
         match response {
             Response::SaslHandshake(_) | Response::SaslAuthenticate(_) => {
                 if let Some(sasl) = self.logins.get_mut(&self.node) {
-                    sasl.hear(&response, scene)?;
+                    sasl.on_response(&response, cx)?;
                 }
-                self.wakes_us += u64::from(errs(scene, 80)) * LOGIN_TIMEOUT_MS * 1_100;
+                self.wakes_us += u64::from(makes_mistake(cx, 80)) * LOGIN_TIMEOUT_MS * 1_100;
                 return Ok(true);
             }
-            Response::Produce(told) => throttle_ms = told.throttle_time_ms,
-            Response::Fetch(told) => {
-                throttle_ms = told.throttle_time_ms;
-                self.hear_fetch(&told);
+            Response::Produce(returned) => throttle_ms = returned.throttle_time_ms,
+            Response::Fetch(returned) => {
+                throttle_ms = returned.throttle_time_ms;
+                self.on_fetch(&returned);
             }
-            Response::ConsumerGroupHeartbeat(told) => self.hear_heartbeat(told),
+            Response::ConsumerGroupHeartbeat(returned) => self.on_heartbeat(returned),
             _ => {}
         }
         self.throttle_us
             .insert(self.node, throttle_ms as u64 * 1_000);
-        self.served += u64::from(scene.history.phase == Phase::Writing);
+        self.served += u64::from(cx.history.phase == Phase::Writing);
         Ok(true)
     }
 

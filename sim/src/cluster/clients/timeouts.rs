@@ -3,7 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::BROKER_SESSION_MS;
@@ -17,18 +17,18 @@ const VALUES: [(&str, [&str; 3]); 2] = [
 pub struct Timeouts;
 
 impl Script for Timeouts {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.phase != Phase::Chaos {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.phase != Phase::Chaos {
             return None;
         }
         let configs = VALUES.map(|(name, values)| ConfigChange {
             name: name.into(),
-            operation: if scene.draw.chance(1, 6) {
+            operation: if cx.draw.chance(1, 6) {
                 OPERATION_DELETE
             } else {
                 OPERATION_SET
             },
-            value: Some(scene.draw.pick(&values).into()),
+            value: Some(cx.draw.pick(&values).into()),
         });
         let resources = vec![ConfigChanges {
             resource_type: RESOURCE_BROKER,
@@ -39,17 +39,16 @@ impl Script for Timeouts {
             resources,
             validate_only: false,
         };
-        Some((scene.any_node(), Request::IncrementalAlterConfigs(request)))
+        Some((cx.any_node(), Request::IncrementalAlterConfigs(request)))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::IncrementalAlterConfigs(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::IncrementalAlterConfigs(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        let error = told.results[0].error;
-        scene.allows(error, &[])?;
-        scene
-            .findings
+        let error = returned.results[0].error;
+        cx.allows(error, &[])?;
+        cx.findings
             .count_many("timeouts-changed", (error == ErrorCode::None).into());
         Ok(true)
     }

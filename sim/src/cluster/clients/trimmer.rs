@@ -4,7 +4,7 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use super::scene::{unasked, usual_timeout_us, Call, Routes, Scene, Script};
+use super::context::{unexpected_response, usual_timeout_us, Call, Context, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
@@ -12,54 +12,52 @@ use crate::cluster::scenario::workload::TRIMMED;
 
 #[derive(Clone, Default)]
 pub struct Trimmer {
-    asked: (PartitionId, i64),
+    requested: (PartitionId, i64),
     /// Whether a transaction may be open below the requested offset. The log start cannot pass an open transaction.
     may_be_open: bool,
 }
 
 impl Script for Trimmer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let is_chaos = scene.history.phase == Phase::Chaos;
-        let route = scene.any_of(routes.values().filter(|it| is_chaos && it.name == TRIMMED))?;
-        let log = scene.history.log(route.id);
-        let offset = (log.end() - scene.draw.pick(&[0, 1, 4, 12])).max(0);
-        log.start_asked = log.start_asked.max(offset);
-        self.asked = (route.id, offset);
-        self.may_be_open = scene.plan.has_transactions() && log.stable < offset;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let is_chaos = cx.history.phase == Phase::Chaos;
+        let route = cx.any_of(routes.values().filter(|it| is_chaos && it.name == TRIMMED))?;
+        let log = cx.history.log(route.id);
+        let offset = (log.end() - cx.draw.pick(&[0, 1, 4, 12])).max(0);
+        log.requested_start = log.requested_start.max(offset);
+        self.requested = (route.id, offset);
+        self.may_be_open = cx.plan.has_transactions() && log.stable < offset;
         Some((route.leader, route.delete_before(offset)))
     }
 
     /// Times out early if a transaction may be open, because the deletion would wait until that ends.
-    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+    fn timeout_us(&self, cx: &mut Context) -> u64 {
         let most_us = if self.may_be_open { 500_000 } else { u64::MAX };
-        usual_timeout_us(scene).min(most_us)
+        usual_timeout_us(cx).min(most_us)
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::DeleteRecords(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::DeleteRecords(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        let told = told.topics[0].partitions[0];
-        let (id, offset) = self.asked;
-        if told.error != ErrorCode::None {
+        let returned = returned.topics[0].partitions[0];
+        let (id, offset) = self.requested;
+        if returned.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
-            let later = scene
-                .may_be_deposed(id)
-                .then_some(ErrorCode::OffsetOutOfRange);
-            return scene.allows(told.error, later.as_slice()).map(|()| false);
+            let later = cx.may_be_deposed(id).then_some(ErrorCode::OffsetOutOfRange);
+            return cx.allows(returned.error, later.as_slice()).map(|()| false);
         }
         require!(
-            told.low_watermark >= offset,
+            returned.low_watermark >= offset,
             "undeleted",
             "{id:?} starts at {} after a deletion up to {offset}",
-            told.low_watermark
+            returned.low_watermark
         );
-        scene.findings.count("records-deleted");
-        let had_elr = scene.history.metadata.partitions[&id].elr_until_us >= scene.call.sent_us;
-        if !scene.findings.excuses(Excuse::DeletionWithElr, had_elr) {
-            let log = scene.history.log(id);
+        cx.findings.count("records-deleted");
+        let had_elr = cx.history.metadata.partitions[&id].elr_until_us >= cx.call.sent_us;
+        if !cx.findings.excuses(Excuse::DeletionWithElr, had_elr) {
+            let log = cx.history.log(id);
             log.start_acked = log.start_acked.max(offset);
-            scene.history.promises.push(Promise::Trimmed(id, offset));
+            cx.history.promises.push(Promise::Trimmed(id, offset));
         }
         Ok(true)
     }

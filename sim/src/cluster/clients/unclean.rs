@@ -9,8 +9,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
+use super::context::{Call, Context, Route, Routes, Script};
 use super::errors::first_error;
-use super::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::history::transactions::delivered;
 use crate::cluster::history::{number_of, records_of, Phase};
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -46,7 +46,7 @@ pub struct Unclean {
     is_read: bool,
 }
 
-fn create(scene: &Scene) -> Request {
+fn create(cx: &Context) -> Request {
     let configs = [
         ("min.insync.replicas", "1"),
         ("internal.segment.bytes", "4096"),
@@ -57,9 +57,7 @@ fn create(scene: &Scene) -> Request {
         replication_factor: -1,
         assignments: vec![Assignment {
             index: 0,
-            brokers: (0..scene.plan.holders().min(2) as i32)
-                .map(NodeId)
-                .collect(),
+            brokers: (0..cx.plan.holders().min(2) as i32).map(NodeId).collect(),
         }],
         configs: configs
             .iter()
@@ -74,11 +72,11 @@ fn create(scene: &Scene) -> Request {
 }
 
 impl Unclean {
-    fn write(&mut self, scene: &mut Scene) -> Call {
-        let is_transactional = scene.plan.has_transactions();
+    fn write(&mut self, cx: &mut Context) -> Call {
+        let is_transactional = cx.plan.has_transactions();
         let transactional_id = ID.to_string();
         match (self.coordinator, self.producer) {
-            (None, _) if is_transactional => return scene.find_transaction_coordinator(ID),
+            (None, _) if is_transactional => return cx.find_transaction_coordinator(ID),
             (Some(node), None) => {
                 return (
                     node,
@@ -90,7 +88,7 @@ impl Unclean {
                 )
             }
             (Some(node), Some((producer_id, producer_epoch))) if self.is_open => {
-                let committed = scene.history.phase != Phase::Chaos || scene.draw.chance(1, 2);
+                let committed = cx.history.phase != Phase::Chaos || cx.draw.chance(1, 2);
                 self.written.last_mut().expect("it is open").may_be_read = committed;
                 return (
                     node,
@@ -106,7 +104,7 @@ impl Unclean {
             _ => {}
         }
         let mut batch = records::build(
-            &[record(self.written.len() as u64, scene.wall_ms(), 300)],
+            &[record(self.written.len() as u64, cx.wall_ms(), 300)],
             self.producer.map(|(id, epoch)| (id, epoch, 0)),
         );
         self.written.push(Written {
@@ -124,16 +122,16 @@ impl Unclean {
         (self.route.leader, request)
     }
 
-    fn ended(&mut self, scene: &Scene) {
+    fn ended(&mut self, cx: &Context) {
         self.is_open = false;
         if let Some(last) = self.written.last_mut().filter(|it| it.may_be_read) {
             last.owed_since = self.lost_at;
-            self.written_in = scene.history.phase;
+            self.written_in = cx.history.phase;
         }
     }
 
-    fn fetched(&mut self, told: &PartitionFetched, scene: &Scene) -> Verdict {
-        for (record, _) in delivered(told)?
+    fn fetched(&mut self, returned: &PartitionFetched, cx: &Context) -> Verdict {
+        for (record, _) in delivered(returned)?
             .iter()
             .filter(|(_, is_delivered)| *is_delivered)
         {
@@ -157,15 +155,15 @@ impl Unclean {
             );
             written.owed_since = None;
         }
-        self.next = self.next.max(records_of(&told.records)?.1);
-        self.is_read = scene.history.is_sound_since(scene.call.sent_us)
-            && scene.has_led(self.route.id)
-            && self.next >= told.high_watermark;
-        let lost_at = scene.history.metadata.partitions[&self.route.id].lost_at;
+        self.next = self.next.max(records_of(&returned.records)?.1);
+        self.is_read = cx.history.is_sound_since(cx.call.sent_us)
+            && cx.has_led(self.route.id)
+            && self.next >= returned.high_watermark;
+        let lost_at = cx.history.metadata.partitions[&self.route.id].lost_at;
         let is_owed = |it: &&Written| {
             self.is_read
                 && it.owed_since == Some(lost_at)
-                && !scene.history.aborted_by_hand.contains(&it.producer)
+                && !cx.history.aborted_by_hand.contains(&it.producer)
         };
         let missing = self.written.iter().filter(is_owed).find_map(|it| it.offset);
         missing.map_or(Ok(()), |offset| {
@@ -180,17 +178,17 @@ impl Unclean {
 }
 
 impl Script for Unclean {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         if !self.is_created {
-            return Some((scene.any_node(), create(scene)));
+            return Some((cx.any_node(), create(cx)));
         }
         self.route = routes
             .values()
             .find(|it| it.name == UNCLEAN && (phase == Phase::Chaos || !self.is_done(phase)))?
             .clone();
         if phase != Phase::Reading {
-            return Some(self.write(scene));
+            return Some(self.write(cx));
         }
         Some((
             self.route.leader,
@@ -202,36 +200,38 @@ impl Script for Unclean {
         ))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         match (&response, first_error(&response)) {
             (Response::CreateTopics(_), None | TopicAlreadyExists) => self.is_created = true,
-            (Response::FindCoordinator(told), None) => {
-                self.coordinator = scene.coordinator(told)?
+            (Response::FindCoordinator(returned), None) => {
+                self.coordinator = cx.coordinator(returned)?
             }
-            (Response::InitProducerId(told), None) => {
-                self.producer = Some((told.producer_id, told.producer_epoch))
+            (Response::InitProducerId(returned), None) => {
+                self.producer = Some((returned.producer_id, returned.producer_epoch))
             }
-            (Response::Produce(told), None) => {
+            (Response::Produce(returned), None) => {
                 self.written.last_mut().expect("it was sent").offset =
-                    Some(told.topics[0].partitions[0].base_offset);
+                    Some(returned.topics[0].partitions[0].base_offset);
                 // A former leader that is alone in its ISR keeps committing until it learns of the election.
-                self.lost_at = scene
+                self.lost_at = cx
                     .has_led(self.route.id)
-                    .then(|| scene.history.metadata.partitions[&self.route.id].lost_at);
+                    .then(|| cx.history.metadata.partitions[&self.route.id].lost_at);
                 self.is_open = true;
                 if self.producer.is_none() {
-                    self.ended(scene);
+                    self.ended(cx);
                 }
             }
-            (Response::EndTxn(told), None) => {
-                self.producer = Some((told.producer_id, told.producer_epoch));
-                self.ended(scene);
+            (Response::EndTxn(returned), None) => {
+                self.producer = Some((returned.producer_id, returned.producer_epoch));
+                self.ended(cx);
             }
-            (Response::Fetch(told), None) => self.fetched(&told.topics[0].partitions[0], scene)?,
+            (Response::Fetch(returned), None) => {
+                self.fetched(&returned.topics[0].partitions[0], cx)?
+            }
             (_, error) => {
-                self.missed(scene);
-                scene.allows(
+                self.on_no_response(cx);
+                cx.allows(
                     error,
                     &[
                         ProducerFenced,
@@ -248,7 +248,7 @@ impl Script for Unclean {
     }
 
     /// Starts over with a new producer, whose InitProducerId aborts any open transaction.
-    fn missed(&mut self, _: &mut Scene) {
+    fn on_no_response(&mut self, _: &mut Context) {
         self.coordinator = None;
         self.producer = None;
         self.is_open = false;

@@ -5,8 +5,8 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{FEATURE, LEVEL};
 
+use super::context::{Call, Context, Routes, Script};
 use super::errors::first_error;
-use super::scene::{Call, Routes, Scene, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::Violation;
 
@@ -18,18 +18,14 @@ pub struct Upgrader {
 }
 
 /// Returns the lowest level at which the other clients and the faults of this plan can work.
-fn lowest_level(scene: &Scene) -> u64 {
-    let plan = scene.plan;
+fn lowest_level(cx: &Context) -> u64 {
+    let plan = cx.plan;
     if plan.timeouts > 0 {
         return 6;
     }
     // Once `__transaction_state` exists, the controller itself must refuse a lower level.
     if (plan.has_transactions() || plan.security > 0)
-        && !scene
-            .history
-            .metadata
-            .topics
-            .contains_key(TRANSACTIONS_TOPIC)
+        && !cx.history.metadata.topics.contains_key(TRANSACTIONS_TOPIC)
     {
         return 5;
     }
@@ -40,11 +36,11 @@ fn lowest_level(scene: &Scene) -> u64 {
 }
 
 impl Script for Upgrader {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.phase != Phase::Chaos {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.phase != Phase::Chaos {
             return None;
         }
-        self.level = scene.draw.between(lowest_level(scene), LEVEL as u64) as i16;
+        self.level = cx.draw.between(lowest_level(cx), LEVEL as u64) as i16;
         // Upgrade type 2 is a safe downgrade.
         let update = FeatureUpdate {
             feature: FEATURE.into(),
@@ -53,7 +49,7 @@ impl Script for Upgrader {
             ..Default::default()
         };
         Some((
-            scene.any_node(),
+            cx.any_node(),
             Request::UpdateFeatures(UpdateFeaturesRequest {
                 timeout_ms: 1_500,
                 updates: vec![update],
@@ -62,21 +58,20 @@ impl Script for Upgrader {
         ))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = first_error(&response);
-        scene.allows(error, &[ErrorCode::InvalidUpdateVersion])?;
-        self.is_in_doubt |= scene.may_retry(error);
+        cx.allows(error, &[ErrorCode::InvalidUpdateVersion])?;
+        self.is_in_doubt |= cx.may_retry(error);
         if error == ErrorCode::None {
-            scene.findings.count("level-changed");
-            scene
-                .history
+            cx.findings.count("level-changed");
+            cx.history
                 .promises
                 .extend((!self.is_in_doubt).then_some(Promise::Level(self.level)));
         }
         Ok(true)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
-        self.is_in_doubt |= scene.call.conn.is_some();
+    fn on_no_response(&mut self, cx: &mut Context) {
+        self.is_in_doubt |= cx.call.conn.is_some();
     }
 }

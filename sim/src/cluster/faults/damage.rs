@@ -1,6 +1,6 @@
-//! Faults that damage segments within the budget of `atlas.rs`, and the checks of the brokers' reaction.
+//! Faults that damage segments within the budget of `damage_budget.rs`, and the checks of the brokers' reaction.
 //!
-//! A broker repairs bit rot within milliseconds of finding it. A [`Siege`] tests a broker that cannot repair: the fault
+//! A broker repairs bit rot within milliseconds of finding it. A [`DiskOutage`] tests a broker that cannot repair: the fault
 //! and the chaos phase last until the broker has reacted. Beyond the budget, a broker must report the damage and keep
 //! all safety rules. Then one copy is restored, and all replicas must recover, because none may have discarded data.
 
@@ -9,14 +9,14 @@ use seedlog_core::disk::DiskRequest;
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
-use super::wounds::{log_of, Harm, Siege, Wound};
+use super::damaged_files::{log_of, DamageKind, DiskOutage, FileDamage};
 use crate::choices::Choices;
-use crate::cluster::check::voters::are_most;
+use crate::cluster::check::voters::is_majority;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Kind;
 use crate::cluster::scenario::workload::UNCLEAN;
-use crate::cluster::world::node::{replicas_of, Place};
+use crate::cluster::world::node::{replicas_of, ShardAddress};
 use crate::cluster::world::World;
 use crate::disk::faults::FaultKind;
 use crate::disk::is_compacted;
@@ -50,21 +50,25 @@ impl World {
         is_passing: bool,
     ) -> bool {
         let mut draw = self.draws.of("wound", node as u64);
-        let harm = Harm::draw(&mut draw);
+        let damage_kind = DamageKind::draw(&mut draw);
         let at = (id, draw.between(first, last) as i64);
-        let mut wound = Wound::at(
+        let mut wound = FileDamage::at(
             &self.nodes[node],
             at,
-            if is_passing { Harm::FlipBatch } else { harm },
+            if is_passing {
+                DamageKind::FlipBatch
+            } else {
+                damage_kind
+            },
             &mut draw,
         );
         wound.iter_mut().for_each(|it| it.is_passing = is_passing);
-        wound.is_some_and(|it| self.inflict(it))
+        wound.is_some_and(|it| self.apply_damage(it))
     }
 
     pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
-        self.review_wounds();
-        let is_free = self.damage.siege.is_none();
+        self.review_damage();
+        let is_free = self.damage.outage.is_none();
         let logs = self.nodes[node]
             .replicas()
             .filter(|it| kind != Kind::StuckRot || it.leader_epoch() >= 0);
@@ -81,24 +85,24 @@ impl World {
             Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
         match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {
             (Kind::FileError, _) => self.arm_file_error(node, draw),
-            (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
+            (Kind::StuckFull, _) if is_free => self.damage.outage = Some(DiskOutage::Full(node)),
             (Kind::StuckFolder, _) if is_free => {
                 let plain = self
                     .monitor
                     .newest()
                     .named(self.plan.workload.first_topic());
-                self.damage.siege =
-                    plain.map(|(topic, _)| Siege::Folder(node, PartitionId { topic, index: 0 }));
+                self.damage.outage = plain
+                    .map(|(topic, _)| DiskOutage::Folder(node, PartitionId { topic, index: 0 }));
             }
             (Kind::StuckRot, Some(log)) if is_free => {
-                self.damage.siege = self
+                self.damage.outage = self
                     .wound(node, log, false)
-                    .then_some(Siege::Stuck(node, log.0));
+                    .then_some(DiskOutage::Stuck(node, log.0));
             }
             (Kind::Ruin, Some((id, first, last))) if is_free => {
                 let offset = draw.between(first, last);
                 if self.wound(node, (id, offset, offset), true) {
-                    self.damage.siege = Some(Siege::Ruin(id, offset as i64));
+                    self.damage.outage = Some(DiskOutage::Ruin(id, offset as i64));
                     (0..self.nodes.len())
                         .for_each(|other| _ = self.wound(other, (id, offset, offset), false));
                 }
@@ -116,14 +120,14 @@ impl World {
     }
 
     /// Applies the current siege to a disk operation. Returns whether the operation fails at once.
-    pub fn besiege(&mut self, node: usize, request: &DiskRequest) -> bool {
-        match (self.damage.siege, request) {
-            (Some(Siege::Full(of)), _) if of == node => {
+    pub fn apply_disk_outage(&mut self, node: usize, request: &DiskRequest) -> bool {
+        match (self.damage.outage, request) {
+            (Some(DiskOutage::Full(of)), _) if of == node => {
                 let node = &mut self.nodes[node];
                 (node.disk.room, node.full_until) = (Some(0), node.full_until.max(self.now_us));
                 false
             }
-            (Some(Siege::Folder(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+            (Some(DiskOutage::Folder(of, id)), DiskRequest::Write { file, .. }) if of == node => {
                 let fails = !is_compacted(file)
                     && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()));
                 if fails {
@@ -132,7 +136,7 @@ impl World {
                 }
                 fails
             }
-            (Some(Siege::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+            (Some(DiskOutage::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
                 is_compacted(file)
                     && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()))
             }
@@ -141,7 +145,7 @@ impl World {
     }
 
     /// Whether the node leads this log although an undamaged replica could take over.
-    fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
+    fn blocks_successor(&self, node: usize, id: PartitionId) -> bool {
         let others = match self.monitor.newest().partition(id) {
             // A node that cannot store the metadata which names its successor has no followers any more.
             Some(state) if state.leader.0 as usize != node => return false,
@@ -155,7 +159,7 @@ impl World {
         let is_whole = |other| {
             !self
                 .damage
-                .wounds
+                .damaged_files
                 .iter()
                 .any(|it| (it.node, it.id) == (other, id))
         };
@@ -168,18 +172,18 @@ impl World {
                 .any(|it| it != node && is_whole(it))
     }
 
-    fn has_answered(&self, siege: Siege) -> Verdict {
-        let mut wounds = self.damage.wounds.iter();
-        match siege {
-            Siege::Ruin(id, offset) => {
-                let is_told = |wound: &Wound| {
+    fn has_reacted(&self, outage: DiskOutage) -> Verdict {
+        let mut damaged_files = self.damage.damaged_files.iter();
+        match outage {
+            DiskOutage::Ruin(id, offset) => {
+                let is_told = |wound: &FileDamage| {
                     self.damage
                         .refused
                         .iter()
                         .any(|it| it.0 == wound.node && wound.file.starts_with(&it.1))
                 };
-                let silent =
-                    wounds.find(|it| it.id == id && it.offsets.contains(&offset) && !is_told(it));
+                let silent = damaged_files
+                    .find(|it| it.id == id && it.offsets.contains(&offset) && !is_told(it));
                 require!(
                     silent.is_none(),
                     "silent-damage",
@@ -187,9 +191,9 @@ impl World {
                     silent.words()
                 );
             }
-            Siege::Stuck(node, id) => {
-                let wound = wounds
-                    .find(|it| (it.node, it.id) == (node, id) && self.is_in_the_way(node, id));
+            DiskOutage::Stuck(node, id) => {
+                let wound = damaged_files
+                    .find(|it| (it.node, it.id) == (node, id) && self.blocks_successor(node, id));
                 require!(
                     wound.is_none(),
                     "unfit-leads",
@@ -197,21 +201,21 @@ impl World {
                     wound.words()
                 );
             }
-            Siege::Folder(node, id) => {
+            DiskOutage::Folder(node, id) => {
                 let knows = self.damage.blocked_life == Some(self.nodes[node].life);
                 require!(
-                    !(knows && self.is_in_the_way(node, id)),
+                    !(knows && self.blocks_successor(node, id)),
                     "unfit-leads",
                     "n{node} cannot write {id:?}"
                 );
             }
             // The full node and the unadmitted ones leave no majority of voters, so no new leader can be chosen.
-            Siege::Full(node)
-                if !are_most(
+            DiskOutage::Full(node)
+                if !is_majority(
                     !(self.monitor.unadmitted | 1 << node),
                     self.monitor.voters.newest(),
                 ) => {}
-            Siege::Full(node) => {
+            DiskOutage::Full(node) => {
                 let life = self.nodes[node].life;
                 let shards = self.nodes[node].shards.iter().enumerate();
                 let full =
@@ -219,7 +223,7 @@ impl World {
                 let mut ids = full
                     .flat_map(|it| replicas_of(it.1))
                     .map(|it| it.log().id());
-                let led = ids.find(|id| self.is_in_the_way(node, *id));
+                let led = ids.find(|id| self.blocks_successor(node, *id));
                 require!(
                     led.is_none(),
                     "unfit-leads",
@@ -232,31 +236,31 @@ impl World {
     }
 
     /// Whether a siege prolongs the chaos phase. Ends the siege once the brokers have reacted.
-    pub fn is_besieged(&mut self) -> Result<bool, Violation> {
-        self.review_wounds();
-        if self.damage.siege.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
+    pub fn has_disk_outage(&mut self) -> Result<bool, Violation> {
+        self.review_damage();
+        if self.damage.outage.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
             return Ok(false);
         }
-        match self.damage.siege.map(|it| self.has_answered(it)) {
+        match self.damage.outage.map(|it| self.has_reacted(it)) {
             Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + SIEGE_WITHIN_US => {
                 return Ok(true)
             }
             verdict => verdict.unwrap_or(Ok(()))?,
         }
-        if self.damage.wounds.iter().any(|it| it.is_passing) {
+        if self.damage.damaged_files.iter().any(|it| it.is_passing) {
             self.findings.count("refused-beyond-budget");
         }
-        (self.damage.siege, self.damage.relieved_us) = (None, self.now_us);
+        (self.damage.outage, self.damage.relieved_us) = (None, self.now_us);
         Ok(false)
     }
 
     /// Checks that no replica is damaged, or considers itself damaged.
     pub fn is_whole(&self) -> Verdict {
         require!(
-            self.damage.wounds.is_empty(),
+            self.damage.damaged_files.is_empty(),
             "not-repaired",
             "{}",
-            self.damage.wounds.words()
+            self.damage.damaged_files.words()
         );
         for node in &self.nodes {
             let marked = node
@@ -275,7 +279,7 @@ impl World {
     }
 
     /// Records a broker's event about damage. Returns whether an injected fault explains the event.
-    pub fn note_damage(&mut self, place: Place, note: &Note) -> Result<bool, Violation> {
+    pub fn note_damage(&mut self, place: ShardAddress, note: &Note) -> Result<bool, Violation> {
         let key = (place.node, place.life, place.shard);
         match note {
             Note::DiskFull => drop(self.damage.full.insert(key)),

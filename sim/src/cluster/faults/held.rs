@@ -33,7 +33,7 @@ impl World {
         self.findings.count("request-held");
         let what = format!("{} to n{node} is held", request.api().name);
         self.findings
-            .tell("fault", format_args!("c{client}: {what}"));
+            .trace("fault", format_args!("c{client}: {what}"));
         self.observe_client_fault(client, &what, self.now_us);
         let due_call = self.clients[client].call.number + draw.between(2, CALLS_MAX);
         let held = HeldRequest {

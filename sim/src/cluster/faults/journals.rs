@@ -51,7 +51,7 @@ impl World {
         node.has_served = false;
         self.findings.count("journal-damaged");
         self.findings
-            .tell("fault", format_args!("n{index}: {text}"));
+            .trace("fault", format_args!("n{index}: {text}"));
         self.observe_node_fault(index, &text, self.now_us);
     }
 
@@ -79,7 +79,7 @@ impl World {
         if let Some((path, bytes)) = placement.and_then(|it| it.put(&mut self.nodes[index].disk)) {
             self.findings.count("foreign-placed");
             self.findings
-                .tell("fault", format_args!("n{index} finds {path}"));
+                .trace("fault", format_args!("n{index} finds {path}"));
             self.damage.foreign.insert((index, path), bytes);
         }
     }

@@ -1,19 +1,19 @@
 //! Resolves the target of each planned fault, and injects the fault.
 
-mod atlas;
 mod damage;
+mod damage_budget;
+pub mod damaged_files;
 mod held;
 mod journals;
-mod ordeals;
+mod outages;
 mod recovery;
-pub mod wounds;
 
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
 use super::scenario::plan::{Fault, Kind, Target, UNTIL_END};
 use super::scenario::workload::CoordinatorKey;
-use super::world::links::Trouble;
+use super::world::links::LinkFault;
 use super::world::node::Node;
 use super::world::{Event, World};
 use crate::choices::Choices;
@@ -29,7 +29,7 @@ const RING: u64 = 1;
 const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 
 /// Injects a disk fault that damages no stored data.
-fn trouble_disk(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
+fn inject_disk_fault(node: &mut Node, kind: Kind, until_us: u64, mut draw: Choices) {
     use FaultKind::*;
     match kind {
         Kind::SlowJobs => {
@@ -65,7 +65,7 @@ impl World {
             return;
         }
         match fault.target {
-            Target::Next(_) => return self.lurking.push(fault),
+            Target::Next(_) => return self.awaiting_cue.push(fault),
             Target::Member { group, index } => return self.strike_member(fault, group, index),
             _ => {}
         }
@@ -91,11 +91,12 @@ impl World {
         if peer == Some(None) {
             return self.not_as_planned(fault, "no other node was found at the cut's other end");
         }
-        let wounds = self.findings.counters.get("wound").copied();
+        let damaged_files = self.findings.counters.get("wound").copied();
         self.last_struck = node;
         self.findings.count(fault.kind.name());
         let text = self.plan.fault_text(&fault);
-        self.findings.tell("fault", format_args!("n{node}: {text}"));
+        self.findings
+            .trace("fault", format_args!("n{node}: {text}"));
         let until_us = end_us.min(self.now_us + fault.for_ms * 1_000);
         match fault.kind {
             // The first two affect only a copy of the world. A cut is recorded once its other end is drawn.
@@ -108,7 +109,7 @@ impl World {
             None => self.strike(fault.kind, node, until_us, draw),
         }
         let damages = matches!(fault.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin);
-        if damages && self.findings.counters.get("wound").copied() == wounds {
+        if damages && self.findings.counters.get("wound").copied() == damaged_files {
             self.not_as_planned(fault, "it found no segment that it was allowed to damage");
         }
     }
@@ -140,7 +141,9 @@ impl World {
             Target::FollowerOf { topic, index } => follower(partition(topic, index)),
             Target::CoordinatorOf(key) => {
                 leader(Some(match &self.plan.workload.coordinator_keys()[key] {
-                    CoordinatorKey::Group(group) => self.history.metadata.home_of(group),
+                    CoordinatorKey::Group(group) => {
+                        self.history.metadata.offsets_partition_of(group)
+                    }
                     CoordinatorKey::TransactionalId(id) => self.history.metadata.coordinator_of(id),
                 }))
             }
@@ -156,12 +159,12 @@ impl World {
             for_ms => (self.plan.chaos_ms * 1_000).min(self.now_us + for_ms * 1_000),
         };
         let text = self.plan.fault_text(&fault);
-        self.findings.tell("fault", format_args!("{name}: {text}"));
+        self.findings.trace("fault", format_args!("{name}: {text}"));
         let client = self.clients.iter().position(|it| it.name == name);
         let client = client.expect("each member has a client");
         self.clients[client].end_process(fault.kind == Kind::Stop, until_us);
         self.observe_client_fault(client, fault.kind.name(), until_us);
-        self.hang_up(client);
+        self.close_connections(client);
     }
 
     pub fn not_as_planned(&mut self, fault: Fault, why: &str) {
@@ -171,14 +174,14 @@ impl World {
 
     /// Schedules one waiting fault for each cue that this node has just given. The fault follows at once, or about a
     /// disk write or a round trip later.
-    pub fn spring_faults(&mut self, node: usize) {
+    pub fn trigger_faults(&mut self, node: usize) {
         while let Some(cue) = self.monitor.cues.pop() {
             if let Some(at) = self
-                .lurking
+                .awaiting_cue
                 .iter()
                 .position(|it| it.target == Target::Next(cue))
             {
-                let planned = self.lurking.remove(at);
+                let planned = self.awaiting_cue.remove(at);
                 let fault = Fault {
                     target: Target::Node(node),
                     ..planned
@@ -237,7 +240,7 @@ impl World {
             Kind::LoseQuorum => self.after(0, Event::LoseQuorum(draw.below(u64::MAX))),
             Kind::ClockJump => node.set_clock(draw.pick(&SKEWS_S), self.options.bug),
             Kind::Stop | Kind::HandOver => {
-                self.ask_to_stop(index, until_us, kind == Kind::HandOver)
+                self.request_stop(index, until_us, kind == Kind::HandOver)
             }
             // The damage budget does not track the damage in a backup.
             Kind::Restore if self.plan.has_rot() => {}
@@ -245,7 +248,7 @@ impl World {
             Kind::JournalDamage => {
                 node.has_damage_coming = true;
                 if draw.chance(2, 3) {
-                    self.ask_to_stop(index, until_us, false)
+                    self.request_stop(index, until_us, false)
                 } else {
                     self.kill(index, until_us)
                 }
@@ -267,7 +270,7 @@ impl World {
             | Kind::StalledDisk
             | Kind::FullDisk
             | Kind::JournalError
-            | Kind::FolderError => trouble_disk(node, kind, until_us, draw),
+            | Kind::FolderError => inject_disk_fault(node, kind, until_us, draw),
             Kind::FileError
             | Kind::Rot
             | Kind::StuckRot
@@ -279,9 +282,9 @@ impl World {
             }
             Kind::FalseHint => self.hint(index, 80),
             Kind::Disconnect | Kind::CutClients | Kind::SlowClients | Kind::HoldRequest => {
-                self.trouble_clients(kind, index, until_us, draw)
+                self.inject_client_fault(kind, index, until_us, draw)
             }
-            _ => self.trouble_links(kind, index as u64, until_us, draw),
+            _ => self.inject_link_fault(kind, index as u64, until_us, draw),
         }
     }
 
@@ -293,7 +296,7 @@ impl World {
         node.is_lost = false;
         node.first_journal = None;
         (node.backup, node.is_restored, node.damaged_journal) = (None, false, None);
-        self.damage.wounds.retain(|it| it.node != index);
+        self.damage.damaged_files.retain(|it| it.node != index);
         self.damage.foreign.retain(|it, _| it.0 != index);
         self.monitor.wiped(index, node.directory());
     }
@@ -314,7 +317,7 @@ impl World {
         self.blow_until_us = until_us;
         self.findings.count("drill-blow");
         self.findings
-            .tell("fault", format_args!("n{node}: {} in a drill", kind.name()));
+            .trace("fault", format_args!("n{node}: {} in a drill", kind.name()));
         self.observe_node_fault(node, kind.name(), until_us);
         self.strike(kind, node, until_us, draw);
     }
@@ -341,7 +344,7 @@ impl World {
         };
         if let Some(index) = self.nodes.iter().position(can_restore) {
             self.findings
-                .tell("fault", format_args!("n{index} is restored"));
+                .trace("fault", format_args!("n{index} is restored"));
             self.kill(index, until_us);
             let node = &mut self.nodes[index];
             (node.is_restored, node.was_restored, node.has_served) = (true, true, false);
@@ -369,7 +372,7 @@ impl World {
 
     fn cut_link(&mut self, kind: Kind, node: usize, peer: usize, until_us: u64) {
         self.observe_node_fault(node, &format!("{} to n{peer}", kind.name()), until_us);
-        self.links.troubles.push(Trouble {
+        self.links.troubles.push(LinkFault {
             kind,
             near: 1 << node,
             far: 1 << peer,
@@ -378,7 +381,7 @@ impl World {
         });
     }
 
-    fn trouble_links(&mut self, kind: Kind, node: u64, until_us: u64, mut draw: Choices) {
+    fn inject_link_fault(&mut self, kind: Kind, node: u64, until_us: u64, mut draw: Choices) {
         let brokers = self.plan.brokers;
         let mut near: u8 = 1 << node;
         while kind == Kind::Split && u64::from(near.count_ones()) < brokers / 2 {
@@ -392,7 +395,7 @@ impl World {
         }
         let far = !near;
         let percent = draw.pick(&[3, 15, 50]);
-        self.links.troubles.push(Trouble {
+        self.links.troubles.push(LinkFault {
             kind,
             near,
             far,

@@ -7,7 +7,7 @@ use seedlog_core::metadata::METADATA;
 use seedlog_core::shard::Takeover;
 use seedlog_core::shard::LOCAL_STORE;
 
-use super::wounds::log_of;
+use super::damaged_files::log_of;
 use crate::choices::Choices;
 use crate::cluster::check::monitor::partitions_of;
 use crate::cluster::check::restart::Restarted;
@@ -69,7 +69,7 @@ impl World {
                 && !self.history.unregistered.contains(&it.id)
                 && !self
                     .damage
-                    .wounds
+                    .damaged_files
                     .iter()
                     .any(|wound| wound.node == it.index)
                 && log_of(it, METADATA).is_some_and(|log| {
@@ -191,7 +191,7 @@ impl World {
                 "{id:?} keeps an open transaction"
             );
             // A move that the survivors had not applied may or may not have taken effect.
-            if self.plan.mover + self.plan.balancer > 0 || self.monitor.forfeited.contains(&id) {
+            if self.plan.mover + self.plan.balancer > 0 || self.monitor.lossy.contains(&id) {
                 continue;
             }
             if before

@@ -9,7 +9,7 @@ use std::ops::Range;
 use seedlog_core::ids::PartitionId;
 
 use super::metadata::Metadata;
-use crate::cluster::faults::wounds::overlap;
+use crate::cluster::faults::damaged_files::overlap;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::plan::Kind;
 
@@ -18,7 +18,7 @@ pub const SLOTS: usize = 3;
 
 /// A member's action in a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum Action {
     Joins,
     Leaves,
     Dies,
@@ -38,10 +38,10 @@ pub enum Deed {
 pub struct Drill {
     pub group: &'static str,
     /// The actions that members have yet to begin, by slot. `deeds` has those that they have begun.
-    pub orders: BTreeMap<usize, Deed>,
-    pub deeds: BTreeMap<usize, Deed>,
+    pub orders: BTreeMap<usize, Action>,
+    pub deeds: BTreeMap<usize, Action>,
     /// The fault for the coordinator, and the number of responses to members that are left before it is injected.
-    pub blow: Option<(Kind, u64)>,
+    pub due_fault: Option<(Kind, u64)>,
 }
 
 /// A member's state when it sent a heartbeat that the coordinator has accepted.
@@ -52,7 +52,7 @@ pub struct Standing {
     /// The owned partitions, each with the time since which the member owns it.
     pub owned: BTreeMap<PartitionId, u64>,
     /// Whether the member has to revoke partitions or to rejoin.
-    pub is_asked: bool,
+    pub must_rebalance: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -74,7 +74,7 @@ pub struct Drills {
 }
 
 impl Members {
-    pub fn stands(&mut self, slot: usize, standing: Standing) -> Verdict {
+    pub fn observe(&mut self, slot: usize, standing: Standing) -> Verdict {
         for (&id, &from_us) in &standing.owned {
             let owned = from_us..standing.sent_us;
             for ((_, other), theirs) in self.owners.range((id, 0)..(id, SLOTS)) {
@@ -98,7 +98,7 @@ impl Members {
             let Some(standing) = self
                 .standings
                 .get(&slot)
-                .filter(|it| it.sent_us >= since_us && !it.is_asked)
+                .filter(|it| it.sent_us >= since_us && !it.must_rebalance)
             else {
                 return Some(format!("member {slot} is rebalancing"));
             };
@@ -127,10 +127,10 @@ impl Members {
 
 impl Drills {
     /// Takes the fault that is due, and returns it with the group whose coordinator it targets.
-    pub fn take_blow(&mut self) -> Option<(&'static str, Kind)> {
+    pub fn take_fault(&mut self) -> Option<(&'static str, Kind)> {
         let drill = self.drill.as_mut()?;
         drill
-            .blow
+            .due_fault
             .take_if(|(_, responses)| *responses == 0)
             .map(|(kind, _)| (drill.group, kind))
     }

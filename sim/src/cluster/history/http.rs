@@ -23,7 +23,7 @@ impl History {
                     let waiting = self.proxy.waiting.remove(ticket);
                     let (_, request) =
                         waiting.ok_or(("unanswered", "a request is answered twice".into()))?;
-                    self.judge_answer(&request, outcomes, findings)?;
+                    self.judge_proxy_response(&request, outcomes, findings)?;
                     continue;
                 }
                 Action::Send {
@@ -76,7 +76,7 @@ impl History {
         Ok(())
     }
 
-    fn judge_answer(
+    fn judge_proxy_response(
         &mut self,
         request: &HttpRequest,
         outcomes: &[Outcome],

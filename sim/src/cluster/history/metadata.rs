@@ -64,7 +64,7 @@ impl Metadata {
     }
 
     /// Returns the partition of `__consumer_offsets` that holds this group.
-    pub fn home_of(&self, group: &str) -> PartitionId {
+    pub fn offsets_partition_of(&self, group: &str) -> PartitionId {
         self.partition(OFFSETS_TOPIC, partition_of(group, OFFSETS_PARTITIONS))
     }
 

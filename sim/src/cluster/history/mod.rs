@@ -104,7 +104,7 @@ struct Sent {
 
 /// The clients' knowledge of one partition.
 #[derive(Clone, Debug, Default)]
-pub struct Known {
+pub struct ObservedLog {
     /// The numbers of the records that were acknowledged or read, by offset.
     numbers: BTreeMap<i64, usize>,
     /// The offsets that a reader of a compacted topic passed without getting a record.
@@ -116,13 +116,13 @@ pub struct Known {
     /// The offsets of ordered records, by producer and record number.
     ordered: BTreeMap<(i64, usize), i64>,
     /// The highest log start that was requested or that retention has reached, and the highest that was acknowledged.
-    pub start_asked: i64,
+    pub requested_start: i64,
     pub start_acked: i64,
     /// The highest log start at which a replica has restarted its log. As in Kafka, it knows no producer's batch below.
     pub restarted_at: i64,
 }
 
-impl Known {
+impl ObservedLog {
     /// Stores the offset of a producer's record. Returns the offset of a record that has overtaken an earlier one.
     fn find_reordering(&mut self, key: (i64, usize), offset: i64) -> Option<i64> {
         let before = self
@@ -178,28 +178,28 @@ pub struct History {
     pub aborted_by_hand: BTreeSet<(i64, i16)>,
     /// The end time of the idle phase, once it has begun.
     pub idle_until_us: u64,
-    pub logs: BTreeMap<PartitionId, Known>,
+    pub logs: BTreeMap<PartitionId, ObservedLog>,
     /// The promises that the white box has not checked yet.
     pub promises: Vec<Promise>,
     /// Whether each write to the first topic was acknowledged, for the writes since the faults ended.
     pub goodput: Vec<bool>,
     pub contradicted: Contradicted,
-    /// The duplicates and reorderings below [`Known::restarted_at`], until the findings count them as excused.
+    /// The duplicates and reorderings below [`ObservedLog::restarted_at`], until the findings count them as excused.
     pub began_anew: u64,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
 }
 
 /// Decodes the records in the body of a batch, which may be compressed.
-pub fn records_in(head: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
-    let body = plain(head.attributes, body, 1 << 20);
+pub fn records_in(header: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
+    let body = plain(header.attributes, body, 1 << 20);
     let body = body.map_err(|_| {
         (
             "garbled",
-            format!("{} cannot be decompressed", head.words()),
+            format!("{} cannot be decompressed", header.words()),
         )
     })?;
-    records::read(head, body).map_err(|it| ("garbled", it.0.to_string()))
+    records::read(header, body).map_err(|it| ("garbled", it.0.to_string()))
 }
 
 /// Decodes whole batches with their records, and checks their CRCs and their order.
@@ -207,15 +207,15 @@ pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, V
     let garbled = |why: &str| ("garbled", why.to_string());
     let mut found = Vec::new();
     let mut next = 0;
-    for (head, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
+    for (header, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
         require!(
-            verify(&batch).is_ok() && head.base_offset >= next,
+            verify(&batch).is_ok() && header.base_offset >= next,
             "garbled",
             "{} is damaged, or begins below offset {next}",
-            head.words()
+            header.words()
         );
-        found.push((head, records_in(&head, &batch.slice(HEAD_LEN..))?));
-        next = head.next_offset();
+        found.push((header, records_in(&header, &batch.slice(HEAD_LEN..))?));
+        next = header.next_offset();
     }
     Ok(found)
 }
@@ -228,10 +228,10 @@ pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
 }
 
 /// Whether this control batch is a commit marker. An empty one is a violation, because some clients fail on it.
-pub fn is_commit_marker(head: &BatchHeader, records: &[Record]) -> Result<bool, Violation> {
+pub fn is_commit_marker(header: &BatchHeader, records: &[Record]) -> Result<bool, Violation> {
     match Vec::from_iter(records.iter().map(|it| it.key.as_deref()))[..] {
-        [Some([0, 0, 0, kind @ (0 | 1)])] if head.is_transactional() => Ok(*kind == 1),
-        _ => Err(("garbled", format!("{} is no valid marker", head.words()))),
+        [Some([0, 0, 0, kind @ (0 | 1)])] if header.is_transactional() => Ok(*kind == 1),
+        _ => Err(("garbled", format!("{} is no valid marker", header.words()))),
     }
 }
 
@@ -275,10 +275,10 @@ impl History {
             producer: None,
             ..it.clone()
         };
-        let trimmed = |it: &Known| Known {
-            start_asked: it.start_asked,
+        let trimmed = |it: &ObservedLog| ObservedLog {
+            requested_start: it.requested_start,
             restarted_at: it.restarted_at,
-            ..Known::default()
+            ..ObservedLog::default()
         };
         History {
             phase_since_us: now_us,
@@ -313,7 +313,7 @@ impl History {
         Ok(())
     }
 
-    pub fn log(&mut self, id: PartitionId) -> &mut Known {
+    pub fn log(&mut self, id: PartitionId) -> &mut ObservedLog {
         self.logs.entry(id).or_default()
     }
 
@@ -374,7 +374,7 @@ impl History {
 
     /// Checks and records the acknowledgement of this record at its offset.
     pub fn acknowledged(&mut self, id: PartitionId, record: &Record) -> Verdict {
-        self.stands(id, record)?;
+        self.observe(id, record)?;
         self.sent[number_of(record).expect("it was made here")].is_acknowledged = true;
         Ok(())
     }
@@ -403,7 +403,7 @@ impl History {
             records.acknowledged += 1;
             if sent.is_read_back {
                 records.read_back += 1;
-            } else if is_compacted || offset < log.start_asked || !exists(sent.id) {
+            } else if is_compacted || offset < log.requested_start || !exists(sent.id) {
                 records.deleted += 1;
             } else if is_skipped
                 || matches!(self.phase, Phase::Resting | Phase::Expiring | Phase::Over)
@@ -416,18 +416,18 @@ impl History {
 
     /// Whether the record of this number is outside any transaction, or in one that is known to have committed.
     fn is_committed(&self, number: usize) -> bool {
-        self.outcomes.fate(Written::Record(number)) == Some(true)
+        self.outcomes.outcome_of(Written::Record(number)) == Some(true)
     }
 
     /// Records a last stable offset from a response.
-    pub fn told_stable(&mut self, id: PartitionId, offset: i64) {
+    pub fn observe_stable_offset(&mut self, id: PartitionId, offset: i64) {
         let log = self.log(id);
         log.stable = log.stable.max(offset);
         self.promises.push(Promise::Stable(id, offset));
     }
 
     /// Checks a response's claim that this record is at its offset against all earlier observations, and records it.
-    pub fn stands(&mut self, id: PartitionId, record: &Record) -> Verdict {
+    pub fn observe(&mut self, id: PartitionId, record: &Record) -> Verdict {
         let offset = record.offset;
         let number = number_of(record).unwrap_or(usize::MAX);
         let unplaced = Record {
@@ -509,14 +509,14 @@ impl History {
         let mut records = Vec::new();
         let mut end = 0;
         let log = self.log(id);
-        for (head, found) in batches_of(pieces)? {
-            end = head.next_offset();
-            if !head.is_control() {
+        for (header, found) in batches_of(pieces)? {
+            end = header.next_offset();
+            if !header.is_control() {
                 records.extend(found);
                 continue;
             }
-            is_commit_marker(&head, &found)?;
-            let offset = head.base_offset;
+            is_commit_marker(&header, &found)?;
+            let offset = header.base_offset;
             require!(
                 !log.numbers.contains_key(&offset),
                 "changed",
@@ -540,7 +540,7 @@ impl History {
         // The range is capped: no run has this many records, and an external history may name any offset.
         let mut skipped: BTreeSet<i64> = passed.take(1 << 20).collect();
         for record in records.iter().filter(|it| it.offset >= from) {
-            self.stands(id, record)?;
+            self.observe(id, record)?;
             skipped.remove(&record.offset);
             let sent = &mut self.sent[number_of(record).expect("it was sent")];
             sent.is_read_back |= self.phase == Phase::Reading;

@@ -92,7 +92,7 @@ impl Judge {
                 self.findings.count("acknowledged");
                 self.open.insert(partition);
                 self.history
-                    .stands(id_of(partition), &self.record(partition, value, offset)?)?;
+                    .observe(id_of(partition), &self.record(partition, value, offset)?)?;
             }
             Line::Fail { partition, value } => {
                 self.history.refused(&self.record(partition, value, 0)?)?

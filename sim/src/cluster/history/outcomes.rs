@@ -223,7 +223,7 @@ impl Outcomes {
     }
 
     /// Whether this write is committed, or `None` if no witness has shown its outcome.
-    pub fn fate(&self, written: Written) -> Option<bool> {
+    pub fn outcome_of(&self, written: Written) -> Option<bool> {
         let Some(write) = self.writes.get(&written) else {
             return Some(true);
         };
@@ -237,10 +237,10 @@ impl Outcomes {
     pub fn copies(&self) -> BTreeMap<Input, u64> {
         let mut copies = BTreeMap::new();
         for (written, write) in &self.writes {
-            let fate = self.fate(*written);
+            let outcome = self.outcome_of(*written);
             let may_commit = self.transactions[write.transaction].is_commit_sent;
-            if let Some(input) = write.input.filter(|_| fate.unwrap_or(may_commit)) {
-                *copies.entry(input).or_default() += u64::from(fate == Some(true));
+            if let Some(input) = write.input.filter(|_| outcome.unwrap_or(may_commit)) {
+                *copies.entry(input).or_default() += u64::from(outcome == Some(true));
             }
         }
         copies
@@ -261,7 +261,7 @@ impl Outcomes {
     /// Returns a committed transaction with an acknowledged group offset that no marker has ended.
     pub fn unmarked_offset(&self) -> Option<usize> {
         self.writes.iter().find_map(|(written, write)| {
-            let is_missing = write.fate.is_none() && self.fate(*written) == Some(true);
+            let is_missing = write.fate.is_none() && self.outcome_of(*written) == Some(true);
             (matches!(written, Written::Offset(_)) && is_missing).then_some(write.transaction)
         })
     }

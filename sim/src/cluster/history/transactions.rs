@@ -16,18 +16,18 @@ use crate::cluster::scenario::workload::Workload;
 ///
 /// Like Kafka's clients, this uses only the response. A producer's batches are dropped from the first offset of an
 /// aborted transaction up to the producer's next abort marker.
-pub fn delivered(told: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
-    let mut listed = Vec::from_iter(told.aborted.iter().flatten());
+pub fn delivered(returned: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
+    let mut listed = Vec::from_iter(returned.aborted.iter().flatten());
     let mut aborting = BTreeSet::new();
     let mut found = Vec::new();
-    for (head, records) in batches_of(&told.records)? {
-        let begun = listed.extract_if(.., |it| it.first_offset <= head.last_offset());
+    for (header, records) in batches_of(&returned.records)? {
+        let begun = listed.extract_if(.., |it| it.first_offset <= header.last_offset());
         aborting.extend(begun.map(|it| it.producer_id));
-        if !head.is_control() {
-            let is_dropped = head.is_transactional() && aborting.contains(&head.producer_id);
+        if !header.is_control() {
+            let is_dropped = header.is_transactional() && aborting.contains(&header.producer_id);
             found.extend(records.into_iter().map(|it| (it, !is_dropped)));
-        } else if !is_commit_marker(&head, &records)? {
-            aborting.remove(&head.producer_id);
+        } else if !is_commit_marker(&header, &records)? {
+            aborting.remove(&header.producer_id);
         }
     }
     Ok(found)
@@ -38,19 +38,19 @@ impl History {
     pub fn read_committed(
         &mut self,
         (id, from): (PartitionId, i64),
-        told: &PartitionFetched,
+        returned: &PartitionFetched,
         findings: &mut Findings,
     ) -> Result<Vec<Record>, Violation> {
-        let stable = told.last_stable_offset;
+        let stable = returned.last_stable_offset;
         require!(
-            stable <= told.high_watermark,
+            stable <= returned.high_watermark,
             "stable-offset",
             "{id:?} is stable up to {stable}, beyond its high watermark {}",
-            told.high_watermark
+            returned.high_watermark
         );
-        self.told_stable(id, stable);
+        self.observe_stable_offset(id, stable);
         let mut delivered = Vec::new();
-        for (record, is_delivered) in self::delivered(told)? {
+        for (record, is_delivered) in self::delivered(returned)? {
             let offset = record.offset;
             self.outcomes
                 .disputed
@@ -91,7 +91,7 @@ impl History {
         let compacts = workload.is_compacted(workload.first_topic());
         for ((group, id), end) in self.outcomes.consumed() {
             let log = &self.logs[&id];
-            for (offset, number) in log.numbers.range(log.start_asked.min(end)..end) {
+            for (offset, number) in log.numbers.range(log.requested_start.min(end)..end) {
                 let write = self.outcomes.writes.get(&Written::Record(*number));
                 let is_input = self.is_committed(*number)
                     && write.is_none_or(|it| it.input.is_none())
@@ -117,7 +117,7 @@ mod tests {
             let mut history = History::default();
             let id = PartitionId::default();
             let input = history.record(id, 0, 20, 0);
-            assert_eq!(history.stands(id, &input), Ok(()));
+            assert_eq!(history.observe(id, &input), Ok(()));
             let outcomes = &mut history.outcomes;
             let number = outcomes.begin("copier", id);
             outcomes.transactions[number].is_commit_sent = true;

@@ -73,14 +73,14 @@ impl Findings {
         for text in violation.chain(&mut self.trace).chain([&mut self.dump]) {
             for (id, name) in names {
                 let id = id.to_base64();
-                for told in [&id[..], &id[..4]] {
-                    *text = text.replace(&format!("{told}/"), &format!("{name}/"));
+                for returned in [&id[..], &id[..4]] {
+                    *text = text.replace(&format!("{returned}/"), &format!("{name}/"));
                 }
             }
         }
     }
 
-    pub(crate) fn tell(&mut self, kind: &str, text: Arguments) {
+    pub(crate) fn trace(&mut self, kind: &str, text: Arguments) {
         if let Some(trace) = &mut self.trace {
             assert!(TRACE_KINDS.contains(&kind), "{kind} is no kind of event");
             let seconds = self.now_us / 1_000_000;

@@ -6,8 +6,8 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::PartitionState;
 use seedlog_net::records::Record;
 
-use crate::cluster::faults::wounds::Wound;
-use crate::cluster::world::node::Place;
+use crate::cluster::faults::damaged_files::FileDamage;
+use crate::cluster::world::node::ShardAddress;
 
 pub trait InWords {
     fn words(&self) -> String;
@@ -54,11 +54,11 @@ in_words! {
     NodeId, |it| format!("n{}", it.0);
     // `Findings` replaces this form with the topic's name.
     PartitionId, |it| format!("{it:?}");
-    Place, |it| format!("shard {} of n{}", it.shard, it.node);
+    ShardAddress, |it| format!("shard {} of n{}", it.shard, it.node);
     Record, |it| format!("the record at offset {}", it.offset);
     BatchHeader, |it| format!("the batch at {}..{} of leader epoch {}", it.base_offset, it.next_offset(), it.leader_epoch);
     AbortedTransaction, |it| format!("producer {} from offset {}", it.producer_id, it.first_offset);
-    Wound, |it| format!("damage to the offsets {:?} of {:?} on n{}, in {}", it.offsets, it.id, it.node, it.file);
+    FileDamage, |it| format!("damage to the offsets {:?} of {:?} on n{}, in {}", it.offsets, it.id, it.node, it.file);
     PartitionState, |it| format!(
         "leader {}; replicas {}; ISR {}; ELR {}",
         it.leader.words(), it.replicas.words(), it.isr.words(), it.elr.words()

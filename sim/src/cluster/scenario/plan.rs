@@ -80,7 +80,7 @@ named! {
         FolderError = "folder-error",
         /// The target stops. A journal, checkpoint log or local store is damaged or lost, if the cluster can spare it.
         JournalDamage = "journal-damage",
-        /// Segments on the target and on other nodes are damaged, within the budget of `faults/atlas.rs`.
+        /// Segments on the target and on other nodes are damaged, within the budget of `faults/damage_budget.rs`.
         Rot = "rot",
         /// This and the next three kinds are lasting disk faults that a broker cannot repair. See `faults/damage.rs`.
         StuckFolder = "stuck-folder",
@@ -137,7 +137,7 @@ impl Kind {
     /// The kinds that need no transactions. Seeds draw from this list, so changing it changes every seed's plan.
     pub const GENERAL: &[Kind] = Kind::ALL.split_at(Kind::HoldRequest as usize).0;
 
-    pub fn loses_folder(self) -> bool {
+    pub fn loses_directory(self) -> bool {
         matches!(self, Kind::Wipe | Kind::Restore | Kind::JournalDamage)
     }
 
@@ -165,7 +165,7 @@ named! {
         Removes = "next-removal",
         Adds = "next-add",
         Prepares = "next-prepare",
-        Marks = "next-marker",
+        ReplicaOffsets = "next-marker",
         WritesUnreplicated = "next-unreplicated-write",
     }
 }
@@ -490,7 +490,7 @@ impl Plan {
     }
 
     /// Whether a fault may lose a data directory. The last three nodes then stay voters: fewer could not spare one.
-    pub(crate) fn loses_folders(&self) -> bool {
-        self.faults.iter().any(|it| it.kind.loses_folder())
+    pub(crate) fn loses_directories(&self) -> bool {
+        self.faults.iter().any(|it| it.kind.loses_directory())
     }
 }

@@ -49,11 +49,11 @@ fn int(value: &mut i32, draw: &mut Choices) {
 /// May alter the first batch's base offset and leader epoch, which no checksum covers, and may truncate the bytes.
 fn batches(pieces: &mut Vec<Bytes>, draw: &mut Choices) {
     let mut bytes = pieces.concat();
-    if let Ok(mut head) = seedlog_core::batch::header_alone(&bytes) {
-        long(&mut head.base_offset, draw);
-        int(&mut head.leader_epoch, draw);
-        bytes[..8].copy_from_slice(&head.base_offset.to_be_bytes());
-        bytes[12..16].copy_from_slice(&head.leader_epoch.to_be_bytes());
+    if let Ok(mut header) = seedlog_core::batch::header_alone(&bytes) {
+        long(&mut header.base_offset, draw);
+        int(&mut header.leader_epoch, draw);
+        bytes[..8].copy_from_slice(&header.base_offset.to_be_bytes());
+        bytes[12..16].copy_from_slice(&header.leader_epoch.to_be_bytes());
         bytes.truncate(draw.pick(&[0, 70, usize::MAX, usize::MAX, usize::MAX]));
     }
     *pieces = vec![bytes.into()];

@@ -12,7 +12,7 @@ use seedlog_core::metadata::{self, PartitionState, PartitionsRecord};
 use seedlog_net::records::{self, Record};
 
 use super::check::commits::Commits;
-use super::faults::wounds::{Harm, Wound};
+use super::faults::damaged_files::{DamageKind, FileDamage};
 use super::history::{History, Phase, Promise};
 use super::report::findings::{Findings, Violation};
 use super::report::floors::too_few;
@@ -20,7 +20,7 @@ use super::scenario::plan::{Kind, Plan};
 use super::scenario::shrinker::smallest;
 use super::scenario::workload::{PLAIN, TRIMMED};
 use super::world::driver::run;
-use super::world::links::Trouble;
+use super::world::links::LinkFault;
 use super::world::{Options, World};
 use crate::seed_count::seed_count;
 
@@ -50,7 +50,7 @@ fn first_of(world: &World, name: &str) -> PartitionId {
 fn cut_for_good(world: &mut World, kind: Kind) {
     world.disturb(1 << 50);
     for near in [1, 2] {
-        world.links.troubles.push(Trouble {
+        world.links.troubles.push(LinkFault {
             kind,
             near,
             far: !near,
@@ -124,11 +124,11 @@ fn a_cluster_that_differs_from_what_was_told_is_rejected() {
 fn the_old_log_of_a_replica_that_is_added_again_is_no_good_copy() {
     doctored(Phase::Resting, |world| {
         let id = first_of(world, PLAIN);
-        world.damage.wounds.push(Wound {
+        world.damage.damaged_files.push(FileDamage {
             node: 0,
             id,
             file: "".into(),
-            harm: Harm::FlipBatch,
+            damage_kind: DamageKind::FlipBatch,
             before: Default::default(),
             at: 0,
             offsets: 0..1,
@@ -170,24 +170,24 @@ fn a_history_that_cannot_be_is_rejected() {
         let mut history = History::default();
         let first = history.record(id, 0, 20, 0);
         let second = history.record(id, 1, 20, 0);
-        history.stands(id, &at(5, &first)).expect("it was sent");
+        history.observe(id, &at(5, &first)).expect("it was sent");
         let third = history.record(id, 2, 20, 0);
         rule(doctor(&mut history, [first, second, third]))
     };
     assert_eq!(
-        after(&|it, [_, second, _]| it.stands(id, &at(4, &second))),
+        after(&|it, [_, second, _]| it.observe(id, &at(4, &second))),
         "none"
     );
     assert_eq!(
-        after(&|it, [_, second, _]| it.stands(id, &at(5, &second))),
+        after(&|it, [_, second, _]| it.observe(id, &at(5, &second))),
         "changed"
     );
     assert_eq!(
-        after(&|it, [first, ..]| it.stands(id, &at(6, &first))),
+        after(&|it, [first, ..]| it.observe(id, &at(6, &first))),
         "duplicated"
     );
     assert_eq!(
-        after(&|it, [.., third]| it.stands(id, &at(4, &third))),
+        after(&|it, [.., third]| it.observe(id, &at(4, &third))),
         "reordered"
     );
     assert_eq!(
@@ -195,7 +195,7 @@ fn a_history_that_cannot_be_is_rejected() {
         "refused-is-there"
     );
     assert_eq!(
-        after(&|it, [first, ..]| it.stands(id, &Record { key: None, ..first })),
+        after(&|it, [first, ..]| it.observe(id, &Record { key: None, ..first })),
         "never-sent"
     );
     assert_eq!(

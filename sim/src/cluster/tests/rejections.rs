@@ -252,12 +252,15 @@ fn what_was_acknowledged_and_is_not_there_is_rejected() {
         }
     };
     assert_eq!(rule_of_answers(ONE, Phase::Chaos, invents), "topic-change");
-    let errs = |it: &mut Response| {
+    let makes_mistake = |it: &mut Response| {
         if let Response::Produce(it) = it {
             it.topics[0].partitions[0].error = ErrorCode::CorruptMessage;
         }
     };
-    assert_eq!(rule_of_answers(ONE, Phase::Writing, errs), "implausible");
+    assert_eq!(
+        rule_of_answers(ONE, Phase::Writing, makes_mistake),
+        "implausible"
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use seedlog_core::ids::{CallId, ConnId};
 
 use super::connections::client_of;
 use super::{Event, World};
-use crate::cluster::clients::{Client, Scene};
+use crate::cluster::clients::{Client, Context};
 use crate::cluster::report::findings::{require, Verdict};
 use crate::kernel::trace::words;
 
@@ -15,9 +15,9 @@ use crate::kernel::trace::words;
 const HELD_TIMEOUT_US: u64 = 30_000;
 
 impl World {
-    fn scene(&mut self, index: usize) -> (&mut Client, Scene<'_>) {
+    fn cx(&mut self, index: usize) -> (&mut Client, Context<'_>) {
         let client = &mut self.clients[index];
-        let scene = Scene {
+        let cx = Context {
             plan: &self.plan,
             draw: self.draws.of("client", index as u64),
             history: &mut self.history,
@@ -25,7 +25,7 @@ impl World {
             call: client.call,
             api: client.awaited_api(),
         };
-        (client, scene)
+        (client, cx)
     }
 
     pub fn act(&mut self, index: usize) -> Verdict {
@@ -38,25 +38,25 @@ impl World {
             self.after(50_000, Event::Act(index));
             return Ok(());
         }
-        let (client, mut scene) = self.scene(index);
-        client.check(&mut scene)?;
-        let Some(first) = client.ask(&mut scene) else {
-            let pause_us = client.idle_us(&scene);
+        let (client, mut cx) = self.cx(index);
+        client.check(&mut cx)?;
+        let Some(first) = client.next_request(&mut cx) else {
+            let pause_us = client.idle_us(&cx);
             self.after(pause_us, Event::Act(index));
             return self.judge_step();
         };
         let node = first.0;
         let now_us = self.now_us;
         if self.clients[index].takes_new_connection() {
-            self.hang_up(index);
+            self.close_connections(index);
         }
         let known = self.connection(index, node.0 as usize);
         let conn = known.or_else(|| self.connect(index, node.0 as usize));
         self.clients[index].call.begin(node, conn, now_us);
         self.release_due(index);
         let is_held = conn.is_some_and(|it| self.holds(index, it, &first.1));
-        let (client, mut scene) = self.scene(index);
-        let (requests, mut timeout_us) = client.requests(first.1, &mut scene);
+        let (client, mut cx) = self.cx(index);
+        let (requests, mut timeout_us) = client.requests(first.1, &mut cx);
         if is_held {
             (client.call.is_held, client.call.is_patient) = (true, false);
             timeout_us = HELD_TIMEOUT_US;
@@ -79,9 +79,9 @@ impl World {
     pub fn send_call(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
         if let Some(it) = self.connections.get(&conn).filter(|_| self.options.trace) {
             let client = client_of(conn);
-            let asked = words::asked(request);
-            let text = format_args!("c{client}>n{} {asked}", it.node);
-            self.findings.tell("client", text);
+            let requested = words::asked(request);
+            let text = format_args!("c{client}>n{} {requested}", it.node);
+            self.findings.trace("client", text);
         }
         self.send_request(conn, request, version);
     }
@@ -120,8 +120,8 @@ impl World {
     }
 
     /// Delivers a response to a client. `None` means that the connection is closed.
-    pub fn answer(&mut self, conn: ConnId, answer: Option<(CallId, Response)>) -> Verdict {
-        if answer.is_none() {
+    pub fn answer(&mut self, conn: ConnId, response: Option<(CallId, Response)>) -> Verdict {
+        if response.is_none() {
             self.close(conn);
         }
         let index = client_of(conn);
@@ -130,19 +130,19 @@ impl World {
             return Ok(());
         }
         if self.options.trace {
-            let told = answer.as_ref().map(|it| words::told(&it.1));
-            let told = told.unwrap_or("no answer".into());
+            let returned = response.as_ref().map(|it| words::told(&it.1));
+            let returned = returned.unwrap_or("no answer".into());
             self.findings
-                .tell("client", format_args!("c{index}< {told}"));
+                .trace("client", format_args!("c{index}< {returned}"));
         }
-        self.observe_response(index, conn, answer.as_ref());
-        self.end_call(index, answer.map(|it| it.1))
+        self.observe_response(index, conn, response.as_ref());
+        self.end_call(index, response.map(|it| it.1))
     }
 
     /// Passes the next response to a client, or `None` if no more will come. Schedules its next step after the last.
     fn end_call(&mut self, index: usize, response: Option<Response>) -> Verdict {
-        let (client, mut scene) = self.scene(index);
-        if let Some(pause_us) = client.take(response, &mut scene)? {
+        let (client, mut cx) = self.cx(index);
+        if let Some(pause_us) = client.take(response, &mut cx)? {
             client.call.is_open = false;
             self.after(pause_us, Event::Act(index));
         }
@@ -160,14 +160,14 @@ impl World {
                 .check(promise, &mut self.monitor, &mut self.transactions);
             self.inside(verdict)?;
         }
-        if let Some((group, kind)) = self.history.drills.take_blow() {
-            self.strike_coordinator((self.history.metadata.home_of(group), kind));
+        if let Some((group, kind)) = self.history.drills.take_fault() {
+            self.strike_coordinator((self.history.metadata.offsets_partition_of(group), kind));
         }
         Ok(())
     }
 
     /// Closes all connections of a client, as the end of its process does.
-    pub fn hang_up(&mut self, index: usize) {
+    pub fn close_connections(&mut self, index: usize) {
         for node in 0..self.nodes.len() {
             self.connection(index, node)
                 .into_iter()

@@ -6,7 +6,7 @@ use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::limits::Limits;
 use seedlog_net::{client, server};
 
-use super::node::Place;
+use super::node::ShardAddress;
 use super::{Connection, Event, World};
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::{Login, ROOT};
@@ -63,7 +63,7 @@ impl World {
             self.now_us < node.cut_clients.1 && node.cut_clients.0 >> (client % 64) & 1 == 1;
         link.dead = [is_cut; 2];
         node.links.insert(conn, link);
-        let (hello, bytes) = Hello::ask(draw.chance(1, 4));
+        let (hello, bytes) = Hello::next_request(draw.chance(1, 4));
         let connection = Connection {
             node: index,
             codec: client::Connection::new(peer.client_id),
@@ -159,8 +159,8 @@ impl World {
         let verdict = self.security.receive(conn, &bytes);
         self.inside(verdict)?;
         for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
-            let answer = (CallId(correlation as u64), response);
-            self.after(0, Event::Answer(conn, Some(answer)));
+            let result = (CallId(correlation as u64), response);
+            self.after(0, Event::Answer(conn, Some(result)));
         }
         Ok(())
     }
@@ -182,7 +182,12 @@ impl World {
     }
 
     /// Checks that a broker has a valid reason to close this connection, and closes it.
-    pub fn closed_by_broker(&mut self, place: Place, conn: ConnId, why: CloseReason) -> Verdict {
+    pub fn closed_by_broker(
+        &mut self,
+        place: ShardAddress,
+        conn: ConnId,
+        why: CloseReason,
+    ) -> Verdict {
         let links = &self.nodes[place.node].links;
         let (Some(link), Some(connection)) = (links.get(&conn), self.connections.get(&conn)) else {
             self.host(place.node).drop_link(conn);
@@ -242,7 +247,13 @@ impl World {
     }
 
     /// Injects a fault into the connections between clients and this broker.
-    pub fn trouble_clients(&mut self, kind: Kind, node: usize, until_us: u64, mut draw: Choices) {
+    pub fn inject_client_fault(
+        &mut self,
+        kind: Kind,
+        node: usize,
+        until_us: u64,
+        mut draw: Choices,
+    ) {
         let struck = draw.below(u64::MAX);
         match kind {
             Kind::CutClients => self.nodes[node].cut_clients = (struck, until_us),

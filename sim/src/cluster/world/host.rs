@@ -6,10 +6,10 @@ use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::ids::{ConnId, PartitionId};
 use seedlog_core::time::Now;
 
-use super::node::Place;
+use super::node::ShardAddress;
 use super::{Event, World};
 use crate::choices::Choices;
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::report::findings::Verdict;
 use crate::kernel::{self, Host, Machine, Parts};
 
@@ -27,7 +27,7 @@ impl World {
 
 impl NodeHost<'_> {
     /// Runs a check on this shard, unless a rule is already broken. The step ends with the first violation.
-    fn judge(&mut self, shard: usize, check: impl FnOnce(&mut World, Place) -> Verdict) {
+    fn judge(&mut self, shard: usize, check: impl FnOnce(&mut World, ShardAddress) -> Verdict) {
         if self.world.broken.is_none() {
             let place = self.world.nodes[self.node].place(shard);
             let verdict = check(self.world, place);
@@ -105,13 +105,13 @@ impl Host for NodeHost<'_> {
         let monitor = &self.world.monitor;
         // A fetch may name a deleted topic by its id.
         monitor.newest().partition(id)?;
-        let marks = monitor
+        let offsets = monitor
             .commits
             .get(&id)
-            .filter(|_| !monitor.forfeited.contains(&id))?
+            .filter(|_| !monitor.lossy.contains(&id))?
             .marks
             .get(&self.node)?;
-        let is_readable = |it: &Marks| {
+        let is_readable = |it: &ReplicaOffsets| {
             offset
                 < if isolation == 0 {
                     it.watermark
@@ -119,10 +119,10 @@ impl Host for NodeHost<'_> {
                     it.stable
                 }
         };
-        if marks.before(from_us).is_some_and(is_readable) {
+        if offsets.before(from_us).is_some_and(is_readable) {
             return Some(from_us);
         }
-        marks
+        offsets
             .since(from_us)
             .iter()
             .find(|(_, it)| is_readable(it))
@@ -151,7 +151,7 @@ impl Host for NodeHost<'_> {
         let commits = monitor.commits.get(&id).filter(|_| is_whole).into_iter();
         commits
             .flat_map(move |it| it.batches.range(from..))
-            .map(|(base, (head, _))| (*base, head.size as u64))
+            .map(|(base, (header, _))| (*base, header.size as u64))
     }
 
     fn long_job_us(&mut self, draw: &mut Choices) -> Option<u64> {
@@ -195,7 +195,7 @@ impl Host for NodeHost<'_> {
     }
 
     fn turned(&mut self, _: usize) {
-        self.world.spring_faults(self.node);
+        self.world.trigger_faults(self.node);
     }
 
     fn send_to_peer(&mut self, datagram: &Datagram) {

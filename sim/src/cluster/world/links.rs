@@ -22,7 +22,7 @@ fn producer_of(datagram: &Datagram) -> Option<i64> {
 
 /// A fault of the links between two sets of brokers, each a bit mask.
 #[derive(Clone, Copy, Debug)]
-pub struct Trouble {
+pub struct LinkFault {
     pub kind: Kind,
     pub near: u8,
     pub far: u8,
@@ -31,7 +31,7 @@ pub struct Trouble {
     pub until_us: u64,
 }
 
-impl Trouble {
+impl LinkFault {
     fn reaches(&self, datagram: &Datagram) -> bool {
         let from = 1 << datagram.from.node.0;
         let to = 1 << datagram.to.node.0;
@@ -56,7 +56,7 @@ impl Trouble {
 /// All links of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Links {
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<LinkFault>,
     /// The transfer time for each byte of a topic's batches. Only the story tests set it.
     pub us_per_byte: u64,
     /// The arrival time of the last datagram on each link.

@@ -4,7 +4,7 @@ use seedlog_core::config::Config;
 use seedlog_core::contract::{Halt, HaltCause, Input};
 use seedlog_core::ids::ShardId;
 
-use super::node::Place;
+use super::node::ShardAddress;
 use super::{Event, World};
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
@@ -30,7 +30,7 @@ impl World {
             self.monitor.wiped(index, node.directory());
         }
         let first = node.config(&self.plan, self.options.bug, node.wanted_shards, &node.disk);
-        self.findings.tell(
+        self.findings.trace(
             "life",
             format_args!("n{index} starts with {} shards", first.shards),
         );
@@ -41,9 +41,9 @@ impl World {
         });
         let seed = self.plan.seed;
         kernel::start(&mut self.host(index), seed, configs.collect());
-        self.damage.inherit_wounds(self.nodes[index].place(0));
+        self.damage.inherit_damage(self.nodes[index].place(0));
         self.monitor.cues.push(Cue::Starts);
-        self.spring_faults(index);
+        self.trigger_faults(index);
     }
 
     /// Keeps this node from starting before `until_us`, and schedules a start for that time.
@@ -59,7 +59,8 @@ impl World {
         if !self.nodes[index].is_up() {
             return;
         }
-        self.findings.tell("life", format_args!("n{index} is gone"));
+        self.findings
+            .trace("life", format_args!("n{index} is gone"));
         self.observe_death(index);
         let mut draws = Draws::new(self.draws.of("death", index as u64).below(u64::MAX));
         kernel::kill(&mut self.host(index), &mut draws);
@@ -88,7 +89,7 @@ impl World {
         }
     }
 
-    pub fn ask_to_stop(&mut self, index: usize, until_us: u64, hands_over: bool) {
+    pub fn request_stop(&mut self, index: usize, until_us: u64, hands_over: bool) {
         self.keep_down(index, until_us);
         self.disturb(self.now_us);
         let node = &mut self.nodes[index];
@@ -115,13 +116,13 @@ impl World {
     pub fn roll(&mut self) {
         if self.nodes.iter().all(|it| it.serves()) {
             if let Some(next) = self.rolling.pop() {
-                self.ask_to_stop(next, self.now_us, true);
+                self.request_stop(next, self.now_us, true);
             }
         }
     }
 
     /// Whether a disk operation of this shard has failed on the file that the halt's `reason` names.
-    fn has_failed_on(&self, place: Place, reason: &str) -> bool {
+    fn has_failed_on(&self, place: ShardAddress, reason: &str) -> bool {
         let file = reason.split(": ").next().unwrap_or_default();
         let failed = &self.nodes[place.node].threads[place.shard].failed;
         // The failure of a topic's file never justifies a halt.
@@ -129,8 +130,8 @@ impl World {
         is_needed && failed.iter().any(|it| concerns(it, file))
     }
 
-    pub fn halted(&mut self, place: Place, halt: &Halt) -> Verdict {
-        self.findings.tell(
+    pub fn halted(&mut self, place: ShardAddress, halt: &Halt) -> Verdict {
+        self.findings.trace(
             "life",
             format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
         );

@@ -31,7 +31,7 @@ use super::check::security::Judge;
 use super::check::table::Table;
 use super::check::transactions;
 use super::clients::Client;
-use super::faults::wounds::Damage;
+use super::faults::damaged_files::Damage;
 use super::history::proxy::Proxy;
 use super::history::{History, Phase};
 use super::report::excuses::Excuse;
@@ -128,7 +128,7 @@ pub struct World {
     pub connections: BTreeMap<ConnId, Connection>,
     pub held: BTreeMap<ConnId, HeldRequest>,
     /// The faults that wait for their cue, such as the next start of a broker.
-    pub lurking: Vec<Fault>,
+    pub awaiting_cue: Vec<Fault>,
     pub last_struck: usize,
     /// The nodes that a rolling restart has yet to stop. The last one is next.
     pub rolling: Vec<usize>,
@@ -178,7 +178,7 @@ impl World {
             nodes,
             links: Links::default(),
             clients: Client::all(plan),
-            lurking: Vec::new(),
+            awaiting_cue: Vec::new(),
             last_struck: 0,
             rolling: Vec::new(),
             datagrams: 0,
@@ -244,7 +244,7 @@ impl World {
             }
         }
         if self.history.phase != Phase::Chaos {
-            for fault in std::mem::take(&mut self.lurking) {
+            for fault in std::mem::take(&mut self.awaiting_cue) {
                 self.not_as_planned(fault, "its cue never came");
             }
         }

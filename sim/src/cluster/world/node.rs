@@ -28,7 +28,7 @@ pub const METADATA_JOURNAL: &str = "journal/metadata.ring";
 
 /// One shard of one incarnation of a node.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct ShardAddress {
     pub node: usize,
     pub life: u64,
     pub shard: usize,
@@ -83,7 +83,7 @@ pub struct Node {
     pub answered_at: Instant,
     pub down_until: u64,
     pub full_until: u64,
-    /// The last time at which the fault `Siege::Folder` failed a write of a segment.
+    /// The last time at which the fault `DiskOutage::Folder` failed a write of a segment.
     pub blocked_us: u64,
 }
 
@@ -142,8 +142,8 @@ impl Node {
         Uuid(id)
     }
 
-    pub fn place(&self, shard: usize) -> Place {
-        Place {
+    pub fn place(&self, shard: usize) -> ShardAddress {
+        ShardAddress {
             node: self.id.0 as usize,
             life: self.life,
             shard,

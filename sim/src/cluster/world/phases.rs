@@ -63,7 +63,7 @@ impl World {
         self.after(LOOK_EVERY_US, Event::Look);
         self.look_at_availability();
         self.stops_end()?;
-        if self.is_besieged()? {
+        if self.has_disk_outage()? {
             return Ok(());
         }
         if self.history.phase == Phase::Minority && !self.is_minority_frozen() {
@@ -305,7 +305,7 @@ impl World {
         if self.history.phase == Phase::Resting {
             self.check_at_rest()?;
         }
-        self.findings.tell("phase", format_args!("{phase:?}"));
+        self.findings.trace("phase", format_args!("{phase:?}"));
         self.observe_phase(phase);
         self.datagrams = 0;
         self.history.begin(phase, self.now_us);
@@ -371,7 +371,7 @@ impl World {
     /// Checks that each clean stop ends in time. A stop may wait for the node's own disk and threads, but for no peer.
     fn stops_end(&self) -> Verdict {
         for node in &self.nodes {
-            let Some(asked_us) = node.stopping_since else {
+            let Some(requested_us) = node.stopping_since else {
                 continue;
             };
             let pauses = node.threads.iter().map(|it| it.paused_until);
@@ -381,13 +381,13 @@ impl World {
                 node.full_until,
                 node.blocked_us,
             ]);
-            let due_us = troubles.fold(asked_us, u64::max) + STOP_WITHIN_US;
+            let due_us = troubles.fold(requested_us, u64::max) + STOP_WITHIN_US;
             require!(
                 self.now_us < due_us,
                 "clean-stop",
                 "{:?} was asked to stop at {} ms",
                 node.id,
-                asked_us / 1_000
+                requested_us / 1_000
             );
         }
         Ok(())
@@ -424,7 +424,7 @@ impl World {
                 state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);
             // At least min ISR replicas always stay eligible, unless their directories are lost (KIP-966).
             let dead = state.replicas.iter().filter(|it| !lives(it)).count() as u64;
-            let can_lead = (dead < self.plan.least_copies && !self.plan.loses_folders())
+            let can_lead = (dead < self.plan.least_copies && !self.plan.loses_directories())
                 || state.isr.iter().chain(&state.elr).any(|it| lives(&it));
             let is_due = has_copies && can_lead;
             require!(
@@ -483,13 +483,13 @@ impl World {
             "the nodes disagree about the voters"
         );
         let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
-        self.are_level(METADATA, &voters)?;
+        self.check_converged(METADATA, &voters)?;
         for (id, state) in self.monitor.partitions() {
             let is_full = state.isr.len() == state.replicas.len()
                 && state.leader.0 >= 0
                 && state.target.is_empty();
             require!(is_full, "isr-not-full", "{id:?} has {}", state.words());
-            self.are_level(id, &state.replicas)?;
+            self.check_converged(id, &state.replicas)?;
         }
         let newest = self.monitor.newest();
         for shard in self.nodes.iter().flat_map(|it| &it.shards) {
@@ -534,8 +534,8 @@ impl World {
     }
 
     /// Checks that each replica's high watermark, synced end and log end all equal the committed end.
-    fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
-        let end = if self.monitor.forfeited.contains(&id) {
+    fn check_converged(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
+        let end = if self.monitor.lossy.contains(&id) {
             self.replica(nodes[0], id)
                 .map_or(0, Replica::high_watermark)
         } else {

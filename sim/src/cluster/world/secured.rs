@@ -8,7 +8,7 @@ use seedlog_core::principal::{Identity, Principal};
 use seedlog_core::secret::Secret;
 use seedlog_core::shard::Shard;
 
-use super::node::{Place, LEASE_MS};
+use super::node::{ShardAddress, LEASE_MS};
 use super::{Event, World};
 use crate::cluster::check::security::{Sent, Settled};
 use crate::cluster::history::tenancy::{Login, ROOT};
@@ -65,7 +65,7 @@ impl World {
         self.security.send(conn, request, sent);
     }
 
-    pub fn show_turn(&mut self, place: Place, out: &Effects) -> Verdict {
+    pub fn show_turn(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
         if self.plan.security == 0 || self.history.is_recovered {
             return Ok(());
         }

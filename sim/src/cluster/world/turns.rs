@@ -9,9 +9,9 @@ use seedlog_core::metadata::{Image, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 use seedlog_core::time::Instant;
 
-use super::node::{Place, LEASE_MS, METADATA_JOURNAL};
+use super::node::{ShardAddress, LEASE_MS, METADATA_JOURNAL};
 use super::{Event, World};
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::check::decisions::{check_eligible, check_levels, check_undisturbed};
 use crate::cluster::check::{balance, transactions};
 use crate::cluster::report::findings::{require, Verdict};
@@ -28,7 +28,7 @@ const CARRIES_MAX: u32 = 400;
 const NAME_MAX: usize = 255;
 
 impl World {
-    pub fn look_at_input(&mut self, place: Place, input: &Input) -> Verdict {
+    pub fn look_at_input(&mut self, place: ShardAddress, input: &Input) -> Verdict {
         match input {
             Input::Client {
                 conn,
@@ -46,7 +46,7 @@ impl World {
                         .commits
                         .get(&it.log().id())
                         .and_then(|it| it.held.get(&place.node))
-                        .is_some_and(|held| held.marks != Marks::of(it, place.life))
+                        .is_some_and(|held| held.marks != ReplicaOffsets::of(it, place.life))
                 };
                 if self.nodes[place.node].shards[place.shard]
                     .replicas()
@@ -61,7 +61,7 @@ impl World {
         Ok(())
     }
 
-    pub fn look_at_turn(&mut self, place: Place, out: &Effects) -> Verdict {
+    pub fn look_at_turn(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
         if self.nodes[place.node].is_lost {
             require!(
                 !self.nodes[place.node].is_ready(),
@@ -80,7 +80,7 @@ impl World {
             });
             verdict = self
                 .transactions
-                .tell_fates(&mut self.history.outcomes, &mut self.findings)
+                .report_outcomes(&mut self.history.outcomes, &mut self.findings)
                 .and(found);
         }
         self.monitor.changed.clear();
@@ -94,7 +94,7 @@ impl World {
         self.check_responses(place, out)
     }
 
-    fn note_disk_cues(&mut self, place: Place, out: &Effects) {
+    fn note_disk_cues(&mut self, place: ShardAddress, out: &Effects) {
         let shard = &self.nodes[place.node].shards[place.shard];
         let is_hosted = |file| shard.replicas().any(|it| it.log().dir() == dir_of(file));
         for op in out.disk.iter().filter(|_| shard.is_ready()) {
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Reads what a shard has newly committed, and passes it to the checkers.
-    fn look_at_logs(&mut self, place: Place) -> Verdict {
+    fn look_at_logs(&mut self, place: ShardAddress) -> Verdict {
         let shard = &self.nodes[place.node].shards[place.shard];
         let newest = self.monitor.newest().offset();
         let replaced = self.monitor.unadmitted;
@@ -157,7 +157,7 @@ impl World {
         balance::check(old, new, self.plan.balancer > 0 && self.plan.mover == 0)
     }
 
-    fn leases_are_earned(&mut self, place: Place, out: &Effects) -> Verdict {
+    fn leases_are_earned(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
         let node = &mut self.nodes[place.node];
         if node.shards[place.shard]
             .metadata_replica()
@@ -177,7 +177,7 @@ impl World {
         Ok(())
     }
 
-    pub fn disk_op(&mut self, place: Place, request: &DiskRequest) -> DiskResult {
+    pub fn disk_op(&mut self, place: ShardAddress, request: &DiskRequest) -> DiskResult {
         let node = &mut self.nodes[place.node];
         if node.full_until <= self.now_us {
             node.disk.room = None;
@@ -191,7 +191,7 @@ impl World {
                 format!("no file system takes the name {}", path_of(request)),
             ));
         }
-        let result = if self.besiege(place.node, request) {
+        let result = if self.apply_disk_outage(place.node, request) {
             Err(DiskError::Io)
         } else {
             self.nodes[place.node].disk.run(request)
@@ -200,7 +200,7 @@ impl World {
         let path = path_of(request);
         let error = result.as_ref().err();
         self.findings
-            .tell("disk", format_args!("n{} {path} {error:?}", place.node));
+            .trace("disk", format_args!("n{} {path} {error:?}", place.node));
         if !node.disk.fired.is_empty() {
             self.damage.strike_file(place, path);
         }
@@ -227,7 +227,7 @@ impl World {
                 log.restarted_at = log.restarted_at.max(it.restart_at);
             }
         }
-        let verdict = self.monitor.overhear(datagram, &mut self.findings);
+        let verdict = self.monitor.observe_datagram(datagram, &mut self.findings);
         let times =
             self.links
                 .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
@@ -252,7 +252,7 @@ impl World {
         let far = to.shard as i16;
         let from = from.node;
         let to = to.node;
-        self.findings.tell(
+        self.findings.trace(
             kind,
             format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}"),
         );
@@ -297,7 +297,7 @@ impl World {
         Ok(())
     }
 
-    fn note_carry(&mut self, place: Place) -> Verdict {
+    fn note_carry(&mut self, place: ShardAddress) -> Verdict {
         self.findings.count("carried");
         let (second, count) = self.nodes[place.node]
             .carries
@@ -317,8 +317,8 @@ impl World {
         Ok(())
     }
 
-    pub fn note(&mut self, place: Place, note: &Note) -> Verdict {
-        self.findings.tell(
+    pub fn note(&mut self, place: ShardAddress, note: &Note) -> Verdict {
+        self.findings.trace(
             "note",
             format_args!("n{}.{} {note:?}", place.node, place.shard),
         );
@@ -375,7 +375,7 @@ impl World {
     }
 
     /// Checks that a transaction got its whole timeout. It began after the last record of its id that is not Ongoing.
-    fn check_timeout(&self, place: Place, id: &str) -> Verdict {
+    fn check_timeout(&self, place: ShardAddress, id: &str) -> Verdict {
         let home = self.history.metadata.coordinator_of(id);
         let Some((commits, versions)) = self
             .monitor
@@ -408,7 +408,7 @@ impl World {
         Ok(())
     }
 
-    fn note_transaction(&mut self, place: Place, event: &TransactionEvent) -> Verdict {
+    fn note_transaction(&mut self, place: ShardAddress, event: &TransactionEvent) -> Verdict {
         if let TransactionEvent::TimedOut { id } = event {
             self.history.outcomes.timed_out.insert(id.clone());
             self.inside(self.check_timeout(place, id))?;

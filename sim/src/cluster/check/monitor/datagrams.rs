@@ -18,11 +18,11 @@ const VAIN_MAX: u32 = 20;
 const DESCRIBE_QUORUM: i16 = DescribeQuorumRequest::API.key;
 
 impl Monitor {
-    pub fn overhear(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
+    pub fn observe_datagram(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
         self.incarnations
             .insert(datagram.from.node, datagram.from.incarnation);
         match &datagram.message {
-            PeerMessage::Status(status) => return self.hear_vote(datagram.from.node, status),
+            PeerMessage::Status(status) => return self.observe_vote(datagram.from.node, status),
             PeerMessage::AlterIsr(proposal) => {
                 self.cues.push(Cue::AltersIsr);
                 for change in &proposal.changes {
@@ -48,13 +48,15 @@ impl Monitor {
                     datagram.to.node.words()
                 );
             }
-            PeerMessage::Pulled(pulled) => return self.hear_answers(datagram, pulled, findings),
+            PeerMessage::Pulled(pulled) => {
+                return self.observe_acknowledgements(datagram, pulled, findings)
+            }
             _ => {}
         }
         Ok(())
     }
 
-    fn hear_answers(
+    fn observe_acknowledgements(
         &mut self,
         datagram: &Datagram,
         pulled: &Pulled,
@@ -75,7 +77,7 @@ impl Monitor {
                     it.position.id,
                     it.position.leader_epoch,
                 );
-                let count = self.vain.entry(key).or_default();
+                let count = self.empty_fetches.entry(key).or_default();
                 *count += 1;
                 require!(
                     *count <= VAIN_MAX,
@@ -89,7 +91,7 @@ impl Monitor {
         Ok(())
     }
 
-    fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
+    fn observe_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
         self.voteless = self.voteless & !(1 << node.0) | u8::from(!status.is_voter) << node.0;
         let now = (status.epoch, status.voted_for);
         self.voters.ballots.insert((now.0, now.1 .0, node.0));

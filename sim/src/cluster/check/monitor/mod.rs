@@ -10,14 +10,14 @@ use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
-use super::commits::{Commits, Held, Marks};
+use super::commits::{Commits, Held, ReplicaOffsets};
 use super::voters::Voters;
 use crate::cluster::report::facts::{Contradicted, Fact};
 use crate::cluster::report::findings::{require, Findings, Verdict};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::{UNCLEAN, UNSYNCED};
-use crate::cluster::world::node::{replicas_of, Place};
+use crate::cluster::world::node::{replicas_of, ShardAddress};
 
 static NO_IMAGE: Image = Image::NONE;
 
@@ -42,7 +42,7 @@ pub struct Monitor {
     pub created_us: BTreeMap<(usize, String), u64>,
     pub deleted_us: BTreeMap<(usize, String), u64>,
     /// The partitions that may lose records, to an unclean election or to `flush.messages`. Their logs are not tracked.
-    pub forfeited: BTreeSet<PartitionId>,
+    pub lossy: BTreeSet<PartitionId>,
     /// The offset of each shard's image, by node, incarnation and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
     /// The current directory id of each node.
@@ -59,7 +59,7 @@ pub struct Monitor {
     /// The requests that were forwarded to a controller after its successor's first commit, by sender and token.
     too_late: BTreeSet<(Address, u64)>,
     /// The number of empty fetch responses, by second, follower, session, partition and epoch.
-    vain: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
+    empty_fetches: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
 }
 
 /// Returns a numeric topic config, if the topic sets it.
@@ -132,7 +132,7 @@ impl Monitor {
     }
 
     /// Returns the metadata offset that every shard of this incarnation has applied.
-    pub fn applied_by(&self, Place { node, life, .. }: Place) -> i64 {
+    pub fn applied_by(&self, ShardAddress { node, life, .. }: ShardAddress) -> i64 {
         let shards = self.applied.range((node, life, 0)..(node, life + 1, 0));
         shards.map(|(_, offset)| *offset).min().unwrap_or(-1)
     }
@@ -194,7 +194,7 @@ impl Monitor {
             && member.is_some_and(|it| it.incarnation == change.incarnation)
     }
 
-    pub fn look(&mut self, place: Place, shard: &Shard, findings: &mut Findings) -> Verdict {
+    pub fn look(&mut self, place: ShardAddress, shard: &Shard, findings: &mut Findings) -> Verdict {
         let image = shard.image().unwrap_or(&NO_IMAGE);
         let key = (place.node, place.life, place.shard);
         let before = self.applied.insert(key, image.offset()).unwrap_or(-1);
@@ -222,8 +222,8 @@ impl Monitor {
         let new = self.voters.of(place.node);
         for replica in replicas_of(shard) {
             let id = replica.log().id();
-            let marks = Marks::of(replica, place.life);
-            if !self.has_changed(place, shard, id, marks) {
+            let offsets = ReplicaOffsets::of(replica, place.life);
+            if !self.has_changed(place, shard, id, offsets) {
                 continue;
             }
             // A commit in this turn may have used any image and either voter set that the shard had during the turn.
@@ -239,12 +239,12 @@ impl Monitor {
             self.commits
                 .entry(id)
                 .or_default()
-                .note_marks(place.node, marks, findings.now_us);
+                .note_offsets(place.node, offsets, findings.now_us);
             let found = self.look_at_replica(place, replica, copies, findings);
             let found =
                 found.map_err(|(rule, text)| (rule, format!("{id:?} on n{}: {text}", place.node)));
             verdict = verdict.and(found).and(self.is_complete(id));
-            self.note_contradiction(&verdict, id, marks.leads);
+            self.note_contradiction(&verdict, id, offsets.leads);
         }
         if before < image.offset() {
             let committed = self.commits.get(&METADATA).map_or(0, |it| it.end);
@@ -279,19 +279,25 @@ impl Monitor {
     }
 
     /// Whether a replica is fully recovered, and has changed since it was last inspected.
-    fn has_changed(&mut self, place: Place, shard: &Shard, id: PartitionId, marks: Marks) -> bool {
+    fn has_changed(
+        &mut self,
+        place: ShardAddress,
+        shard: &Shard,
+        id: PartitionId,
+        offsets: ReplicaOffsets,
+    ) -> bool {
         let held = self.commits.entry(id).or_default().held.get(&place.node);
         // A shard that has stopped does not count as recovered, but its last turn may have committed records.
         let is_whole = shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
         // While a partition moves to another shard, that shard has a second copy which is still incomplete.
         let is_moving = shard.image().is_none()
             && held.is_some_and(|it| {
-                it.marks.life == place.life && marks.watermark < it.marks.watermark
+                it.marks.life == place.life && offsets.watermark < it.marks.watermark
             });
         is_whole
             && !is_moving
-            && !self.forfeited.contains(&id)
-            && held.is_none_or(|it| it.marks != marks)
+            && !self.lossy.contains(&id)
+            && held.is_none_or(|it| it.marks != offsets)
     }
 
     /// Keeps the commit or the election that this verdict contradicts. `leads` is the epoch of the replica at fault.
@@ -309,7 +315,7 @@ impl Monitor {
     }
 
     /// Treats each replica that was reassigned away from this shard as wiped.
-    fn forget_removed(&mut self, place: Place, shard: &Shard, image: &Image) {
+    fn forget_removed(&mut self, place: ShardAddress, shard: &Shard, image: &Image) {
         let config = shard.config();
         for (id, _) in
             partitions_of(image).filter(|it| shard_of(it.0, config.shards) == config.shard.0)
@@ -394,12 +400,12 @@ impl Monitor {
         let offset = image.offset();
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
-            self.tell_changes(image, findings);
+            self.trace_changes(image, findings);
             let unclean = image.named(UNCLEAN).map(|it| it.0);
             let lossy = partitions_of(image)
                 .filter(|it| it.1.loss.is_some() && Some(it.0.topic) == unclean);
-            self.forfeited.extend(lossy.map(|it| it.0));
-            self.forfeited.extend(
+            self.lossy.extend(lossy.map(|it| it.0));
+            self.lossy.extend(
                 image
                     .named(UNSYNCED)
                     .map(|(topic, _)| PartitionId { topic, index: 0 }),
@@ -422,7 +428,7 @@ impl Monitor {
         Ok(())
     }
 
-    fn tell_changes(&mut self, image: &Image, findings: &mut Findings) {
+    fn trace_changes(&mut self, image: &Image, findings: &mut Findings) {
         for (id, topic) in image.topics() {
             if self
                 .topics
@@ -439,14 +445,14 @@ impl Monitor {
         let offset = image.offset();
         for (node, broker) in image.brokers() {
             if old.brokers().get(node) != Some(broker) {
-                findings.tell("image", format_args!("@{offset} {broker:?}"));
+                findings.trace("image", format_args!("@{offset} {broker:?}"));
             }
         }
         for (id, state) in partitions_of(image) {
             let before = old.partition(id);
             let least = min_isr(image, id);
             if before != Some(state) || least != min_isr(old, id) {
-                findings.tell(
+                findings.trace(
                     "image",
                     format_args!("@{offset} {id:?} min {least} {state:?}"),
                 );
@@ -465,14 +471,14 @@ impl Monitor {
 
     fn look_at_replica(
         &mut self,
-        place: Place,
+        place: ShardAddress,
         replica: &Replica,
         copies: (usize, u8),
         findings: &mut Findings,
     ) -> Verdict {
         let id = replica.log().id();
         let node = place.node;
-        let marks = Marks::of(replica, place.life);
+        let offsets = ReplicaOffsets::of(replica, place.life);
         let compacts = self
             .newest()
             .topic_of(id)
@@ -481,26 +487,26 @@ impl Monitor {
         let epochs = replica.log().epochs().to_vec();
         let before = commits
             .held
-            .insert(node, Held { marks, epochs })
+            .insert(node, Held { offsets, epochs })
             .map(|it| it.marks);
         let before = before
             .filter(|it| it.life == place.life)
             .unwrap_or_default();
-        let is_same_role = (before.leads, before.follows) == (marks.leads, marks.follows);
-        findings.tell(
+        let is_same_role = (before.leads, before.follows) == (offsets.leads, offsets.follows);
+        findings.trace(
             if is_same_role { "log" } else { "role" },
-            format_args!("n{node} {id:?} {marks:?}"),
+            format_args!("n{node} {id:?} {offsets:?}"),
         );
         let (leads, commit, elected, truncated) = cues_and_counters(id);
-        if marks.end < before.end {
+        if offsets.end < before.end {
             self.cues.push(Cue::Truncates);
             findings.count(truncated);
         }
-        if marks.start > before.start && is_same_role {
+        if offsets.start > before.start && is_same_role {
             self.cues.push(Cue::MovesStart);
         }
-        let mut verdict = commits.compare(replica, before.watermark.max(marks.start), compacts);
-        if let Some(epoch) = marks.leads.filter(|_| !is_same_role) {
+        let mut verdict = commits.compare(replica, before.watermark.max(offsets.start), compacts);
+        if let Some(epoch) = offsets.leads.filter(|_| !is_same_role) {
             self.cues.push(leads);
             findings.count(elected);
             commits.elected_us = findings.now_us;
@@ -509,33 +515,33 @@ impl Monitor {
             }
             verdict = commits.elect(epoch, (node, place.life)).and(verdict);
         }
-        if marks.watermark > commits.end {
+        if offsets.watermark > commits.end {
             self.cues.push(commit);
-            commits.ends.push(findings.now_us, marks.watermark);
+            commits.ends.push(findings.now_us, offsets.watermark);
             verdict = verdict.and(commits.advance(node, copies, self.unadmitted));
             // A majority alone does not protect an earlier epoch's batch from truncation (Raft, 5.4.2).
             let is_own =
-                id != METADATA || marks.leads.is_none() || marks.leads == commits.last_epoch;
+                id != METADATA || offsets.leads.is_none() || offsets.leads == commits.last_epoch;
             require!(
                 is_own,
                 "earlier-epoch",
                 "in epoch {} it commits a batch of epoch {}",
-                marks.leads.words(),
+                offsets.leads.words(),
                 commits.last_epoch.words()
             );
         }
         require!(
-            marks.watermark >= before.watermark,
+            offsets.watermark >= before.watermark,
             "watermark-back",
             "it was {}, and is {}",
             before.watermark,
-            marks.watermark
+            offsets.watermark
         );
         verdict
     }
 
     fn is_complete(&self, id: PartitionId) -> Verdict {
-        if self.forfeited.contains(&id) {
+        if self.lossy.contains(&id) {
             return Ok(());
         }
         let image = self.newest();

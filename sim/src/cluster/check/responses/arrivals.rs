@@ -6,13 +6,13 @@ use seedlog_core::api::*;
 use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::metadata::Image;
 
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 
 /// A request that a shard has handled.
 #[derive(Clone, Debug)]
 pub struct Arrival {
     pub request: Request,
-    pub place: Place,
+    pub place: ShardAddress,
     pub since_us: u64,
     /// The metadata offset that all shards of the broker had reached when the request arrived.
     pub broker_offset: i64,
@@ -27,7 +27,7 @@ pub struct Responses {
     pub open: BTreeMap<(ConnId, CallId), Arrival>,
     /// The highest offset that a DeleteRecords has requested, by topic name and partition index.
     pub deletions: BTreeMap<(String, u32), i64>,
-    pub sessions: BTreeMap<(Place, i32), Session>,
+    pub sessions: BTreeMap<(ShardAddress, i32), Session>,
 }
 
 /// Returns the partitions of a request or a response, each with its topic.
@@ -57,7 +57,7 @@ impl Arrival {
 }
 
 impl Responses {
-    pub fn deletion_asked(&self, topic: &str, index: u32) -> i64 {
+    pub fn requests_deletion(&self, topic: &str, index: u32) -> i64 {
         self.deletions
             .get(&(topic.into(), index))
             .copied()
@@ -71,14 +71,14 @@ pub type Session = Vec<SessionRow>;
 #[derive(Clone, Debug)]
 pub struct SessionRow {
     pub topic: TopicRef,
-    pub asked: PartitionFetch,
+    pub requested: PartitionFetch,
     /// The last response for this partition, without records. `None` after an error, which the broker must repeat.
-    pub told: Option<PartitionFetched>,
+    pub returned: Option<PartitionFetched>,
 }
 
 impl SessionRow {
     pub fn is(&self, topic: &TopicRef, index: i32) -> bool {
-        self.asked.index == index
+        self.requested.index == index
             && if self.topic.id.is_zero() {
                 self.topic.name == topic.name
             } else {

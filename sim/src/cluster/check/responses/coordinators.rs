@@ -42,7 +42,7 @@ impl World {
         let metadata = &self.history.metadata;
         let then = self.monitor.images.get(&arrival.broker_offset);
         let (name, home) = match (groups::group_of(request), transactions::id_of(request)) {
-            (Some(group), _) => (group, metadata.home_of(group)),
+            (Some(group), _) => (group, metadata.offsets_partition_of(group)),
             (_, Some(id)) => (id, metadata.coordinator_of(id)),
             _ => return Ok(()),
         };

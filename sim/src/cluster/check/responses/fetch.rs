@@ -12,13 +12,13 @@ use crate::cluster::scenario::workload::FAR_OFFSET;
 use crate::cluster::world::World;
 
 fn update(session: &mut Session, request: &FetchRequest) {
-    for (topic, asked) in rows(&request.topics) {
-        match session.iter_mut().find(|it| it.is(topic, asked.index)) {
-            Some(row) => row.asked = *asked,
+    for (topic, requested) in rows(&request.topics) {
+        match session.iter_mut().find(|it| it.is(topic, requested.index)) {
+            Some(row) => row.requested = *requested,
             None => session.push(SessionRow {
                 topic: topic.clone(),
-                asked: *asked,
-                told: None,
+                requested: *requested,
+                returned: None,
             }),
         }
     }
@@ -27,7 +27,7 @@ fn update(session: &mut Session, request: &FetchRequest) {
     }
 }
 
-fn says_nothing(row: &PartitionFetched) -> bool {
+fn is_empty_result(row: &PartitionFetched) -> bool {
     row.error == ErrorCode::None
         && row.bytes() == 0
         && row.preferred_read_replica.0 < 0
@@ -55,7 +55,7 @@ impl World {
             return Ok(());
         };
         update(&mut session, request);
-        let is_empty = rows(&response.topics).all(|(_, it)| says_nothing(it));
+        let is_empty = rows(&response.topics).all(|(_, it)| is_empty_result(it));
         let mut returned = rows(&response.topics).peekable();
         let mut waiting = Vec::new();
         let mut served_last = Vec::new();
@@ -66,26 +66,26 @@ impl World {
             self.findings
                 .count_many("session-incremental", new.is_none().into());
             // An omitted partition has not changed, so the last response for it must still be true.
-            let Some(told) = new.or(row.told.as_ref()).cloned() else {
+            let Some(reported) = new.or(row.returned.as_ref()).cloned() else {
                 let name = &row.topic.name;
-                let index = row.asked.index;
+                let index = row.requested.index;
                 let text = format!("{name}/{index} is missing or out of turn");
                 return Err(("session", text));
             };
-            if let Some(served) = self.served(arrival, &row.topic, row.asked.index) {
-                self.check_fetched(arrival, served, &row.asked, &told)?;
+            if let Some(served) = self.served(arrival, &row.topic, row.requested.index) {
+                self.check_fetched(arrival, served, &row.requested, &reported)?;
                 let id = served.id;
-                let offset = row.asked.fetch_offset;
+                let offset = row.requested.fetch_offset;
                 require!(
                     !is_empty || offset >= *served.ends(request.isolation).start(),
                     "empty-fetch",
                     "{id:?} returns nothing for the committed offset {offset}"
                 );
             }
-            let has_records = told.bytes() > 0;
-            row.told = (told.error == ErrorCode::None).then(|| PartitionFetched {
+            let has_records = reported.bytes() > 0;
+            row.returned = (reported.error == ErrorCode::None).then(|| PartitionFetched {
                 records: Vec::new(),
-                ..told
+                ..returned
             });
             if has_records {
                 served_last.push(row)
@@ -111,12 +111,12 @@ impl World {
         &mut self,
         arrival: &Arrival,
         served: Served,
-        asked: &PartitionFetch,
-        told: &PartitionFetched,
+        requested: &PartitionFetch,
+        returned: &PartitionFetched,
     ) -> Verdict {
         let Served { id, then, now } = served;
-        let offset = asked.fetch_offset;
-        if told.error == ErrorCode::OffsetOutOfRange {
+        let offset = requested.fetch_offset;
+        if returned.error == ErrorCode::OffsetOutOfRange {
             require!(
                 offset < now.start || offset > then.watermark,
                 "lost",
@@ -129,20 +129,20 @@ impl World {
             .partition(id)
             .map_or(i32::MAX, |it| it.leader_epoch);
         require!(
-            told.leader.as_ref().is_none_or(|it| it.epoch <= newest),
+            returned.leader.as_ref().is_none_or(|it| it.epoch <= newest),
             "leader-epoch",
             "{id:?} is said to have an epoch that has not begun"
         );
-        if told.error != ErrorCode::None {
+        if returned.error != ErrorCode::None {
             return Ok(());
         }
-        served.check_epoch(asked.current_leader_epoch)?;
-        served.check_start(told.log_start_offset)?;
-        served.check_end(0, told.high_watermark)?;
-        served.check_end(1, told.last_stable_offset)?;
+        served.check_epoch(requested.current_leader_epoch)?;
+        served.check_start(returned.log_start_offset)?;
+        served.check_end(0, returned.high_watermark)?;
+        served.check_end(1, returned.last_stable_offset)?;
         // Clients name only the epochs of committed batches.
         require!(
-            told.diverging.is_none() || offset > then.watermark,
+            returned.diverging.is_none() || offset > then.watermark,
             "diverging",
             "{id:?} diverges before the committed offset {offset}"
         );
@@ -151,13 +151,13 @@ impl World {
             "undeleted",
             "{id:?} serves offset {offset}, which is out of range"
         );
-        let batches = records::batches(told.records.concat().into())
+        let batches = records::batches(returned.records.concat().into())
             .map_err(|it| ("garbled", it.0.to_string()))?;
-        let Some(end) = batches.last().map(|(head, _)| head.next_offset()) else {
+        let Some(end) = batches.last().map(|(header, _)| header.next_offset()) else {
             return Ok(());
         };
         require!(
-            end <= told.high_watermark,
+            end <= returned.high_watermark,
             "implausible",
             "{id:?} returns records beyond its high watermark"
         );

@@ -43,17 +43,17 @@ pub fn fits(
     images: [&Image; 2],
 ) -> bool {
     match (request, response) {
-        (Request::OffsetFetch(asked), Response::OffsetFetch(told)) => {
-            fits_fetched(group, asked, &told.groups[0], images)
+        (Request::OffsetFetch(requested), Response::OffsetFetch(returned)) => {
+            fits_fetched(group, requested, &returned.groups[0], images)
         }
-        (Request::OffsetCommit(asked), Response::OffsetCommit(told))
-            if told
+        (Request::OffsetCommit(requested), Response::OffsetCommit(returned))
+            if returned
                 .topics
                 .iter()
                 .flat_map(|it| &it.partitions)
                 .any(|it| it.error == ErrorCode::None) =>
         {
-            fits_committed(group, asked, told)
+            fits_committed(group, requested, returned)
         }
         _ if error != ErrorCode::None => fits_refusal(group, request, error),
         (Request::TxnOffsetCommit(it), _) => it.topics.iter().all(|topic| {
@@ -80,15 +80,18 @@ pub fn fits(
                 .all(|row| !group.offsets.contains_key(&(it.name[..].into(), row.index)))
         }),
         (Request::DeleteGroups(_), _) => !exists(group) && group.pending.is_empty(),
-        (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(told)) => {
-            fits_heartbeat(group, asked, told)
+        (
+            Request::ConsumerGroupHeartbeat(requested),
+            Response::ConsumerGroupHeartbeat(returned),
+        ) => fits_heartbeat(group, requested, returned),
+        (_, Response::JoinGroup(returned)) => {
+            is_current(group, &returned.member_id, returned.generation_id)
         }
-        (_, Response::JoinGroup(told)) => is_current(group, &told.member_id, told.generation_id),
         (Request::Heartbeat(it), _) => is_current(group, &it.member_id, it.generation_id),
-        (Request::SyncGroup(it), Response::SyncGroup(told)) => match &group.generation {
+        (Request::SyncGroup(it), Response::SyncGroup(returned)) => match &group.generation {
             Some(stored) => {
                 stored.number == it.generation_id
-                    && stored.assignments.get(&it.member_id) == Some(&told.assignment)
+                    && stored.assignments.get(&it.member_id) == Some(&returned.assignment)
             }
             None => group.is_consumer_group && is_current(group, &it.member_id, it.generation_id),
         },
@@ -96,8 +99,8 @@ pub fn fits(
             .members
             .iter()
             .all(|it| !group.members.contains_key(&it.member_id)),
-        (_, Response::ConsumerGroupDescribe(told)) => {
-            group.is_consumer_group && told.groups[0].members.len() == group.members.len()
+        (_, Response::ConsumerGroupDescribe(returned)) => {
+            group.is_consumer_group && returned.groups[0].members.len() == group.members.len()
         }
         (Request::DescribeGroups(_), _) => !group.is_consumer_group,
         _ => true,
@@ -135,44 +138,54 @@ fn may_commit(group: &StoredGroup, member: &str, epoch: i32, topic: Uuid, index:
 
 fn fits_committed(
     group: &StoredGroup,
-    asked: &OffsetCommitRequest,
-    told: &OffsetCommitResponse,
+    requested: &OffsetCommitRequest,
+    returned: &OffsetCommitResponse,
 ) -> bool {
-    asked.topics.iter().zip(&told.topics).all(|(topic, told)| {
-        let mut accepted = topic
-            .partitions
-            .iter()
-            .zip(&told.partitions)
-            .filter(|(_, it)| it.error == ErrorCode::None);
-        accepted.all(|(row, _)| {
-            group
-                .offsets
-                .get(&(topic.topic.name[..].into(), row.index))
-                .is_some_and(|it| {
-                    let is_allowed = if asked.epoch < 0 {
-                        !group.has_members()
-                    } else {
-                        may_commit(group, &asked.member_id, asked.epoch, it.topic_id, row.index)
-                    };
-                    is_allowed
-                        && it.offset == row.offset
-                        && *it.metadata == *row.metadata.as_deref().unwrap_or_default()
-                })
+    requested
+        .topics
+        .iter()
+        .zip(&returned.topics)
+        .all(|(topic, returned)| {
+            let mut accepted = topic
+                .partitions
+                .iter()
+                .zip(&returned.partitions)
+                .filter(|(_, it)| it.error == ErrorCode::None);
+            accepted.all(|(row, _)| {
+                group
+                    .offsets
+                    .get(&(topic.topic.name[..].into(), row.index))
+                    .is_some_and(|it| {
+                        let is_allowed = if requested.epoch < 0 {
+                            !group.has_members()
+                        } else {
+                            may_commit(
+                                group,
+                                &requested.member_id,
+                                requested.epoch,
+                                it.topic_id,
+                                row.index,
+                            )
+                        };
+                        is_allowed
+                            && it.offset == row.offset
+                            && *it.metadata == *row.metadata.as_deref().unwrap_or_default()
+                    })
+            })
         })
-    })
 }
 
 fn fits_fetched(
     group: &StoredGroup,
-    asked: &OffsetFetchRequest,
-    told: &GroupOffsets,
+    requested: &OffsetFetchRequest,
+    returned: &GroupOffsets,
     images: [&Image; 2],
 ) -> bool {
-    told.topics.iter().all(|topic| {
+    returned.topics.iter().all(|topic| {
         topic.partitions.iter().all(|row| {
             let key: OffsetKey = (topic.topic.name[..].into(), row.index);
             let is_unstable =
-                asked.require_stable && group.pending.keys().any(|(it, _)| *it == key);
+                requested.require_stable && group.pending.keys().any(|(it, _)| *it == key);
             let stored = group.offsets.get(&key);
             // The offset of a deleted topic does not count.
             let counts = images
@@ -196,18 +209,18 @@ fn fits_fetched(
 
 fn fits_heartbeat(
     group: &StoredGroup,
-    asked: &ConsumerGroupHeartbeatRequest,
-    told: &ConsumerGroupHeartbeatResponse,
+    requested: &ConsumerGroupHeartbeatRequest,
+    returned: &ConsumerGroupHeartbeatResponse,
 ) -> bool {
-    let Some(member) = group.members.get(&asked.member_id) else {
-        return told.member_epoch < 0;
+    let Some(member) = group.members.get(&requested.member_id) else {
+        return returned.member_epoch < 0;
     };
-    let is_assigned = match &told.assignment {
+    let is_assigned = match &returned.assignment {
         Some(it) => partition_ids(&it.topics).iter().eq(member.assigned.keys()),
         // The response to a full heartbeat must have the assignment.
-        None => asked.rebalance_timeout_ms < 0 || told.member_epoch < 0,
+        None => requested.rebalance_timeout_ms < 0 || returned.member_epoch < 0,
     };
-    member.epoch == told.member_epoch && is_assigned
+    member.epoch == returned.member_epoch && is_assigned
 }
 
 fn fits_refusal(group: &StoredGroup, request: &Request, error: ErrorCode) -> bool {

@@ -24,20 +24,20 @@ use self::arrivals::{resolve, rows, Arrival};
 use self::served::Served;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::FAR_OFFSET;
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
 
 impl World {
     pub fn note_request(
         &mut self,
-        place: Place,
+        place: ShardAddress,
         key: (ConnId, CallId),
         request: &Request,
         held: u64,
     ) {
         if let Request::DeleteRecords(it) = request {
             for (topic, row) in rows(&it.topics) {
-                let asked = self
+                let requested = self
                     .responses
                     .deletions
                     .entry((topic.name.clone(), row.index as u32))
@@ -47,7 +47,7 @@ impl World {
                     FAR_OFFSET.. => 0,
                     offset => offset,
                 };
-                *asked = offset.max(*asked);
+                *requested = offset.max(*requested);
             }
         }
         if let Request::SyncGroup(it) = request {
@@ -78,7 +78,7 @@ impl World {
         );
     }
 
-    pub fn check_responses(&mut self, place: Place, out: &Effects) -> Verdict {
+    pub fn check_responses(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
         let released = out
             .replies
             .iter()
@@ -122,20 +122,20 @@ impl World {
     }
 
     /// Checks that a shard that stops cleanly has answered its earlier requests, unless their clients do not read.
-    pub fn check_all_answered(&self, place: Place) -> Verdict {
+    pub fn check_all_answered(&self, place: ShardAddress) -> Verdict {
         let node = &self.nodes[place.node];
-        let asked_us = node.stopping_since.unwrap_or(0);
+        let requested_us = node.stopping_since.unwrap_or(0);
         for ((conn, _), it) in self
             .responses
             .open
             .iter()
-            .filter(|(_, it)| it.place == place && it.since_us < asked_us)
+            .filter(|(_, it)| it.place == place && it.since_us < requested_us)
         {
             let reads = self.connections.get(conn).is_some_and(|it| !it.is_cut)
                 && node
                     .links
                     .get(conn)
-                    .is_some_and(|it| !it.is_full() && !it.reads_nothing(asked_us));
+                    .is_some_and(|it| !it.is_full() && !it.reads_nothing(requested_us));
             require!(
                 !reads,
                 "clean-stop",
@@ -150,57 +150,59 @@ impl World {
     fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
         self.check_known(arrival, response)?;
         match (&arrival.request, response) {
-            (Request::Fetch(asked), Response::Fetch(told)) => {
-                self.check_fetch(arrival, asked, told)
+            (Request::Fetch(request), Response::Fetch(returned)) => {
+                self.check_fetch(arrival, request, returned)
             }
-            (Request::Produce(asked), Response::Produce(told)) => self.check_rows(
+            (Request::Produce(request), Response::Produce(returned)) => self.check_rows(
                 arrival,
-                &asked.topics,
-                &told.topics,
+                &request.topics,
+                &returned.topics,
                 |it| it.index,
-                |served, asked, told| self.check_produced(arrival, served, asked, told),
+                |served, request, returned| self.check_produced(arrival, served, request, returned),
             ),
-            (Request::ListOffsets(list), Response::ListOffsets(told)) => self.check_rows(
+            (Request::ListOffsets(list), Response::ListOffsets(returned)) => self.check_rows(
                 arrival,
                 &list.topics,
-                &told.topics,
+                &returned.topics,
                 |it| it.index,
-                |served, asked, told| {
-                    self.check_listed(arrival, served, list.isolation, asked, told)
+                |served, request, returned| {
+                    self.check_listed(arrival, served, list.isolation, request, returned)
                 },
             ),
-            (Request::OffsetForLeaderEpoch(asked), Response::OffsetForLeaderEpoch(told)) => self
+            (Request::OffsetForLeaderEpoch(request), Response::OffsetForLeaderEpoch(returned)) => {
+                self.check_rows(
+                    arrival,
+                    &request.topics,
+                    &returned.topics,
+                    |it| it.index,
+                    |served, request, returned| self.check_epoch_end(served, request, returned),
+                )
+            }
+            (Request::DeleteRecords(request), Response::DeleteRecords(returned)) => self
                 .check_rows(
                     arrival,
-                    &asked.topics,
-                    &told.topics,
+                    &request.topics,
+                    &returned.topics,
                     |it| it.index,
-                    |served, asked, told| self.check_epoch_end(served, asked, told),
+                    offsets::check_deleted,
                 ),
-            (Request::DeleteRecords(asked), Response::DeleteRecords(told)) => self.check_rows(
-                arrival,
-                &asked.topics,
-                &told.topics,
-                |it| it.index,
-                offsets::check_deleted,
-            ),
-            (Request::CreateTopics(asked), Response::CreateTopics(told)) => {
-                self.check_created(&asked.topics[0], told.topics[0].id)
+            (Request::CreateTopics(request), Response::CreateTopics(returned)) => {
+                self.check_created(&request.topics[0], returned.topics[0].id)
             }
             _ => self.check_coordinator(arrival, response),
         }
     }
 
-    fn check_created(&self, asked: &NewTopic, id: Uuid) -> Verdict {
+    fn check_created(&self, requested: &NewTopic, id: Uuid) -> Verdict {
         let Some(topic) = self.monitor.topics.get(&id) else {
             return Ok(());
         };
-        for NewConfig { name, .. } in &asked.configs {
+        for NewConfig { name, .. } in &requested.configs {
             require!(
                 topic.configs().iter().any(|it| it.key == *name),
                 "topic-change",
                 "{} is created without {name}",
-                asked.name
+                requested.name
             );
         }
         Ok(())
@@ -208,13 +210,13 @@ impl World {
 
     /// Checks that a Produce gets no unknown-partition error for a partition that the connection's shard knew.
     fn check_known(&self, arrival: &Arrival, response: &Response) -> Verdict {
-        let (Response::Produce(told), Some(then)) =
+        let (Response::Produce(returned), Some(then)) =
             (response, self.monitor.images.get(&arrival.shard_offset))
         else {
             return Ok(());
         };
         let is_sole_leader = self.plan.brokers == 1 && self.nodes[0].serves();
-        for (topic, row) in rows(&told.topics) {
+        for (topic, row) in rows(&returned.topics) {
             let is_unknown = matches!(
                 row.error,
                 ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
@@ -238,19 +240,19 @@ impl World {
     fn check_rows<A: PerTopic, T: PerTopic>(
         &self,
         arrival: &Arrival,
-        asked: &[A],
-        told: &[T],
+        requested: &[A],
+        returned: &[T],
         index: impl Fn(&A::Partition) -> i32,
         check: impl Fn(Served, &A::Partition, &T::Partition) -> Verdict,
     ) -> Verdict {
         require!(
-            rows(asked).count() == rows(told).count(),
+            rows(requested).count() == rows(returned).count(),
             "answer-shape",
             "a partition is missing or added"
         );
-        for ((topic, asked), (_, told)) in rows(asked).zip(rows(told)) {
-            if let Some(served) = self.served(arrival, topic, index(asked)) {
-                check(served, asked, told)?;
+        for ((topic, requested), (_, returned)) in rows(requested).zip(rows(returned)) {
+            if let Some(served) = self.served(arrival, topic, index(requested)) {
+                check(served, requested, returned)?;
             }
         }
         Ok(())
@@ -263,7 +265,7 @@ impl World {
             topic,
             index,
         )?;
-        let marks = self
+        let offsets = self
             .monitor
             .commits
             .get(&id)?
@@ -271,11 +273,11 @@ impl World {
             .get(&arrival.place.node)?;
         let served = Served {
             id,
-            then: *marks.before(arrival.since_us)?,
-            now: *marks.last()?,
+            then: *offsets.before(arrival.since_us)?,
+            now: *offsets.last()?,
         };
         let is_same = served.then.life == arrival.place.life
             && resolve(self.monitor.newest(), topic, index) == Some(id);
-        (is_same && !self.monitor.forfeited.contains(&id)).then_some(served)
+        (is_same && !self.monitor.lossy.contains(&id)).then_some(served)
     }
 }

@@ -11,7 +11,7 @@ use seedlog_core::log::Log;
 use super::arrivals::Arrival;
 use super::served::Served;
 use crate::cluster::check::monitor::has_setting;
-use crate::cluster::faults::wounds::log_of;
+use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::{
@@ -21,16 +21,20 @@ use crate::cluster::world::turns::touches;
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
 
-pub(super) fn check_deleted(served: Served, asked: &NewLogStart, told: &RecordsDeleted) -> Verdict {
+pub(super) fn check_deleted(
+    served: Served,
+    requested: &NewLogStart,
+    returned: &RecordsDeleted,
+) -> Verdict {
     let Served { id, then, now } = served;
-    let offset = if asked.offset == LATEST {
+    let offset = if requested.offset == LATEST {
         then.watermark
     } else {
-        asked.offset
+        requested.offset
     };
-    let start = told.low_watermark;
+    let start = returned.low_watermark;
     let end = now.watermark;
-    match told.error {
+    match returned.error {
         ErrorCode::None => {
             require!((offset..=now.durable_start.min(end)).contains(&start), "low-watermark", "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}", now.durable_start);
         }
@@ -51,21 +55,18 @@ impl World {
         self.monitor.commits[&id]
             .overlapping(offset..offset + 1)
             .next()
-            .map(|(head, _)| *head)
+            .map(|(header, _)| *header)
     }
 
     pub(super) fn check_produced(
         &self,
         arrival: &Arrival,
         served: Served,
-        asked: &PartitionProduce,
-        told: &PartitionProduced,
+        requested: &PartitionProduce,
+        returned: &PartitionProduced,
     ) -> Verdict {
-        if told
-            .error_message
-            .as_ref()
-            .is_some_and(|it| it.contains("files cannot be written"))
-        {
+        let message = returned.error_message.as_ref();
+        if message.is_some_and(|it| it.contains("files cannot be written")) {
             let node = &self.nodes[arrival.place.node];
             let has_failed = |log: &Log| {
                 node.threads
@@ -81,12 +82,15 @@ impl World {
                 served.id
             );
         }
-        let sent = asked.records.as_ref().and_then(|it| parse_header(it).ok());
-        let Some(sent) = sent.filter(|_| told.error == ErrorCode::None) else {
+        let sent = requested
+            .records
+            .as_ref()
+            .and_then(|it| parse_header(it).ok());
+        let Some(sent) = sent.filter(|_| returned.error == ErrorCode::None) else {
             return Ok(());
         };
         let id = served.id;
-        let offset = told.base_offset;
+        let offset = returned.base_offset;
         let identity = |it: &BatchHeader| (it.producer_id, it.base_sequence, it.record_count);
         let stored = self
             .header_at(id, offset)
@@ -110,18 +114,18 @@ impl World {
         )..=wall_ms(self.now_us);
         // A leader may no longer know the append time of a retried batch.
         let is_right = if is_stamped {
-            (told.log_append_time_ms == stored.max_timestamp
-                || (told.log_append_time_ms == -1 && sent.has_producer()))
+            (returned.log_append_time_ms == stored.max_timestamp
+                || (returned.log_append_time_ms == -1 && sent.has_producer()))
                 && (!self.plan.has_right_time() || appended.contains(&stored.max_timestamp))
         } else {
-            told.log_append_time_ms == -1 && stored.max_timestamp == sent.max_timestamp
+            returned.log_append_time_ms == -1 && stored.max_timestamp == sent.max_timestamp
         };
         require!(
             is_right && (stored.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0) == is_stamped,
             "wrong-time",
             "{id:?}: the batch at offset {offset} has a wrong timestamp"
         );
-        served.check_start(told.log_start_offset)
+        served.check_start(returned.log_start_offset)
     }
 
     pub(super) fn check_listed(
@@ -129,20 +133,20 @@ impl World {
         arrival: &Arrival,
         served: Served,
         isolation: i8,
-        asked: &PartitionOffsetQuery,
-        told: &PartitionOffset,
+        requested: &PartitionOffsetQuery,
+        returned: &PartitionOffset,
     ) -> Verdict {
-        if told.error != ErrorCode::None {
+        if returned.error != ErrorCode::None {
             return Ok(());
         }
-        served.check_epoch(asked.current_leader_epoch)?;
+        served.check_epoch(requested.current_leader_epoch)?;
         let id = served.id;
-        let offset = told.offset;
+        let offset = returned.offset;
         let of_batch = self
             .header_at(id, offset)
             .filter(|_| offset < served.then.watermark)
             .map(|it| it.leader_epoch);
-        let epoch = match asked.timestamp {
+        let epoch = match requested.timestamp {
             LATEST => {
                 served.check_end(isolation, offset)?;
                 let committed = self.monitor.commits[&id].end_before(arrival.since_us);
@@ -163,7 +167,7 @@ impl World {
                 of_batch
             }
             timestamp => {
-                self.check_lookup(served, *served.ends(isolation).start(), timestamp, told)?;
+                self.check_lookup(served, *served.ends(isolation).start(), timestamp, returned)?;
                 if offset < 0 {
                     Some(-1)
                 } else {
@@ -174,10 +178,10 @@ impl World {
         // A replica that has copied a compacted log has not seen every epoch.
         let compacts = self.monitor.topics[&id.topic].effective().compacts;
         require!(
-            compacts || epoch.is_none_or(|it| it == told.leader_epoch),
+            compacts || epoch.is_none_or(|it| it == returned.leader_epoch),
             "leader-epoch",
             "{id:?}: offset {offset} is not of leader epoch {}",
-            told.leader_epoch
+            returned.leader_epoch
         );
         Ok(())
     }
@@ -191,11 +195,11 @@ impl World {
     ) -> impl Iterator<Item = (i64, i64)> + '_ {
         let batches = self.monitor.commits[&id]
             .overlapping(offsets.clone())
-            .filter(move |(head, _)| !head.is_control() && head.max_timestamp >= timestamp);
-        let records = batches.flat_map(|(head, body)| {
-            let stamp =
-                (head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(head.max_timestamp);
-            records_in(head, body)
+            .filter(move |(header, _)| !header.is_control() && header.max_timestamp >= timestamp);
+        let records = batches.flat_map(|(header, body)| {
+            let stamp = (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0)
+                .then_some(header.max_timestamp);
+            records_in(header, body)
                 .into_iter()
                 .flatten()
                 .map(move |it| (it.offset, stamp.unwrap_or(it.timestamp)))
@@ -209,18 +213,18 @@ impl World {
         served: Served,
         end: i64,
         timestamp: i64,
-        told: &PartitionOffset,
+        returned: &PartitionOffset,
     ) -> Verdict {
         let Served { id, then, now } = served;
-        let offset = told.offset;
+        let offset = returned.offset;
         let wanted = if timestamp == MAX_TIMESTAMP {
-            told.timestamp
+            returned.timestamp
         } else {
             timestamp
         };
         let is_there = offset >= then.durable_start
             && self.not_older(id, offset..offset + 1, wanted).next()
-                == Some((offset, told.timestamp));
+                == Some((offset, returned.timestamp));
         require!(
             offset < 0 || is_there,
             "wrong-time",
@@ -246,31 +250,32 @@ impl World {
     pub(super) fn check_epoch_end(
         &self,
         served: Served,
-        asked: &EpochQuery,
-        told: &EpochEnd,
+        requested: &EpochQuery,
+        returned: &EpochEnd,
     ) -> Verdict {
         let id = served.id;
-        let end = told.end_offset;
+        let end = returned.end_offset;
         let Some(current) = served.epoch().filter(|_| {
-            told.error == ErrorCode::None && !self.monitor.topics[&id.topic].effective().compacts
+            returned.error == ErrorCode::None
+                && !self.monitor.topics[&id.topic].effective().compacts
         }) else {
             return Ok(());
         };
-        served.check_epoch(asked.current_leader_epoch)?;
+        served.check_epoch(requested.current_leader_epoch)?;
         let kept = || {
             self.monitor.commits[&id]
                 .overlapping(served.now.start..served.then.watermark)
-                .map(|(head, _)| head)
+                .map(|(header, _)| header)
         };
         // Epoch 0 stands for the first epoch of the log.
         let first = kept()
             .next()
-            .filter(|it| asked.leader_epoch == 0 && it.last_offset() < end);
-        let epoch = first.map_or(asked.leader_epoch, |it| it.leader_epoch);
-        let is_right = match told.leader_epoch {
-            -1 => asked.leader_epoch > current,
+            .filter(|it| requested.leader_epoch == 0 && it.last_offset() < end);
+        let epoch = first.map_or(requested.leader_epoch, |it| it.leader_epoch);
+        let is_right = match returned.leader_epoch {
+            -1 => requested.leader_epoch > current,
             found => {
-                found <= asked.leader_epoch.min(current)
+                found <= requested.leader_epoch.min(current)
                     && kept().all(|it| (it.leader_epoch <= epoch) == (it.last_offset() < end))
             }
         };
@@ -278,8 +283,8 @@ impl World {
             is_right,
             "epoch-end",
             "{id:?}: epoch {} ends at offset {end} with epoch {}",
-            asked.leader_epoch,
-            told.leader_epoch
+            requested.leader_epoch,
+            returned.leader_epoch
         );
         Ok(())
     }

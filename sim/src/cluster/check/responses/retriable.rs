@@ -12,7 +12,7 @@ use super::arrivals::{resolve, rows, Arrival};
 use crate::cluster::clients::errors::is_retriable;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 use crate::cluster::world::World;
 
 impl World {
@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Whether a full memory pool explains that the broker has ended a waiting request with this error in this turn.
-    fn is_shed(&self, place: Place, error: ErrorCode, released: u64) -> bool {
+    fn is_shed(&self, place: ShardAddress, error: ErrorCode, released: u64) -> bool {
         let node = &self.nodes[place.node];
         let shard = &node.shards[place.shard];
         match error {
@@ -85,38 +85,42 @@ impl World {
             (is_due && is_retriable(key, error)).then_some(error)
         };
         match (&arrival.request, response) {
-            (Request::Produce(asked), Response::Produce(told)) => {
-                self.needless_produce_error(arrival, asked, told)
+            (Request::Produce(request), Response::Produce(returned)) => {
+                self.needless_produce_error(arrival, request, returned)
             }
-            (Request::Fetch(asked), Response::Fetch(told)) if asked.session_epoch <= 0 => {
-                rows(&asked.topics)
-                    .zip(rows(&told.topics))
-                    .find_map(|((topic, it), (_, told))| {
-                        of_row(topic, it.index, it.current_leader_epoch, told.error)
-                    })
+            (Request::Fetch(request), Response::Fetch(returned)) if request.session_epoch <= 0 => {
+                rows(&request.topics).zip(rows(&returned.topics)).find_map(
+                    |((topic, it), (_, returned))| {
+                        of_row(topic, it.index, it.current_leader_epoch, returned.error)
+                    },
+                )
             }
-            (_, Response::Fetch(told)) => {
-                rows(&told.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
+            (_, Response::Fetch(returned)) => {
+                rows(&returned.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
             }
-            (Request::ListOffsets(asked), Response::ListOffsets(told)) => rows(&asked.topics)
-                .zip(rows(&told.topics))
-                .find_map(|((topic, it), (_, told))| {
-                    of_row(topic, it.index, it.current_leader_epoch, told.error)
-                }),
-            (Request::OffsetForLeaderEpoch(asked), _) => rows(&asked.topics)
+            (Request::ListOffsets(request), Response::ListOffsets(returned)) => {
+                rows(&request.topics).zip(rows(&returned.topics)).find_map(
+                    |((topic, it), (_, returned))| {
+                        of_row(topic, it.index, it.current_leader_epoch, returned.error)
+                    },
+                )
+            }
+            (Request::OffsetForLeaderEpoch(request), _) => rows(&request.topics)
                 .find_map(|(topic, it)| of_row(topic, it.index, it.current_leader_epoch, first)),
-            (Request::DeleteRecords(asked), _) => rows(&asked.topics).find_map(|(topic, it)| {
-                // A deletion waits for the markers of the transactions below it.
-                let is_stable = self
-                    .served(arrival, topic, it.index)
-                    .is_some_and(|served| (0..=served.then.stable).contains(&it.offset));
-                of_row(topic, it.index, -1, first).filter(|_| is_stable)
-            }),
-            (Request::DescribeProducers(asked), _) => asked
+            (Request::DeleteRecords(request), _) => {
+                rows(&request.topics).find_map(|(topic, it)| {
+                    // A deletion waits for the markers of the transactions below it.
+                    let is_stable = self
+                        .served(arrival, topic, it.index)
+                        .is_some_and(|served| (0..=served.then.stable).contains(&it.offset));
+                    of_row(topic, it.index, -1, first).filter(|_| is_stable)
+                })
+            }
+            (Request::DescribeProducers(request), _) => request
                 .topics
                 .iter()
                 .find_map(|it| of_row(&it.topic, it.partitions[0], -1, first)),
-            _ => self.must_answer(arrival, first).then_some(first),
+            _ => self.must_succeed(arrival, first).then_some(first),
         }
     }
 
@@ -139,22 +143,21 @@ impl World {
     fn needless_produce_error(
         &mut self,
         arrival: &Arrival,
-        asked: &ProduceRequest,
-        told: &ProduceResponse,
+        request: &ProduceRequest,
+        response: &ProduceResponse,
     ) -> Option<ErrorCode> {
-        if asked.transactional_id.is_some() && !self.serves_transactions(arrival) {
+        if request.transactional_id.is_some() && !self.serves_transactions(arrival) {
             return None;
         }
-        rows(&asked.topics)
-            .zip(rows(&told.topics))
-            .find_map(|((topic, asked), (_, told))| {
-                let served = self.served(arrival, topic, asked.index)?;
-                if !is_retriable(ProduceRequest::API.key, told.error)
+        rows(&request.topics).zip(rows(&response.topics)).find_map(
+            |((topic, request), (_, response))| {
+                let served = self.served(arrival, topic, request.index)?;
+                if !is_retriable(ProduceRequest::API.key, response.error)
                     || !self.must_serve(arrival, served.id)
                 {
                     return None;
                 }
-                let head = parse_header(asked.records.as_ref()?).ok()?;
+                let header = parse_header(request.records.as_ref()?).ok()?;
                 let remembered = served.now.start.max(
                     self.promises
                         .ends_before_expiry
@@ -164,21 +167,23 @@ impl World {
                 );
                 let last = self.monitor.commits[&served.id]
                     .overlapping(remembered..served.then.watermark)
-                    .rfind(|(it, _)| it.producer_id == head.producer_id);
+                    .rfind(|(it, _)| it.producer_id == header.producer_id);
                 let follows = last.is_some_and(|(it, _)| {
                     !it.is_control()
-                        && it.producer_epoch == head.producer_epoch
-                        && it.last_sequence() == head.base_sequence - 1
+                        && it.producer_epoch == header.producer_epoch
+                        && it.last_sequence() == header.base_sequence - 1
                 });
-                let is_unknown = told.error == ErrorCode::NotEnoughReplicas
-                    && head.base_sequence > 0
+                let is_unknown = response.error == ErrorCode::NotEnoughReplicas
+                    && header.base_sequence > 0
                     && !follows;
-                (!self.findings.excuses(Excuse::UnknownProducer, is_unknown)).then_some(told.error)
-            })
+                (!self.findings.excuses(Excuse::UnknownProducer, is_unknown))
+                    .then_some(response.error)
+            },
+        )
     }
 
     /// Whether a request to a coordinator or to the controller must not get this error.
-    fn must_answer(&self, arrival: &Arrival, error: ErrorCode) -> bool {
+    fn must_succeed(&self, arrival: &Arrival, error: ErrorCode) -> bool {
         let request = &arrival.request;
         let metadata = &self.history.metadata;
         let are_all_available = self.availability.all_have_served(arrival.since_us);
@@ -190,7 +195,7 @@ impl World {
         match request {
             Request::FindCoordinator(it) if it.key_type == 0 => self
                 .availability
-                .has_served(metadata.home_of(&it.keys[0]), arrival.since_us),
+                .has_served(metadata.offsets_partition_of(&it.keys[0]), arrival.since_us),
             Request::FindCoordinator(it) => self
                 .availability
                 .has_served(metadata.coordinator_of(&it.keys[0]), arrival.since_us),
@@ -226,7 +231,7 @@ impl World {
                 super::groups::group_of(request),
                 super::transactions::id_of(request),
             ) {
-                (Some(group), _) => self.must_serve(arrival, metadata.home_of(group)),
+                (Some(group), _) => self.must_serve(arrival, metadata.offsets_partition_of(group)),
                 (_, Some(id)) => {
                     are_all_available && self.must_serve(arrival, metadata.coordinator_of(id))
                 }

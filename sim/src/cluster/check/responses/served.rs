@@ -4,15 +4,15 @@ use std::ops::RangeInclusive;
 
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::report::findings::{require, Verdict};
 
 /// The marks of a replica on the responding broker, before the request and now.
 #[derive(Clone, Copy)]
 pub struct Served {
     pub id: PartitionId,
-    pub then: Marks,
-    pub now: Marks,
+    pub then: ReplicaOffsets,
+    pub now: ReplicaOffsets,
 }
 
 impl Served {

@@ -65,8 +65,8 @@ pub fn fits(
         _ => return true,
     }
     match (request, response) {
-        (_, Response::InitProducerId(told)) => {
-            (told.producer_id, told.producer_epoch) == stored && !is_unfinished(value)
+        (_, Response::InitProducerId(returned)) => {
+            (returned.producer_id, returned.producer_epoch) == stored && !is_unfinished(value)
         }
         (Request::AddPartitionsToTxn(it), _) => {
             is_ongoing
@@ -83,19 +83,20 @@ pub fn fits(
                     partition_of(&it.group_id, OFFSETS_PARTITIONS),
                 )
         }
-        (Request::EndTxn(it), Response::EndTxn(told)) => {
+        (Request::EndTxn(it), Response::EndTxn(returned)) => {
             let states = if it.committed {
                 [PrepareCommit, CompleteCommit]
             } else {
                 [PrepareAbort, CompleteAbort]
             };
             let is_raised = [stored, (value.next_producer_id, 0)]
-                .contains(&(told.producer_id, told.producer_epoch));
+                .contains(&(returned.producer_id, returned.producer_epoch));
             states.contains(&value.state) && (is_current || is_raised)
         }
-        (_, Response::DescribeTransactions(told)) => {
-            let told = &told.transactions[0];
-            (told.producer_id, told.producer_epoch) == stored && told.timeout_ms == value.timeout_ms
+        (_, Response::DescribeTransactions(returned)) => {
+            let returned = &returned.transactions[0];
+            (returned.producer_id, returned.producer_epoch) == stored
+                && returned.timeout_ms == value.timeout_ms
         }
         _ => true,
     }

@@ -115,7 +115,7 @@ impl Restarted {
     }
 
     /// Sends a request. Returns its response, or `None` if the request waits for time to pass.
-    pub fn ask(&mut self, request: Request) -> Option<Response> {
+    pub fn send(&mut self, request: Request) -> Option<Response> {
         self.calls += 1;
         self.give(Input::Client {
             conn: CONN,

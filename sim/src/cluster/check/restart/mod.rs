@@ -16,7 +16,7 @@ use seedlog_net::records;
 
 use super::audit::stored_bytes;
 use super::contents::Source;
-use crate::cluster::faults::wounds::log_of;
+use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::scenario::workload::TABLE;
 use crate::cluster::world::{Event, World};
@@ -94,7 +94,7 @@ impl World {
             .map(|(id, _)| id);
         for id in Vec::from_iter(hosted.chain([METADATA])) {
             let log = restarted.replica(id).map(Replica::log);
-            if self.monitor.forfeited.contains(&id) {
+            if self.monitor.lossy.contains(&id) {
                 let synced = self
                     .replica(id_of_node, id)
                     .map_or(0, |it| it.log().durable_end().min(it.high_watermark()));
@@ -105,7 +105,7 @@ impl World {
                 );
                 continue;
             }
-            let Some(marks) = self
+            let Some(offsets) = self
                 .monitor
                 .commits
                 .get(&id)
@@ -115,26 +115,26 @@ impl World {
                 continue;
             };
             // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
-            let owed = marks.watermark.min(marks.durable);
+            let owed = offsets.watermark.min(offsets.durable);
             require!(
-                owed <= marks.start || log.is_some_and(|it| it.end() >= owed),
+                owed <= offsets.start || log.is_some_and(|it| it.end() >= owed),
                 "power-cut",
                 "{id:?} loses committed offsets below {owed}"
             );
-            let Some(log) = log.filter(|it| it.end() >= marks.start) else {
+            let Some(log) = log.filter(|it| it.end() >= offsets.start) else {
                 continue;
             };
             require!(
-                log.start() >= marks.durable_start
+                log.start() >= offsets.durable_start
                     && (id == METADATA || log.start() <= self.monitor.commits[&id].start),
                 "power-cut",
                 "{id:?} starts at {}, and has synced the start {}",
                 log.start(),
-                marks.durable_start
+                offsets.durable_start
             );
             if !self
                 .damage
-                .wounds
+                .damaged_files
                 .iter()
                 .any(|it| (it.node, it.id) == (node, id))
             {

@@ -14,7 +14,7 @@ use super::Restarted;
 use crate::choices::Choices;
 use crate::cluster::check::contents::Source;
 use crate::cluster::clients::Route;
-use crate::cluster::faults::wounds::{Harm, Wound};
+use crate::cluster::faults::damaged_files::{DamageKind, FileDamage};
 use crate::cluster::history::records_of;
 use crate::cluster::report::findings::{require, Verdict};
 use crate::cluster::report::words::InWords;
@@ -178,12 +178,12 @@ impl World {
             .topic_replicas()
             .map(Replica::log)
             .find(|it| self.keeps_all(it.id()) && it.tail_start() > 0);
-        let harm = Harm::draw(draw);
+        let damage_kind = DamageKind::draw(draw);
         let Some(wound) = log.and_then(|it| {
-            Wound::at(
+            FileDamage::at(
                 &self.nodes[node],
                 (it.id(), draw.below(it.tail_start() as u64) as i64),
-                harm,
+                damage_kind,
                 draw,
             )
         }) else {
@@ -211,34 +211,34 @@ impl World {
         restarted.give(self.accept(0, CONN, node));
         let near =
             self.monitor.commits[&id].overlapping(wound.reach.start - 4..wound.reach.end + 4);
-        for offset in Vec::from_iter(near.map(|(head, _)| head.base_offset)) {
+        for offset in Vec::from_iter(near.map(|(header, _)| header.base_offset)) {
             let request = Route {
                 id,
                 ..Route::default()
             }
             .fetch(offset, 8_000);
-            let Some(Response::Fetch(told)) = restarted.ask(Request::Fetch(request)) else {
+            let Some(Response::Fetch(response)) = restarted.send(Request::Fetch(request)) else {
                 return Err(("hung-call", format!("a fetch of {id:?} gets no response")));
             };
-            let told = &told.topics[0].partitions[0];
-            if told.error == ErrorCode::KafkaStorageError && wound.reach.contains(&offset) {
+            let response = &response.topics[0].partitions[0];
+            if response.error == ErrorCode::KafkaStorageError && wound.reach.contains(&offset) {
                 continue;
             }
             require!(
-                told.bytes() > 0,
+                response.bytes() > 0,
                 "storage-error",
                 "offset {offset} gets no records and {}, with {}",
-                told.error.name(),
+                response.error.name(),
                 wound.words()
             );
-            let end = records_of(&told.records)?.1;
-            let batches = records::batches(told.records.concat().into()).unwrap_or_default();
+            let end = records_of(&response.records)?.1;
+            let batches = records::batches(response.records.concat().into()).unwrap_or_default();
             self.check_contents(id, offset..end.max(offset + 1), &batches, Source::File)?;
         }
         // A fetch does not need every field of an index entry, but a lookup by timestamp trusts them.
         let log = restarted.replica(id).map(Replica::log);
         let wrong = log
-            .filter(|_| harm == Harm::FlipRow)
+            .filter(|_| damage_kind == DamageKind::FlipRow)
             .and_then(|it| wrong_entry(it, it.segment_at(wound.offsets.start)?, &restarted.disk));
         wrong.map_or(Ok(()), |text| Err(("rows", text)))
     }

@@ -20,12 +20,12 @@ use crate::cluster::check::monitor::Monitor;
 use crate::cluster::history::tenancy::{is_tenant_topic, Login, Peer, SECRET};
 use crate::cluster::history::{records_in, records_of, History};
 use crate::cluster::report::findings::{require, Findings, Verdict};
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 use crate::wire::token;
 
 /// A shard at the end of its turn.
 pub struct Settled<'a> {
-    pub place: Place,
+    pub place: ShardAddress,
     pub now: Now,
     pub offset: i64,
     /// Whether the broker's lease can still be valid.
@@ -52,7 +52,7 @@ pub struct Judge {
     model: Model,
     connections: BTreeMap<ConnId, Connection>,
     /// Each shard's metadata offset after its last turn.
-    offsets: BTreeMap<Place, i64>,
+    offsets: BTreeMap<ShardAddress, i64>,
     /// The quota charges, by node and incarnation.
     charges: BTreeMap<(usize, u64), Charges>,
     /// The lowest metadata offset that a group member's coordinator can have had, by the member's address.
@@ -147,10 +147,10 @@ impl Judge {
 
     /// Checks that under `enforce` a broker without a lease serves no fetch, because it may have missed a revocation.
     fn check_lease(&self, shard: &Settled, turn: &Turn, response: &Response) -> Verdict {
-        let Response::Fetch(told) = response else {
+        let Response::Fetch(returned) = response else {
             return Ok(());
         };
-        let mut partitions = told.topics.iter().flat_map(|it| &it.partitions);
+        let mut partitions = returned.topics.iter().flat_map(|it| &it.partitions);
         let mut policies = self.model.during(&turn.offsets);
         require!(
             shard.may_have_lease
@@ -222,7 +222,13 @@ impl Judge {
     }
 
     /// Whether a connection's logins justify that this shard closes it.
-    pub fn explains(&self, place: Place, conn: ConnId, why: CloseReason, now: Instant) -> bool {
+    pub fn explains(
+        &self,
+        place: ShardAddress,
+        conn: ConnId,
+        why: CloseReason,
+        now: Instant,
+    ) -> bool {
         let logins = self
             .connections
             .get(&conn)
@@ -237,8 +243,8 @@ impl Judge {
         for (id, log) in &monitor.commits {
             let topic = self.model.topics.get(&id.topic);
             if topic.is_some_and(|it| is_tenant_topic(&it.0)) {
-                for (head, body) in log.batches.values() {
-                    let records = records_in(head, body)?;
+                for (header, body) in log.batches.values() {
+                    let records = records_in(header, body)?;
                     committed.extend(records.into_iter().filter_map(|it| it.value));
                 }
             }

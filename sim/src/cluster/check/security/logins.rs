@@ -56,16 +56,18 @@ impl Logins {
         findings: &mut Findings,
     ) -> Verdict {
         match (exchange.response, login) {
-            (Response::SaslHandshake(told), _) => {
+            (Response::SaslHandshake(response), _) => {
                 self.began_offset = exchange.sent.offset;
-                require!(told.error == ErrorCode::None, "login", "{exchange}");
+                require!(response.error == ErrorCode::None, "login", "{exchange}");
                 Ok(())
             }
-            (Response::SaslAuthenticate(told), Some(login)) if told.is_logged_in => {
-                self.check_success(exchange, login, told, findings)
+            (Response::SaslAuthenticate(response), Some(login)) if response.is_logged_in => {
+                self.check_success(exchange, login, response, findings)
             }
-            (Response::SaslAuthenticate(told), Some(login)) if told.error != ErrorCode::None => {
-                self.check_failure(exchange, login, told.error)
+            (Response::SaslAuthenticate(response), Some(login))
+                if response.error != ErrorCode::None =>
+            {
+                self.check_failure(exchange, login, response.error)
             }
             (Response::SaslAuthenticate(_), Some(_)) => Ok(()),
             _ => self.check_served(exchange),
@@ -84,7 +86,7 @@ impl Logins {
         &mut self,
         exchange: &Exchange,
         login: &ClientLogin,
-        told: &SaslAuthenticateResponse,
+        response: &SaslAuthenticateResponse,
         findings: &mut Findings,
     ) -> Verdict {
         let offsets = self.began_offset..=*exchange.turn.offsets.end();
@@ -97,7 +99,7 @@ impl Logins {
             None => 0,
         };
         require!(
-            self.is_own(login) && lifetime_ms > 0 && told.session_lifetime_ms == lifetime_ms,
+            self.is_own(login) && lifetime_ms > 0 && response.session_lifetime_ms == lifetime_ms,
             "login",
             "the login of {} has a wrong user or lifetime: {exchange}",
             login.user

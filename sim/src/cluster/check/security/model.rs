@@ -182,12 +182,12 @@ impl Model {
 
     /// Replays the batches that were committed since the last call.
     pub fn catch_up(&mut self, log: &Commits) -> Verdict {
-        for (_, (head, body)) in log.batches.range(self.end..log.end.max(self.end)) {
+        for (_, (header, body)) in log.batches.range(self.end..log.end.max(self.end)) {
             let mut policy = self.at(self.end).clone();
-            let values = records_in(head, body)?.into_iter();
+            let values = records_in(header, body)?.into_iter();
             for record in values.filter_map(|it| decode_records(it.value?)).flatten() {
                 if let Record::Topic(topic) = &record {
-                    let created = (topic.name.clone(), head.next_offset());
+                    let created = (topic.name.clone(), header.next_offset());
                     self.topics.entry(topic.id).or_insert(created);
                     let tags = topic.configs.iter();
                     let tags = tags.filter(|it| it.key == TAG && is_tenant_topic(&topic.name));
@@ -196,9 +196,9 @@ impl Model {
                 policy.apply(record);
             }
             if policy != *self.at(self.end) {
-                self.policies.insert(head.next_offset(), Arc::new(policy));
+                self.policies.insert(header.next_offset(), Arc::new(policy));
             }
-            self.end = head.next_offset();
+            self.end = header.next_offset();
         }
         Ok(())
     }

@@ -129,14 +129,14 @@ impl Throttle {
 /// Returns the bytes that count towards a quota and the response's `throttle_time_ms`, for an API with quotas.
 fn charged(exchange: &Exchange) -> Option<(usize, i32)> {
     match (exchange.request, exchange.response) {
-        (Request::Produce(asked), Response::Produce(told)) => {
-            let batch = asked.topics[0].partitions[0].records.as_ref();
-            Some((batch.map_or(0, |it| it.len()), told.throttle_time_ms))
+        (Request::Produce(request), Response::Produce(response)) => {
+            let batch = request.topics[0].partitions[0].records.as_ref();
+            Some((batch.map_or(0, |it| it.len()), response.throttle_time_ms))
         }
-        (_, Response::Fetch(told)) => {
-            let partitions = told.topics.iter().flat_map(|it| &it.partitions);
+        (_, Response::Fetch(response)) => {
+            let partitions = response.topics.iter().flat_map(|it| &it.partitions);
             let bytes = partitions.map(PartitionFetched::bytes).sum();
-            Some((bytes, told.throttle_time_ms))
+            Some((bytes, response.throttle_time_ms))
         }
         _ => None,
     }

@@ -17,15 +17,15 @@ impl Exchange<'_> {
     pub fn check_rights(&self, findings: &mut Findings) -> Verdict {
         let needs = needs(self.model, self.request);
         match (self.request, self.response) {
-            (Request::Fetch(asked), Response::Fetch(told)) => {
-                self.check_fetch(asked, told, findings)?
+            (Request::Fetch(request), Response::Fetch(response)) => {
+                self.check_fetch(request, response, findings)?
             }
             _ => self.check_verdict(&needs)?,
         }
         self.check_audit(&needs, findings)?;
         self.check_acls()?;
-        if let Response::ListTransactions(told) = self.response {
-            for listed in &told.transactions {
+        if let Response::ListTransactions(response) = self.response {
+            for listed in &response.transactions {
                 let right = transaction(Describe, &listed.transactional_id);
                 require!(
                     self.model
@@ -102,13 +102,13 @@ impl Exchange<'_> {
     /// Checks each served partition against the ACLs of the responding turn, however long the fetch has waited.
     fn check_fetch(
         &self,
-        asked: &FetchRequest,
-        told: &FetchResponse,
+        request: &FetchRequest,
+        response: &FetchResponse,
         findings: &mut Findings,
     ) -> Verdict {
         let model = self.model;
         let peer = self.peer;
-        for fetched in &told.topics {
+        for fetched in &response.topics {
             let right = topic(Read, name_of(model, &fetched.topic));
             match fetched.partitions[0].error {
                 ErrorCode::UnknownTopicId => {}
@@ -117,7 +117,7 @@ impl Exchange<'_> {
                     require!(is_denied, "wrongly-denied", "{self}");
                     let was_permitted = model.at(self.sent.offset).permits(peer, &right);
                     findings.count_many("revoked-during-fetch", was_permitted.into());
-                    findings.count_many("revoked-in-session", (asked.session_epoch > 0).into());
+                    findings.count_many("revoked-in-session", (request.session_epoch > 0).into());
                 }
                 _ => {
                     let is_permitted = model.ever_permits(&self.turn.offsets, peer, &right);
@@ -161,17 +161,17 @@ impl Exchange<'_> {
         let mut committed = self.model.during(&self.at_controller());
         let holds = match (self.request, self.response) {
             _ if !self.errors().is_empty() => true,
-            (Request::CreateAcls(asked), _) => {
-                committed.any(|policy| asked.creations.iter().all(|it| policy.acls.contains(it)))
+            (Request::CreateAcls(request), _) => {
+                committed.any(|policy| request.creations.iter().all(|it| policy.acls.contains(it)))
             }
-            (_, Response::DeleteAcls(told)) => committed.any(|policy| {
-                let mut deleted = told.results.iter().flat_map(|it| &it.matching);
+            (_, Response::DeleteAcls(response)) => committed.any(|policy| {
+                let mut deleted = response.results.iter().flat_map(|it| &it.matching);
                 deleted.all(|it| !policy.acls.contains(&it.acl))
             }),
-            (_, Response::DescribeAcls(told)) => {
+            (_, Response::DescribeAcls(response)) => {
                 self.model.during(&self.at_gateway()).any(|policy| {
-                    told.bindings().count() == policy.acls.len()
-                        && told.bindings().all(|it| policy.acls.contains(&it))
+                    response.bindings().count() == policy.acls.len()
+                        && response.bindings().all(|it| policy.acls.contains(&it))
                 })
             }
             _ => true,

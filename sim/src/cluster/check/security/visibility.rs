@@ -20,12 +20,12 @@ pub struct Visibility {
 
 impl Visibility {
     pub fn check(&mut self, exchange: &Exchange, findings: &mut Findings) -> Verdict {
-        let asked = format!("{:?}", exchange.request);
+        let requested = format!("{:?}", exchange.request);
         self.received.clear();
         self.hidden = hidden_names(exchange);
-        self.hidden.retain(|name| !asked.contains(name));
+        self.hidden.retain(|name| !requested.contains(name));
         check_list(exchange, findings)?;
-        self.check_twin(exchange, asked, findings)
+        self.check_twin(exchange, requested, findings)
     }
 
     /// Takes more bytes of the last response, and checks that they contain no hidden name.
@@ -46,7 +46,7 @@ impl Visibility {
     fn check_twin(
         &mut self,
         exchange: &Exchange,
-        asked: String,
+        requested: String,
         findings: &mut Findings,
     ) -> Verdict {
         let twin = self.twin.take();
@@ -60,14 +60,14 @@ impl Visibility {
             _ => {}
         }
         let api = exchange.request.api().name;
-        let told = format!("{response:?}");
-        if asked.contains(HIDDEN) {
-            self.twin = Some((api.into(), told, exchange.sent.offset));
+        let returned = format!("{response:?}");
+        if requested.contains(HIDDEN) {
+            self.twin = Some((api.into(), returned, exchange.sent.offset));
         } else if let Some((_, hidden, _)) = twin.filter(|(twin_api, _, offset)| {
-            asked.contains(ABSENT) && twin_api == api && offset == exchange.turn.offsets.end()
+            requested.contains(ABSENT) && twin_api == api && offset == exchange.turn.offsets.end()
         }) {
             require!(
-                hidden.replace(HIDDEN, ABSENT) == told,
+                hidden.replace(HIDDEN, ABSENT) == returned,
                 "hidden-name",
                 "a hidden topic gets another refusal than an absent one: {exchange}"
             );
@@ -97,7 +97,7 @@ fn hidden_names(exchange: &Exchange) -> Vec<&'static str> {
 
 /// Checks that a Metadata response for all topics omits none that the client may describe.
 fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
-    let (Request::Metadata(asked), Response::Metadata(told)) =
+    let (Request::Metadata(request), Response::Metadata(response)) =
         (exchange.request, exchange.response)
     else {
         return Ok(());
@@ -105,10 +105,10 @@ fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
     let model = exchange.model;
     let offsets = exchange.at_gateway();
     let lasting = model.topics.values().filter(|(name, created)| {
-        asked.topics.is_none() && TOPICS.contains(&&name[..]) && created <= offsets.start()
+        request.topics.is_none() && TOPICS.contains(&&name[..]) && created <= offsets.start()
     });
     for (name, _) in lasting {
-        let is_listed = told.topics.iter().any(|it| it.name() == name);
+        let is_listed = response.topics.iter().any(|it| it.name() == name);
         let is_visible = model.always_permits(&offsets, exchange.peer, &topic(Describe, name));
         require!(
             is_listed || !is_visible,
@@ -122,12 +122,12 @@ fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
 
 /// Checks that a regex subscription gets only topics that the member could describe at some time since it joined.
 pub fn check_assignment(exchange: &Exchange, joined: i64, findings: &mut Findings) -> Verdict {
-    let Response::ConsumerGroupHeartbeat(told) = exchange.response else {
+    let Response::ConsumerGroupHeartbeat(response) = exchange.response else {
         return Ok(());
     };
     let model = exchange.model;
     let peer = exchange.peer;
-    let assigned = told.assignment.iter().flat_map(|it| &it.topics);
+    let assigned = response.assignment.iter().flat_map(|it| &it.topics);
     for (name, _) in assigned.filter_map(|it| model.topics.get(&it.topic_id)) {
         require!(
             model.ever_permits(&(joined..=model.end()), peer, &topic(Describe, name)),

@@ -12,7 +12,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::ledgers::Ledgers;
-use super::partition::Fold;
+use super::partition::CommittedLog;
 use crate::cluster::check::commits::Commits;
 use crate::cluster::check::groups::group_records;
 use crate::cluster::check::monitor::Monitor;
@@ -22,7 +22,7 @@ use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
 use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::plan::Cue;
 use crate::cluster::scenario::workload::UNCLEAN;
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 
 /// The offsets of a replica when it was last inspected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,9 +44,9 @@ impl fmt::Display for Seen {
 
 #[derive(Clone, Debug, Default)]
 pub struct Judge {
-    folds: BTreeMap<PartitionId, Fold>,
+    folds: BTreeMap<PartitionId, CommittedLog>,
     pub ledgers: Ledgers,
-    /// The writes that markers have ended, each with its place and whether it is committed. `tell_fates` drains them.
+    /// The writes that markers have ended, each with its place and whether it is committed. `report_outcomes` drains them.
     marked: Vec<((Written, PartitionId, i64), bool)>,
     /// The highest epoch that InitProducerId has returned, by producer id.
     least_epochs: BTreeMap<i64, i16>,
@@ -58,14 +58,14 @@ pub struct Judge {
 
 /// Returns the records or group offsets that a transactional batch writes, each with its log offset.
 fn writes_in(
-    (head, body): &(BatchHeader, Bytes),
+    (header, body): &(BatchHeader, Bytes),
     is_of_groups: bool,
 ) -> Result<Vec<(Written, i64)>, Violation> {
     if !is_of_groups {
-        let records = records_in(head, body)?;
+        let records = records_in(header, body)?;
         return Ok(records.iter().map(|it| (written(it), it.offset)).collect());
     }
-    let numbers = group_records(head, body)?
+    let numbers = group_records(header, body)?
         .into_iter()
         .map(|it| match it.change {
             Change::Offset(_, _, Some(value)) => value.metadata.parse().ok(),
@@ -74,24 +74,24 @@ fn writes_in(
     let numbers = numbers.map(|it| {
         it.ok_or((
             "never-sent",
-            format!("{} has no client's offset", head.words()),
+            format!("{} has no client's offset", header.words()),
         ))
     });
     numbers
-        .map(|it| Ok((Written::Offset(it?), head.base_offset)))
+        .map(|it| Ok((Written::Offset(it?), header.base_offset)))
         .collect()
 }
 
 impl Judge {
     /// Returns the transactions in this partition's committed batches.
-    pub fn fold(&self, id: PartitionId) -> Option<&Fold> {
+    pub fn fold(&self, id: PartitionId) -> Option<&CommittedLog> {
         self.folds.get(&id)
     }
 
     /// Checks the replicas that a shard's turn has changed, and its coordinators.
     pub fn look(
         &mut self,
-        (place, shard): (Place, &Shard),
+        (place, shard): (ShardAddress, &Shard),
         monitor: &Monitor,
         findings: &mut Findings,
     ) -> Verdict {
@@ -116,10 +116,11 @@ impl Judge {
     }
 
     /// Passes the markers' outcomes to the clients' history, which checks them.
-    pub fn tell_fates(&mut self, outcomes: &mut Outcomes, findings: &mut Findings) -> Verdict {
+    pub fn report_outcomes(&mut self, outcomes: &mut Outcomes, findings: &mut Findings) -> Verdict {
         let mut marked = self.marked.drain(..);
-        marked
-            .try_for_each(|(what, fate)| outcomes.observe(what, (fate, Witness::Marker), findings))
+        marked.try_for_each(|(what, outcome)| {
+            outcomes.observe(what, (outcome, Witness::Marker), findings)
+        })
     }
 
     /// Replays the batches that this partition has committed since the last call.
@@ -133,25 +134,25 @@ impl Judge {
         let state = monitor.newest().partition(id);
         let has_one_replica = state.is_some_and(|it| it.replicas.len() == 1);
         for (_, batch) in commits.batches.range(fold.end..commits.end) {
-            let (head, body) = batch;
-            let marker = if head.is_control() {
-                Some(is_commit_marker(head, &records_in(head, body)?)?)
+            let (header, body) = batch;
+            let marker = if header.is_control() {
+                Some(is_commit_marker(header, &records_in(header, body)?)?)
             } else {
                 None
             };
-            let least = self.least_epochs.get(&head.producer_id);
+            let least = self.least_epochs.get(&header.producer_id);
             require!(
-                marker.is_some() || least.is_none_or(|it| head.producer_epoch >= *it),
+                marker.is_some() || least.is_none_or(|it| header.producer_epoch >= *it),
                 "fencing",
                 "{id:?}: offset {} is committed with epoch {} of producer {}, after InitProducerId has returned epoch {}",
-                head.base_offset,
-                head.producer_epoch,
-                head.producer_id,
+                header.base_offset,
+                header.producer_epoch,
+                header.producer_id,
                 least.unwrap_or(&0)
             );
             // The producer of the topic with unclean elections judges its own transactions.
             for base in fold
-                .take(head, marker)
+                .take(header, marker)
                 .into_iter()
                 .filter(|_| name != UNCLEAN)
             {
@@ -160,8 +161,8 @@ impl Judge {
                 self.marked.extend(writes.into_iter().map(marked));
             }
             if marker.is_some() {
-                monitor.cues.push(Cue::Marks);
-            } else if head.is_transactional() && has_one_replica {
+                monitor.cues.push(Cue::ReplicaOffsets);
+            } else if header.is_transactional() && has_one_replica {
                 monitor.cues.push(Cue::WritesUnreplicated);
             }
             if name == TRANSACTIONS_TOPIC {
@@ -178,7 +179,7 @@ impl Judge {
     ) -> impl Iterator<Item = (PartitionId, i64, i64)> + 'a {
         let folds = self.folds.iter().filter(|it| !it.1.open.is_empty());
         let folds = folds.filter(|it| {
-            monitor.newest().partition(*it.0).is_some() && !monitor.forfeited.contains(it.0)
+            monitor.newest().partition(*it.0).is_some() && !monitor.lossy.contains(it.0)
         });
         folds.flat_map(|(id, fold)| {
             fold.open
@@ -218,7 +219,12 @@ impl Judge {
         Ok(())
     }
 
-    fn look_at_replica(&mut self, place: Place, replica: &Replica, compacts: bool) -> Verdict {
+    fn look_at_replica(
+        &mut self,
+        place: ShardAddress,
+        replica: &Replica,
+        compacts: bool,
+    ) -> Verdict {
         let log = replica.log();
         let node = place.node;
         let seen = Seen {
@@ -264,7 +270,7 @@ impl Judge {
 
     fn compare_ledger(
         &mut self,
-        (place, shard): (Place, &Shard),
+        (place, shard): (ShardAddress, &Shard),
         replica: &Replica,
         commits: &Commits,
         findings: &mut Findings,

@@ -10,7 +10,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::shard::Shard;
 use seedlog_core::transaction::{self, TransactionState, TransactionValue, Transactions};
 
-use super::partition::Fold;
+use super::partition::CommittedLog;
 use crate::cluster::check::commits::Commits;
 use crate::cluster::check::groups::group_records;
 use crate::cluster::check::versions::Versions;
@@ -37,16 +37,16 @@ pub fn is_unfinished(value: &TransactionValue) -> bool {
 fn replay<'a>(
     groups: &mut Groups,
     batches: impl Iterator<Item = (&'a i64, &'a (BatchHeader, Bytes))>,
-    fold: &Fold,
+    fold: &CommittedLog,
 ) -> Verdict {
-    for (base, (head, body)) in batches.filter(|it| !it.1 .0.is_control()) {
-        let records: Vec<group::Record> = group_records(head, body)?;
-        match fold.fate(*base) {
+    for (base, (header, body)) in batches.filter(|it| !it.1 .0.is_control()) {
+        let records: Vec<group::Record> = group_records(header, body)?;
+        match fold.outcome_of(*base) {
             Some(true) => records.iter().for_each(|it| groups.apply(it)),
             Some(false) => {}
             None => records
                 .iter()
-                .for_each(|it| groups.apply_pending(head.producer_id, it)),
+                .for_each(|it| groups.apply_pending(header.producer_id, it)),
         }
     }
     Ok(())
@@ -57,11 +57,11 @@ impl Ledgers {
     pub fn take(
         &mut self,
         id: PartitionId,
-        (head, body): &(BatchHeader, Bytes),
+        (header, body): &(BatchHeader, Bytes),
     ) -> Result<Option<Cue>, Violation> {
         let transactions = self.transactions.entry(id).or_default();
         let mut cue = None;
-        for stored in records_in(head, body)? {
+        for stored in records_in(header, body)? {
             let key = stored.key.unwrap_or_default();
             let record = transaction::Record::decode(&key, stored.value.as_deref());
             let record = record.map_err(|it| ("garbled", it.0.to_string()))?;
@@ -104,7 +104,7 @@ impl Ledgers {
         &mut self,
         (shard, id): (&Shard, PartitionId),
         commits: &Commits,
-        fold: &Fold,
+        fold: &CommittedLog,
     ) -> Result<bool, Violation> {
         if let Some(live) = shard.durable_transactions(id) {
             let replayed = self.transactions.entry(id).or_default();

@@ -18,7 +18,7 @@ pub struct End {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Fold {
+pub struct CommittedLog {
     /// The offset after the last batch.
     pub end: i64,
     /// The base offsets of the batches of each open transaction, by producer id.
@@ -31,18 +31,18 @@ pub struct Fold {
     aborted: BTreeMap<i64, AbortedTransaction>,
 }
 
-impl Fold {
+impl CommittedLog {
     /// Applies the next batch. `marker` is `Some(is_commit)` for a marker. Returns the ended batches' base offsets.
-    pub fn take(&mut self, head: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
-        let offset = head.base_offset;
+    pub fn take(&mut self, header: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
+        let offset = header.base_offset;
         let mut ended = Vec::new();
         if let Some(is_commit) = marker {
-            ended = self.open.remove(&head.producer_id).unwrap_or_default();
+            ended = self.open.remove(&header.producer_id).unwrap_or_default();
             if let (Some(&first_offset), false) = (ended.first(), is_commit) {
                 self.aborted.insert(
                     offset,
                     AbortedTransaction {
-                        producer_id: head.producer_id,
+                        producer_id: header.producer_id,
                         first_offset,
                     },
                 );
@@ -53,11 +53,14 @@ impl Fold {
                     .into_iter()
                     .for_each(|it| it.1 .1 = Some(End { offset, is_commit }));
             }
-        } else if head.is_transactional() {
-            self.open.entry(head.producer_id).or_default().push(offset);
-            self.batches.insert(head.last_offset(), (offset, None));
+        } else if header.is_transactional() {
+            self.open
+                .entry(header.producer_id)
+                .or_default()
+                .push(offset);
+            self.batches.insert(header.last_offset(), (offset, None));
         }
-        self.end = head.next_offset();
+        self.end = header.next_offset();
         let first_open = self.open.values().map(|it| it[0]).min();
         self.held.extend(first_open.map(|it| (self.end, it)));
         ended
@@ -101,12 +104,12 @@ impl Fold {
     }
 
     /// Returns the marker that has ended the transaction of this batch.
-    pub fn marker_of(&self, head: &BatchHeader) -> Option<End> {
-        self.batches.get(&head.last_offset())?.1
+    pub fn marker_of(&self, header: &BatchHeader) -> Option<End> {
+        self.batches.get(&header.last_offset())?.1
     }
 
     /// Whether the record at this offset is committed; `None` while its transaction is open.
-    pub fn fate(&self, offset: i64) -> Option<bool> {
+    pub fn outcome_of(&self, offset: i64) -> Option<bool> {
         match self.batches.range(offset..).next() {
             Some((_, (base, end))) if *base <= offset => end.map(|it| it.is_commit),
             _ => Some(true),
@@ -122,8 +125,8 @@ mod tests {
     use super::*;
 
     /// Producer 1 writes at 0 and 4 and aborts at 6. Producer 2 writes at 2 and commits at 7. Producer 1 writes at 8.
-    fn fold() -> Fold {
-        let mut fold = Fold::default();
+    fn fold() -> CommittedLog {
+        let mut fold = CommittedLog::default();
         let markers = [(1, Some(false)), (2, Some(true))];
         for (producer, marker) in [
             (1, None),
@@ -135,11 +138,11 @@ mod tests {
         ] {
             let records = vec![Record::default(); if marker.is_some() { 1 } else { 2 }];
             let batch = into_transactional(&records::build(&records, None), producer, 0);
-            let head = BatchHeader {
+            let header = BatchHeader {
                 base_offset: fold.end,
                 ..parse_header(&batch).expect("a batch")
             };
-            fold.take(&head, marker);
+            fold.take(&header, marker);
         }
         fold
     }
@@ -155,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_marker_decides_the_batches_of_its_producer() {
-        let fates = [1, 2, 5, 9].map(|it| fold().fate(it));
+        let fates = [1, 2, 5, 9].map(|it| fold().outcome_of(it));
         assert_eq!(fates, [Some(false), Some(true), Some(false), None]);
     }
 }

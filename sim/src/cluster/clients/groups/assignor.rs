@@ -40,8 +40,11 @@ pub fn named_ids(topics: &[PartitionsByName], metadata: &Metadata) -> BTreeSet<P
 
 /// Assigns each topic's partitions to its subscribers round-robin. A partition that another member still owns goes to
 /// nobody (KIP-429). If no member owns any, the first subscriber changes with the generation, so that partitions move.
-pub fn assign(told: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
-    let members = told.members.iter().filter(|_| !told.skip_assignment);
+pub fn assign(response: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
+    let members = response
+        .members
+        .iter()
+        .filter(|_| !response.skip_assignment);
     let members = BTreeMap::from_iter(members.map(|it| {
         (
             &it.member_id,
@@ -49,7 +52,7 @@ pub fn assign(told: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssign
         )
     }));
     let shift = if members.values().all(|it| it.owned.is_empty()) {
-        told.generation_id as usize
+        response.generation_id as usize
     } else {
         0
     };

@@ -7,10 +7,10 @@ use seedlog_core::ids::NodeId;
 
 use super::membership::{GroupProtocol, MemberConfig, MemberState, Membership};
 use super::{commit, fetch_offsets, FEEDS};
+use crate::cluster::clients::context::{Call, Context, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
 use crate::cluster::clients::PATIENT_US;
-use crate::cluster::history::drills::{Deed, Members, Standing, MEMBER_GROUPS, SLOTS};
+use crate::cluster::history::drills::{Action, Members, Standing, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::plan::Kind;
@@ -31,7 +31,7 @@ struct Process {
     /// The send time of the last heartbeat that renewed the session, while only a timeout can end that session.
     alive_us: Option<u64>,
     /// The member's latest scripted action. A misbehaviour lasts until the member is evicted.
-    deed: Option<Deed>,
+    action: Option<Action>,
 }
 
 #[derive(Clone, Default)]
@@ -48,9 +48,8 @@ pub struct GroupMember {
     wakes_us: u64,
 }
 
-fn some_topics(scene: &mut Scene) -> Vec<String> {
-    scene
-        .draw
+fn some_topics(cx: &mut Context) -> Vec<String> {
+    cx.draw
         .pick(&[
             &FEEDS[..1],
             &FEEDS[1..2],
@@ -72,24 +71,24 @@ impl GroupMember {
         }
     }
 
-    fn members<'a>(&self, scene: &'a mut Scene) -> &'a mut Members {
-        scene.history.drills.groups.entry(self.group).or_default()
+    fn members<'a>(&self, cx: &'a mut Context) -> &'a mut Members {
+        cx.history.drills.groups.entry(self.group).or_default()
     }
 
-    fn draw_config(&self, scene: &mut Scene) -> MemberConfig {
+    fn draw_config(&self, cx: &mut Context) -> MemberConfig {
         let is_classic =
-            scene.plan.members == 0 || (scene.plan.classic_members > 0 && scene.draw.chance(1, 2));
-        let instance = match scene.draw.below(8) {
-            0 if scene.history.phase == Phase::Chaos => Some((self.slot + 1) % SLOTS),
+            cx.plan.members == 0 || (cx.plan.classic_members > 0 && cx.draw.chance(1, 2));
+        let instance = match cx.draw.below(8) {
+            0 if cx.history.phase == Phase::Chaos => Some((self.slot + 1) % SLOTS),
             0..=3 => Some(self.slot),
             _ => None,
         };
         let protocol = match instance {
             _ if !is_classic => GroupProtocol::Consumer,
-            None if scene.draw.chance(2, 3) => GroupProtocol::Cooperative,
+            None if cx.draw.chance(2, 3) => GroupProtocol::Cooperative,
             _ => GroupProtocol::Eager,
         };
-        let regex = (!is_classic && scene.draw.chance(1, 3)).then_some("topic-feed.");
+        let regex = (!is_classic && cx.draw.chance(1, 3)).then_some("topic-feed.");
         MemberConfig {
             group: self.group,
             name: format!("m{}", self.slot),
@@ -98,7 +97,7 @@ impl GroupMember {
             topics: if regex.is_some() {
                 FEEDS.map(String::from).into()
             } else {
-                some_topics(scene)
+                some_topics(cx)
             },
             regex,
             assignor: (self.group == MEMBER_GROUPS[1] && self.slot > 0).then_some("range"),
@@ -111,9 +110,9 @@ impl GroupMember {
         }
     }
 
-    fn start(&mut self, scene: &mut Scene) -> Process {
-        let is_as_before = self.again.is_some() && scene.history.drills.drill.is_some();
-        let member = Membership::new(self.again.take().unwrap_or_else(|| self.draw_config(scene)));
+    fn start(&mut self, cx: &mut Context) -> Process {
+        let is_as_before = self.again.is_some() && cx.history.drills.drill.is_some();
+        let member = Membership::new(self.again.take().unwrap_or_else(|| self.draw_config(cx)));
         Process {
             must_resubscribe: member.is_classic()
                 && member.config.instance.is_some()
@@ -123,23 +122,23 @@ impl GroupMember {
         }
     }
 
-    fn next_deed(&self, scene: &mut Scene) -> Option<Deed> {
+    fn next_action(&self, cx: &mut Context) -> Option<Action> {
         let member = self.process.as_ref().map(|it| &it.member);
-        if scene.history.phase == Phase::Chaos {
+        if cx.history.phase == Phase::Chaos {
             let deeds = [
-                Deed::Dies,
-                Deed::Restarts,
-                Deed::Freezes,
-                Deed::Freezes,
-                Deed::Leaves,
-                Deed::Resubscribes,
-                Deed::Resubscribes,
+                Action::Dies,
+                Action::Restarts,
+                Action::Freezes,
+                Action::Freezes,
+                Action::Leaves,
+                Action::Resubscribes,
+                Action::Resubscribes,
             ];
             let is_stable = member.is_some_and(|it| it.state == MemberState::Stable);
             return deeds
-                .get(scene.draw.below(90) as usize)
+                .get(cx.draw.below(90) as usize)
                 .copied()
-                .filter(|it| is_stable || *it == Deed::Dies);
+                .filter(|it| is_stable || *it == Action::Dies);
         }
         if member.is_some_and(|it| {
             it.config
@@ -147,100 +146,100 @@ impl GroupMember {
                 .as_ref()
                 .is_some_and(|it| *it != self.slot.to_string())
         }) {
-            return Some(Deed::Dies);
+            return Some(Action::Dies);
         }
-        let drills = &mut scene.history.drills;
+        let drills = &mut cx.history.drills;
         let drill = drills.drill.as_mut().filter(|it| it.group == self.group)?;
-        let deed = drill.orders.remove(&self.slot)?;
-        drill.deeds.insert(self.slot, deed);
-        drills.changed_us = scene.findings.now_us;
-        let absent = &mut self.members(scene).absent;
-        if matches!(deed, Deed::Leaves | Deed::Dies) {
+        let action = drill.orders.remove(&self.slot)?;
+        drill.deeds.insert(self.slot, action);
+        drills.changed_us = cx.findings.now_us;
+        let absent = &mut self.members(cx).absent;
+        if matches!(action, Action::Leaves | Action::Dies) {
             absent.insert(self.slot);
         } else {
             absent.remove(&self.slot);
         }
-        Some(deed)
+        Some(action)
     }
 
-    fn begin(&mut self, deed: Deed, scene: &mut Scene) {
-        scene.findings.tell(
+    fn begin(&mut self, action: Action, cx: &mut Context) {
+        cx.findings.trace(
             "fault",
-            format_args!("{}/{}: {deed:?}", self.group, self.slot),
+            format_args!("{}/{}: {action:?}", self.group, self.slot),
         );
         let Some(process) = &mut self.process else {
             return;
         };
         let member = &mut process.member;
-        let now_us = scene.findings.now_us;
-        self.again = (deed == Deed::Restarts).then(|| member.config.clone());
-        process.deed = Some(deed);
-        match deed {
-            Deed::Leaves => member.leave(false),
-            Deed::Restarts if !member.is_classic() => member.leave(true),
-            Deed::Dies | Deed::Restarts => {
-                scene.findings.count("member-died");
-                self.end(scene);
+        let now_us = cx.findings.now_us;
+        self.again = (action == Action::Restarts).then(|| member.config.clone());
+        process.action = Some(action);
+        match action {
+            Action::Leaves => member.leave(false),
+            Action::Restarts if !member.is_classic() => member.leave(true),
+            Action::Dies | Action::Restarts => {
+                cx.findings.count("member-died");
+                self.end(cx);
             }
-            Deed::Freezes => {
-                self.wakes_us = now_us + scene.draw.between(SESSION_US / 2, 3 * SESSION_US);
+            Action::Freezes => {
+                self.wakes_us = now_us + cx.draw.between(SESSION_US / 2, 3 * SESSION_US);
                 // The member wakes up in the middle of its work, and may commit before it learns of its eviction.
                 member.heartbeat_due_us = self.wakes_us + 30_000;
             }
-            Deed::Lingers | Deed::HoldsOn if member.is_classic() => {}
-            Deed::Resubscribes | Deed::Lingers | Deed::HoldsOn | Deed::SkipsSync => {
-                member.config.topics = some_topics(scene);
+            Action::Lingers | Action::HoldsOn if member.is_classic() => {}
+            Action::Resubscribes | Action::Lingers | Action::HoldsOn | Action::SkipsSync => {
+                member.config.topics = some_topics(cx);
                 member.config.regex = None;
                 member.resubscribe();
                 if member.is_classic() {
-                    member.comply();
+                    member.take_assignment();
                 }
             }
-            Deed::Joins => {}
+            Action::Joins => {}
         }
     }
 
-    fn end(&mut self, scene: &mut Scene) {
+    fn end(&mut self, cx: &mut Context) {
         self.process = None;
-        self.members(scene).standings.remove(&self.slot);
-        let most_us = if scene.history.phase == Phase::Chaos {
-            scene.draw.pick(&[50_000, 2 * SESSION_US])
+        self.members(cx).standings.remove(&self.slot);
+        let most_us = if cx.history.phase == Phase::Chaos {
+            cx.draw.pick(&[50_000, 2 * SESSION_US])
         } else {
             100_000
         };
-        self.wakes_us = scene.findings.now_us + scene.draw.between(1, most_us);
+        self.wakes_us = cx.findings.now_us + cx.draw.between(1, most_us);
     }
 
     /// Whether the application delays a rebalance now.
-    fn holds_on(&self, process: &mut Process, scene: &mut Scene) -> bool {
-        let drills = &scene.history.drills;
+    fn delays_rebalance(&self, process: &mut Process, cx: &mut Context) -> bool {
+        let drills = &cx.history.drills;
         let member = &mut process.member;
-        let spent_us = scene.findings.now_us - drills.changed_us;
+        let spent_us = cx.findings.now_us - drills.changed_us;
         let is_ordered = drills
             .drill
             .as_ref()
             .is_some_and(|it| it.group == self.group && it.deeds.contains_key(&self.slot));
-        match process.deed.filter(|_| is_ordered) {
-            Some(Deed::Lingers) => {
-                let reserve_ms = match drills.drill.as_ref().and_then(|it| it.blow) {
+        match process.action.filter(|_| is_ordered) {
+            Some(Action::Lingers) => {
+                let reserve_ms = match drills.drill.as_ref().and_then(|it| it.due_fault) {
                     Some((Kind::Pause, _)) => PAUSE_COUNTED_MS,
                     _ => 0,
                 };
                 spent_us < (member.config.rebalance_ms - reserve_ms) * 600
             }
             // As in Kafka, a coordinator waits for a static member that sends heartbeats.
-            Some(Deed::HoldsOn) if member.is_classic() && member.config.instance.is_some() => {
+            Some(Action::HoldsOn) if member.is_classic() && member.config.instance.is_some() => {
                 spent_us < 2 * REBALANCE_US
             }
             // No record stores that a member has not synced, so a newly loaded coordinator does not wait for it.
-            Some(Deed::SkipsSync)
-                if member.is_classic() && !scene.history.is_sound_since(drills.changed_us) =>
+            Some(Action::SkipsSync)
+                if member.is_classic() && !cx.history.is_sound_since(drills.changed_us) =>
             {
-                process.deed = None;
+                process.action = None;
                 member.resubscribe();
                 false
             }
-            Some(Deed::SkipsSync) if member.is_classic() => {
+            Some(Action::SkipsSync) if member.is_classic() => {
                 if matches!(member.state, MemberState::Syncing(_)) {
                     member.state = MemberState::Stable;
                     member.owned.clear();
@@ -248,24 +247,24 @@ impl GroupMember {
                 }
                 false
             }
-            Some(Deed::HoldsOn | Deed::SkipsSync) => true,
-            _ => scene.history.phase == Phase::Chaos && scene.draw.chance(2, 3),
+            Some(Action::HoldsOn | Action::SkipsSync) => true,
+            _ => cx.history.phase == Phase::Chaos && cx.draw.chance(2, 3),
         }
     }
 
     /// Sometimes returns an OffsetCommit or an OffsetFetch to send between heartbeats.
-    fn work(&mut self, member: &Membership, scene: &mut Scene) -> Option<Request> {
-        let rarity = if scene.history.phase == Phase::Chaos {
+    fn work(&mut self, member: &Membership, cx: &mut Context) -> Option<Request> {
+        let rarity = if cx.history.phase == Phase::Chaos {
             4
         } else {
             16
         };
-        let id = scene.any_of(member.owned.keys())?;
-        match scene.draw.below(rarity) {
+        let id = cx.any_of(member.owned.keys())?;
+        match cx.draw.below(rarity) {
             0 => {}
             1 => {
-                self.version = Some(scene.draw.between(2, 9) as i16);
-                return Some(fetch_offsets(self.group, &FEEDS[..2], scene));
+                self.version = Some(cx.draw.between(2, 9) as i16);
+                return Some(fetch_offsets(self.group, &FEEDS[..2], cx));
             }
             _ => return None,
         }
@@ -274,22 +273,22 @@ impl GroupMember {
             Some(_) => 7,
             None => 2,
         };
-        self.version = Some(scene.draw.between(oldest, 9) as i16);
+        self.version = Some(cx.draw.between(oldest, 9) as i16);
         // A commit may have been in flight since an earlier epoch.
-        let is_late = !member.is_classic() && scene.draw.chance(1, 6);
-        let topic = scene.history.metadata.name_of(id.topic).to_string();
+        let is_late = !member.is_classic() && cx.draw.chance(1, 6);
+        let topic = cx.history.metadata.name_of(id.topic).to_string();
         Some(Request::OffsetCommit(OffsetCommitRequest {
             epoch: member.epoch - i32::from(is_late),
             member_id: member.id.clone(),
             group_instance_id: member.config.instance.clone(),
             // Only old versions have this field. The offset must still outlast the subscription.
             retention_time_ms: if self.version <= Some(4) { 1 } else { -1 },
-            ..commit(self.group, &[(&topic, id.index as i32)], scene)
+            ..commit(self.group, &[(&topic, id.index as i32)], cx)
         }))
     }
 
     /// Checks that a member is evicted only after its session timeout, or for its own misbehaviour in a drill.
-    fn judge_eviction(&self, process: &Process, error: ErrorCode, scene: &Scene) -> Verdict {
+    fn judge_eviction(&self, process: &Process, error: ErrorCode, cx: &Context) -> Verdict {
         let is_forgotten = matches!(
             error,
             ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound
@@ -297,16 +296,16 @@ impl GroupMember {
         let is_alive = process.member.config.instance.is_none()
             && process
                 .alive_us
-                .is_some_and(|it| scene.findings.now_us < it + SESSION_US * 9 / 10);
+                .is_some_and(|it| cx.findings.now_us < it + SESSION_US * 9 / 10);
         let is_fenced = error == ErrorCode::FencedInstanceId
             || (error == ErrorCode::FencedMemberEpoch
-                && self.missed_us < scene.history.drills.changed_us);
+                && self.missed_us < cx.history.drills.changed_us);
         let is_innocent = process.stored_epoch.is_some()
-            && scene.history.drills.drill.as_ref().is_some_and(|it| {
+            && cx.history.drills.drill.as_ref().is_some_and(|it| {
                 it.group != self.group
                     || matches!(
                         it.deeds.get(&self.slot),
-                        None | Some(Deed::Joins | Deed::Resubscribes | Deed::Lingers)
+                        None | Some(Action::Joins | Action::Resubscribes | Action::Lingers)
                     )
             });
         require!(
@@ -321,10 +320,10 @@ impl GroupMember {
     }
 
     /// Checks the response of a current coordinator, and records the ownership that it proves.
-    fn judge(&self, process: &mut Process, response: &Response, scene: &mut Scene) -> Verdict {
+    fn judge(&self, process: &mut Process, response: &Response, cx: &mut Context) -> Verdict {
         let error = first_error(response);
         let member = &process.member;
-        self.judge_eviction(process, error, scene)?;
+        self.judge_eviction(process, error, cx)?;
         let is_heartbeat = matches!(
             response,
             Response::Heartbeat(_) | Response::ConsumerGroupHeartbeat(_)
@@ -336,49 +335,49 @@ impl GroupMember {
             return Ok(());
         }
         let standing = Standing {
-            sent_us: scene.call.sent_us,
+            sent_us: cx.call.sent_us,
             topics: member.config.topics.clone(),
             owned: member.owned.clone(),
-            is_asked: member.is_asked() || error != ErrorCode::None,
+            must_rebalance: member.must_rebalance() || error != ErrorCode::None,
         };
-        if !standing.is_asked && process.stored_epoch == Some(member.epoch) {
+        if !standing.must_rebalance && process.stored_epoch == Some(member.epoch) {
             process.alive_us = Some(standing.sent_us);
         }
-        self.members(scene)
-            .stands(self.slot, standing)
+        self.members(cx)
+            .observe(self.slot, standing)
             .map_err(|(rule, text)| (rule, format!("{}: {text}", self.group)))
     }
 }
 
 impl Script for GroupMember {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
-        if scene.history.drills.are_over
-            || scene.findings.now_us < self.wakes_us
-            || !scene.history.metadata.topics.contains_key(FEEDS[1])
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
+        if cx.history.drills.are_over
+            || cx.findings.now_us < self.wakes_us
+            || !cx.history.metadata.topics.contains_key(FEEDS[1])
         {
             return None;
         }
-        if let Some(deed) = self.next_deed(scene) {
-            self.begin(deed, scene);
+        if let Some(action) = self.next_action(cx) {
+            self.begin(action, cx);
         }
-        if scene.findings.now_us < self.wakes_us
-            || (self.process.is_none() && self.members(scene).absent.contains(&self.slot))
+        if cx.findings.now_us < self.wakes_us
+            || (self.process.is_none() && self.members(cx).absent.contains(&self.slot))
         {
             return None;
         }
         self.version = None;
         let Some(node) = self.coordinator else {
-            return Some(scene.find_coordinator(self.group));
+            return Some(cx.find_coordinator(self.group));
         };
-        let mut process = self.process.take().unwrap_or_else(|| self.start(scene));
-        if !self.holds_on(&mut process, scene) {
-            process.member.comply();
+        let mut process = self.process.take().unwrap_or_else(|| self.start(cx));
+        if !self.delays_rebalance(&mut process, cx) {
+            process.member.take_assignment();
         }
         let member = &mut process.member;
-        let request = member.request(scene).or_else(|| self.work(member, scene));
+        let request = member.request(cx).or_else(|| self.work(member, cx));
         match request {
             Some(Request::JoinGroup(_)) => {
-                self.version = Some(scene.draw.between(
+                self.version = Some(cx.draw.between(
                     if member.config.instance.is_some() {
                         5
                     } else {
@@ -391,47 +390,47 @@ impl Script for GroupMember {
             _ => {}
         }
         if member.state != MemberState::Stable {
-            self.members(scene).standings.remove(&self.slot);
+            self.members(cx).standings.remove(&self.slot);
         }
         self.process = Some(process);
         Some((node, request?))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = first_error(&response);
-        self.wakes_us = scene.findings.now_us + scene.draw.between(100, 16_000);
-        if scene.may_retry(error) {
-            scene.findings.count("coordinator-away");
-            self.missed(scene);
+        self.wakes_us = cx.findings.now_us + cx.draw.between(100, 16_000);
+        if cx.may_retry(error) {
+            cx.findings.count("coordinator-away");
+            self.on_no_response(cx);
             return Ok(true);
         }
-        if let Response::FindCoordinator(told) = &response {
-            self.coordinator = scene.coordinator(told)?;
+        if let Response::FindCoordinator(returned) = &response {
+            self.coordinator = cx.coordinator(returned)?;
             return Ok(true);
         }
         let Some(mut process) = self.process.take() else {
             return Ok(true);
         };
         if matches!(process.member.state, MemberState::Leaving(_)) {
-            self.end(scene);
+            self.end(cx);
             return Ok(true);
         }
         // A member acts on the response of a former coordinator too, but that proves nothing.
-        let is_stale = scene.may_be_deposed(scene.home_of(self.group));
+        let is_stale = cx.may_be_deposed(cx.offsets_partition_of(self.group));
         if !is_stale {
-            self.judge(&mut process, &response, scene)?;
+            self.judge(&mut process, &response, cx)?;
         }
         if matches!(
             error,
             ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId
         ) && process.member.config.instance.is_some()
         {
-            scene.findings.count("instance-fenced");
-            self.end(scene);
+            cx.findings.count("instance-fenced");
+            self.end(cx);
             return Ok(true);
         }
         let member = &mut process.member;
-        member.hear(&response, scene)?;
+        member.on_response(&response, cx)?;
         if error == ErrorCode::None
             && matches!(
                 response,
@@ -444,7 +443,7 @@ impl Script for GroupMember {
             }
         }
         // A member that must revoke partitions or rejoin may be evicted for being slow at it.
-        if is_stale || member.is_asked() || member.state != MemberState::Stable {
+        if is_stale || member.must_rebalance() || member.state != MemberState::Stable {
             process.alive_us = None;
         }
         if member.id.is_empty() {
@@ -454,31 +453,31 @@ impl Script for GroupMember {
                 ..Process::default()
             };
         }
-        let drill = scene
+        let drill = cx
             .history
             .drills
             .drill
             .as_mut()
             .filter(|it| it.group == self.group && it.orders.is_empty());
-        if let Some((_, responses)) = drill.and_then(|it| it.blow.as_mut()) {
+        if let Some((_, responses)) = drill.and_then(|it| it.due_fault.as_mut()) {
             *responses = responses.saturating_sub(1);
         }
         self.process = Some(process);
         Ok(true)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
+    fn on_no_response(&mut self, cx: &mut Context) {
         if let (Some(_), Some(process)) = (self.coordinator.take(), &mut self.process) {
-            process.member.missed();
+            process.member.on_no_response();
             process
                 .alive_us
                 .take_if(|_| process.member.state != MemberState::Stable);
-            self.missed_us = scene.findings.now_us;
+            self.missed_us = cx.findings.now_us;
         }
-        self.wakes_us = scene.findings.now_us + scene.draw.between(20_000, 80_000);
+        self.wakes_us = cx.findings.now_us + cx.draw.between(20_000, 80_000);
     }
 
-    fn timeout_us(&self, _: &mut Scene) -> u64 {
+    fn timeout_us(&self, _: &mut Context) -> u64 {
         match &self.process {
             _ if self.coordinator.is_none() => 300_000,
             Some(it) if it.member.is_classic() && it.member.state != MemberState::Stable => {

@@ -8,8 +8,8 @@ use seedlog_core::group::embedded::{self, Assignment, Subscription};
 use seedlog_core::ids::PartitionId;
 
 use super::assignor::{assign, by_id, by_name, named_ids};
+use crate::cluster::clients::context::Context;
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::scene::Scene;
 use crate::cluster::report::findings::Verdict;
 use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
@@ -132,12 +132,12 @@ impl Membership {
     }
 
     /// Whether the member must revoke partitions or rejoin.
-    pub fn is_asked(&self) -> bool {
+    pub fn must_rebalance(&self) -> bool {
         self.must_rejoin || !self.revoking.is_empty()
     }
 
-    pub fn comply(&mut self) {
-        if !self.is_asked() {
+    pub fn take_assignment(&mut self) {
+        if !self.must_rebalance() {
             return;
         }
         self.owned.retain(|id, _| {
@@ -175,27 +175,27 @@ impl Membership {
         self.state = MemberState::Joining;
     }
 
-    fn subscribed(&self, scene: &Scene) -> usize {
+    fn subscribed(&self, cx: &Context) -> usize {
         self.config
             .topics
             .iter()
-            .map(|it| scene.history.metadata.partitions_of(it).len())
+            .map(|it| cx.history.metadata.partitions_of(it).len())
             .sum()
     }
 
     /// Returns the next request to the coordinator, if one is due.
-    pub fn request(&mut self, scene: &mut Scene) -> Option<Request> {
-        if self.state == MemberState::Stable && scene.findings.now_us < self.heartbeat_due_us {
+    pub fn request(&mut self, cx: &mut Context) -> Option<Request> {
+        if self.state == MemberState::Stable && cx.findings.now_us < self.heartbeat_due_us {
             return None;
         }
-        self.heartbeat_due_us = scene.findings.now_us + HEARTBEAT_US;
+        self.heartbeat_due_us = cx.findings.now_us + HEARTBEAT_US;
         let group_id = self.config.group.to_string();
         let member_id = self.id.clone();
         let generation_id = self.epoch;
         let group_instance_id = self.config.instance.clone();
         Some(match &self.state {
-            _ if !self.is_classic() => self.heartbeat(scene),
-            MemberState::Joining => self.join(scene),
+            _ if !self.is_classic() => self.heartbeat(cx),
+            MemberState::Joining => self.join(cx),
             MemberState::Syncing(assignments) => Request::SyncGroup(SyncGroupRequest {
                 group_id,
                 member_id,
@@ -221,16 +221,16 @@ impl Membership {
         })
     }
 
-    fn heartbeat(&mut self, scene: &mut Scene) -> Request {
+    fn heartbeat(&mut self, cx: &mut Context) -> Request {
         let config = &self.config;
         if self.id.is_empty() {
-            self.id = format!("{}-{}", config.name, scene.call.number);
+            self.id = format!("{}-{}", config.name, cx.call.number);
         }
         let owned = BTreeSet::from_iter(self.owned.keys().copied());
         let listed = self
             .listed
             .replace(owned.clone())
-            .filter(|_| !self.has_missed || scene.draw.chance(2, 3));
+            .filter(|_| !self.has_missed || cx.draw.chance(2, 3));
         let mut request = ConsumerGroupHeartbeatRequest {
             group_id: config.group.into(),
             member_id: self.id.clone(),
@@ -256,15 +256,12 @@ impl Membership {
         Request::ConsumerGroupHeartbeat(request)
     }
 
-    fn join(&mut self, scene: &Scene) -> Request {
-        self.partitions = self.subscribed(scene);
+    fn join(&mut self, cx: &Context) -> Request {
+        self.partitions = self.subscribed(cx);
         let subscription = Subscription {
             topics: self.config.topics.clone(),
             user_data: Some(format!("{} {}", self.partitions, self.subscriptions).into()),
-            owned: by_name(
-                &self.owned.keys().copied().collect(),
-                &scene.history.metadata,
-            ),
+            owned: by_name(&self.owned.keys().copied().collect(), &cx.history.metadata),
             generation: self.epoch,
             rack_id: None,
         };
@@ -284,7 +281,7 @@ impl Membership {
     }
 
     /// Handles a request whose outcome is unknown.
-    pub fn missed(&mut self) {
+    pub fn on_no_response(&mut self) {
         self.listed = None;
         self.has_missed = true;
         match self.state {
@@ -295,12 +292,12 @@ impl Membership {
     }
 
     /// Handles the coordinator's response to the member's last request, or to a commit.
-    pub fn hear(&mut self, response: &Response, scene: &mut Scene) -> Verdict {
+    pub fn on_response(&mut self, response: &Response, cx: &mut Context) -> Verdict {
         match (response, first_error(response)) {
-            (Response::JoinGroup(told), ErrorCode::MemberIdRequired) => {
-                self.id.clone_from(&told.member_id)
+            (Response::JoinGroup(returned), ErrorCode::MemberIdRequired) => {
+                self.id.clone_from(&returned.member_id)
             }
-            (_, ErrorCode::None) => self.succeeded(response, scene),
+            (_, ErrorCode::None) => self.succeeded(response, cx),
             (_, ErrorCode::StaleMemberEpoch) => {}
             (Response::JoinGroup(_) | Response::SyncGroup(_), ErrorCode::RebalanceInProgress) => {
                 self.state = MemberState::Joining
@@ -313,41 +310,43 @@ impl Membership {
                 self.epoch = 0;
             }
             (_, error) => {
-                self.missed();
-                scene.allows(error, &[])?;
+                self.on_no_response();
+                cx.allows(error, &[])?;
             }
         }
         Ok(())
     }
 
-    fn succeeded(&mut self, response: &Response, scene: &mut Scene) {
+    fn succeeded(&mut self, response: &Response, cx: &mut Context) {
         let given = match response {
-            Response::ConsumerGroupHeartbeat(told) => {
-                self.epoch = told.member_epoch;
+            Response::ConsumerGroupHeartbeat(returned) => {
+                self.epoch = returned.member_epoch;
                 self.state = MemberState::Stable;
-                told.assignment.as_ref().map(|it| partition_ids(&it.topics))
+                returned
+                    .assignment
+                    .as_ref()
+                    .map(|it| partition_ids(&it.topics))
             }
-            Response::JoinGroup(told) => {
-                self.id.clone_from(&told.member_id);
-                self.epoch = told.generation_id;
-                self.state = MemberState::Syncing(assign(told, &scene.history.metadata));
+            Response::JoinGroup(returned) => {
+                self.id.clone_from(&returned.member_id);
+                self.epoch = returned.generation_id;
+                self.state = MemberState::Syncing(assign(returned, &cx.history.metadata));
                 None
             }
-            Response::SyncGroup(told) => {
+            Response::SyncGroup(returned) => {
                 self.state = MemberState::Stable;
-                scene.findings.count("member-synced");
-                scene
-                    .findings
+                cx.findings.count("member-synced");
+                cx.findings
                     .count_many("cooperative-kept", (!self.owned.is_empty()).into());
                 Some(named_ids(
-                    &embedded::read::<Assignment>(&told.assignment)
+                    &embedded::read::<Assignment>(&returned.assignment)
                         .unwrap_or_default()
                         .topics,
-                    &scene.history.metadata,
+                    &cx.history.metadata,
                 ))
             }
             Response::Heartbeat(_) => {
-                self.must_rejoin |= self.partitions != self.subscribed(scene);
+                self.must_rejoin |= self.partitions != self.subscribed(cx);
                 None
             }
             _ => None,
@@ -361,11 +360,10 @@ impl Membership {
             .copied()
             .filter(|it| !given.contains(it))
             .collect();
-        scene
-            .findings
+        cx.findings
             .count_many("member-revokes", (!self.revoking.is_empty()).into());
         for id in given {
-            self.owned.entry(id).or_insert(scene.findings.now_us);
+            self.owned.entry(id).or_insert(cx.findings.now_us);
         }
     }
 }

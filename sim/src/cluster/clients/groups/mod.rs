@@ -7,15 +7,15 @@ pub mod operator;
 
 use seedlog_core::api::*;
 
+use super::context::Context;
 use super::probes;
-use super::scene::Scene;
 
 /// The members' topics. The third exists only once a drill has created it, so its subscribers may own nothing.
 pub const FEEDS: [&str; 3] = ["topic-feed0", "topic-feed1", "topic-feed2"];
 
 /// Returns an OffsetCommit of a random offset for these partitions, without a member id.
-fn commit(group: &str, partitions: &[(&str, i32)], scene: &mut Scene) -> OffsetCommitRequest {
-    let offset = scene.draw.below(1 << 30) as i64;
+fn commit(group: &str, partitions: &[(&str, i32)], cx: &mut Context) -> OffsetCommitRequest {
+    let offset = cx.draw.below(1 << 30) as i64;
     let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|rows| {
         let row = |&(_, index): &(&str, i32)| PartitionCommit {
             index,
@@ -36,19 +36,19 @@ fn commit(group: &str, partitions: &[(&str, i32)], scene: &mut Scene) -> OffsetC
 }
 
 /// Returns an OffsetFetch for the first three partitions of these topics, or sometimes for all offsets.
-fn fetch_offsets(group: &str, topics: &[&str], scene: &mut Scene) -> Request {
+fn fetch_offsets(group: &str, topics: &[&str], cx: &mut Context) -> Request {
     let topics = topics.iter().map(|it| TopicIndexes {
         topic: probes::named(it),
         partitions: vec![0, 1, 2],
     });
     let query = GroupOffsetQuery {
         group_id: group.into(),
-        topics: scene.draw.chance(3, 4).then(|| topics.collect()),
+        topics: cx.draw.chance(3, 4).then(|| topics.collect()),
         ..Default::default()
     };
     Request::OffsetFetch(OffsetFetchRequest {
         groups: vec![query],
-        require_stable: scene.draw.chance(1, 2),
+        require_stable: cx.draw.chance(1, 2),
         ..Default::default()
     })
 }

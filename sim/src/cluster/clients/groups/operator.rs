@@ -9,10 +9,10 @@ use seedlog_core::ids::NodeId;
 
 use super::{commit, fetch_offsets, FEEDS};
 use crate::choices::Choices;
+use crate::cluster::clients::context::{Call, Context, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::probes;
-use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
-use crate::cluster::history::drills::{Deed, Drill, MEMBER_GROUPS, SLOTS};
+use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::plan::Kind;
@@ -38,13 +38,13 @@ pub struct GroupOperator {
     is_done: bool,
 }
 
-fn create(name: &str, scene: &Scene) -> Request {
-    TopicPlan::new(name, 3, scene.plan.holders().min(3), &[]).request()
+fn create(name: &str, cx: &Context) -> Request {
+    TopicPlan::new(name, 3, cx.plan.holders().min(3), &[]).request()
 }
 
-fn grow(scene: &mut Scene) -> Option<Request> {
-    let name = scene.draw.pick(&FEEDS[..2]);
-    let count = scene.history.metadata.partitions_of(name).len();
+fn grow(cx: &mut Context) -> Option<Request> {
+    let name = cx.draw.pick(&FEEDS[..2]);
+    let count = cx.history.metadata.partitions_of(name).len();
     let topics = vec![TopicGrowth {
         name: name.into(),
         total: count as i32 + 1,
@@ -58,8 +58,8 @@ fn grow(scene: &mut Scene) -> Option<Request> {
 }
 
 /// Picks an action for one or two members. At least one member stays in the group.
-fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, Deed> {
-    use Deed::*;
+fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, Action> {
+    use Action::*;
     let deeds = [
         Leaves,
         Leaves,
@@ -76,32 +76,32 @@ fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, 
     let slots = (draw.below(SLOTS as u64) as usize..).take(draw.between(1, 2) as usize);
     slots
         .map(|it| {
-            let deed = if absent.contains(&(it % SLOTS)) {
+            let action = if absent.contains(&(it % SLOTS)) {
                 Joins
             } else {
                 draw.pick(&deeds[if staying == 1 { 3 } else { 0 }..])
             };
-            staying -= usize::from(matches!(deed, Leaves | Dies));
-            (it % SLOTS, deed)
+            staying -= usize::from(matches!(action, Leaves | Dies));
+            (it % SLOTS, action)
         })
         .collect()
 }
 
 impl GroupOperator {
-    fn meddle(&mut self, scene: &mut Scene) -> Option<Call> {
-        let group = scene
+    fn change_groups(&mut self, cx: &mut Context) -> Option<Call> {
+        let group = cx
             .draw
             .pick(&[MEMBER_GROUPS[0], MEMBER_GROUPS[1], OWN_GROUP, OWN_GROUP]);
         let Some(&node) = self.coordinators.get(group) else {
-            return Some(scene.find_coordinator(group));
+            return Some(cx.find_coordinator(group));
         };
-        let topic = scene.draw.pick(&FEEDS[..2]);
-        let index = scene.draw.below(3) as i32;
+        let topic = cx.draw.pick(&FEEDS[..2]);
+        let index = cx.draw.below(3) as i32;
         let groups = vec![group.to_string()];
         Some((
             node,
-            match scene.draw.below(24) {
-                0 if scene.draw.chance(1, 3) => grow(scene)?,
+            match cx.draw.below(24) {
+                0 if cx.draw.chance(1, 3) => grow(cx)?,
                 1 => Request::DeleteTopics(DeleteTopicsRequest {
                     topics: vec![probes::named(OWN_TOPIC).into()],
                     timeout_ms: 1_000,
@@ -132,27 +132,30 @@ impl GroupOperator {
                         (OWN_TOPIC, 1),
                         (OWN_TOPIC, 2),
                     ],
-                    scene,
+                    cx,
                 )),
-                _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], scene),
+                _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], cx),
             },
         ))
     }
 
     /// Whether all groups are stable. Fails if that is overdue.
-    fn are_stable(scene: &Scene) -> Result<bool, Violation> {
-        let history = &*scene.history;
-        let drills = &scene.history.drills;
-        let now_us = scene.findings.now_us;
+    fn are_stable(cx: &Context) -> Result<bool, Violation> {
+        let history = &*cx.history;
+        let drills = &cx.history.drills;
+        let now_us = cx.findings.now_us;
         let Some(sound_us) = history
             .sound_us
             .filter(|_| drills.drill.as_ref().is_none_or(|it| it.orders.is_empty()))
         else {
             return Ok(false);
         };
-        let elections = MEMBER_GROUPS
-            .iter()
-            .filter_map(|it| history.metadata.partitions.get(&scene.home_of(it)));
+        let elections = MEMBER_GROUPS.iter().filter_map(|it| {
+            history
+                .metadata
+                .partitions
+                .get(&cx.offsets_partition_of(it))
+        });
         let settled_us = elections
             .map(|it| it.elected_us)
             .fold(sound_us.max(history.phase_since_us), u64::max)
@@ -160,8 +163,8 @@ impl GroupOperator {
         let since_us = drills.changed_us.max(settled_us);
         let deeds = Vec::from_iter(drills.drill.iter().flat_map(|it| it.deeds.values()));
         let within_us = match deeds[..] {
-            [Deed::Leaves] if settled_us < drills.changed_us => HANDOVER_US,
-            [Deed::Dies] if settled_us < drills.changed_us => {
+            [Action::Leaves] if settled_us < drills.changed_us => HANDOVER_US,
+            [Action::Dies] if settled_us < drills.changed_us => {
                 SHORT_SESSION_MS * 1_000 + HANDOVER_US
             }
             _ => STABLE_WITHIN_US,
@@ -175,46 +178,42 @@ impl GroupOperator {
         // A dead process's id stays a member for a session timeout, even if all partitions have owners.
         let has_died = deeds
             .iter()
-            .any(|it| matches!(it, Deed::Dies | Deed::Restarts));
+            .any(|it| matches!(it, Action::Dies | Action::Restarts));
         Ok(now_us > since_us + if has_died { SETTLES_US } else { 0 })
     }
 
-    fn begin_drill(&mut self, scene: &mut Scene) {
-        let is_alone = scene.plan.brokers == 1;
-        let now_us = scene.findings.now_us;
-        scene
-            .findings
-            .count_many("drill", scene.history.drills.drill.take().is_some().into());
+    fn begin_drill(&mut self, cx: &mut Context) {
+        let is_alone = cx.plan.brokers == 1;
+        let now_us = cx.findings.now_us;
+        cx.findings
+            .count_many("drill", cx.history.drills.drill.take().is_some().into());
         // A run with one broker is cheap, so it has more drills.
         self.is_done =
-            now_us > scene.history.phase_since_us + if is_alone { 20_000_000 } else { 6_000_000 };
+            now_us > cx.history.phase_since_us + if is_alone { 20_000_000 } else { 6_000_000 };
         if self.is_done {
             return;
         }
         let mut drill = Drill {
-            group: scene.draw.pick(&MEMBER_GROUPS),
+            group: cx.draw.pick(&MEMBER_GROUPS),
             ..Drill::default()
         };
-        self.change = match scene.draw.below(10) {
-            0 => grow(scene),
-            1 if !scene.history.metadata.topics.contains_key(FEEDS[2]) => {
-                Some(create(FEEDS[2], scene))
-            }
+        self.change = match cx.draw.below(10) {
+            0 => grow(cx),
+            1 if !cx.history.metadata.topics.contains_key(FEEDS[2]) => Some(create(FEEDS[2], cx)),
             _ => None,
         };
         if self.change.is_none() {
             drill.orders = draw_orders(
-                &scene
-                    .history
+                &cx.history
                     .drills
                     .groups
                     .entry(drill.group)
                     .or_default()
                     .absent,
-                &mut scene.draw,
+                &mut cx.draw,
             );
         }
-        if !scene.plan.faults.is_empty() && scene.draw.chance(1, 3) {
+        if !cx.plan.faults.is_empty() && cx.draw.chance(1, 3) {
             // In a cluster, a paused coordinator would hold the members' requests while its successor lets them expire.
             let kinds = [
                 Kind::Crash,
@@ -225,47 +224,46 @@ impl GroupOperator {
                     Kind::HandOver
                 },
             ];
-            drill.blow = Some((scene.draw.pick(&kinds), scene.draw.between(1, 12)));
+            drill.due_fault = Some((cx.draw.pick(&kinds), cx.draw.between(1, 12)));
         }
-        scene.history.drills.drill = Some(drill);
-        scene.history.drills.changed_us = now_us;
+        cx.history.drills.drill = Some(drill);
+        cx.history.drills.changed_us = now_us;
     }
 }
 
 impl Script for GroupOperator {
-    fn check(&mut self, scene: &mut Scene) -> Verdict {
-        if scene.history.phase != Phase::Reading || self.is_done {
+    fn check(&mut self, cx: &mut Context) -> Verdict {
+        if cx.history.phase != Phase::Reading || self.is_done {
             return Ok(());
         }
-        self.is_done = scene.history.is_fork;
+        self.is_done = cx.history.is_fork;
         if self.change.is_some() {
-            scene.history.drills.changed_us = scene.findings.now_us;
-        } else if !self.is_done && GroupOperator::are_stable(scene)? {
-            self.begin_drill(scene);
+            cx.history.drills.changed_us = cx.findings.now_us;
+        } else if !self.is_done && GroupOperator::are_stable(cx)? {
+            self.begin_drill(cx);
         }
-        scene.history.drills.are_over = self.is_done;
+        cx.history.drills.are_over = self.is_done;
         Ok(())
     }
 
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
         let missing = [FEEDS[0], FEEDS[1], OWN_TOPIC]
             .into_iter()
-            .find(|it| !scene.history.metadata.topics.contains_key(*it));
-        match self.change.clone().or(missing.map(|it| create(it, scene))) {
-            Some(request) => Some((scene.any_node(), request)),
-            None if scene.history.phase == Phase::Chaos => self.meddle(scene),
+            .find(|it| !cx.history.metadata.topics.contains_key(*it));
+        match self.change.clone().or(missing.map(|it| create(it, cx))) {
+            Some(request) => Some((cx.any_node(), request)),
+            None if cx.history.phase == Phase::Chaos => self.change_groups(cx),
             None => None,
         }
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         let refusals: &[ErrorCode] = match &response {
-            Response::FindCoordinator(told) => {
+            Response::FindCoordinator(returned) => {
                 self.coordinators.extend(
-                    scene
-                        .coordinator(told)?
-                        .map(|it| (told.coordinators[0].key.clone(), it)),
+                    cx.coordinator(returned)?
+                        .map(|it| (returned.coordinators[0].key.clone(), it)),
                 );
                 &[]
             }
@@ -279,19 +277,19 @@ impl Script for GroupOperator {
             _ => &[],
         };
         let error = first_error(&response);
-        scene.allows(error, refusals)?;
-        if scene.may_retry(error) {
+        cx.allows(error, refusals)?;
+        if cx.may_retry(error) {
             self.coordinators.clear();
         } else {
             self.change.take();
         }
-        self.wakes_us = scene.findings.now_us + scene.draw.between(20_000, 120_000);
+        self.wakes_us = cx.findings.now_us + cx.draw.between(20_000, 120_000);
         Ok(true)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
+    fn on_no_response(&mut self, cx: &mut Context) {
         self.coordinators.clear();
-        self.wakes_us = scene.findings.now_us + 50_000;
+        self.wakes_us = cx.findings.now_us + 50_000;
     }
 
     fn wakes_us(&self) -> Option<u64> {

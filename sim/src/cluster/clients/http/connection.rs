@@ -5,7 +5,7 @@ use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::proxy::{batch_of, ProxyCall, INVALID_TIMESTAMP};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::findings::{Verdict, Violation};
@@ -27,31 +27,30 @@ pub struct ProxyConnection {
 }
 
 impl ProxyConnection {
-    fn end_call(&mut self, response: Result<Response, ErrorCode>, scene: &mut Scene) {
+    fn end_call(&mut self, response: Result<Response, ErrorCode>, cx: &mut Context) {
         if let Some(call) = self.call.take() {
-            let now_us = scene.findings.now_us;
-            scene.history.proxy.end_call(now_us, call.number, response);
+            let now_us = cx.findings.now_us;
+            cx.history.proxy.end_call(now_us, call.number, response);
         }
-        self.wakes_us = scene.findings.now_us;
+        self.wakes_us = cx.findings.now_us;
     }
 
     /// Takes the producer's next request, if it has one.
-    fn begin_call(&mut self, scene: &mut Scene) {
-        let now_us = scene.findings.now_us;
-        let is_delayed =
-            scene.history.phase == Phase::Chaos && scene.draw.chance(1, DELAYED_ONE_IN);
+    fn begin_call(&mut self, cx: &mut Context) {
+        let now_us = cx.findings.now_us;
+        let is_delayed = cx.history.phase == Phase::Chaos && cx.draw.chance(1, DELAYED_ONE_IN);
         let until_us = if is_delayed {
             now_us + PATIENCE_US
         } else {
             u64::MAX
         };
-        self.call = scene.history.proxy.begin_call(now_us, until_us);
+        self.call = cx.history.proxy.begin_call(now_us, until_us);
         let route = self.call.as_ref().and_then(|it| it.route);
         self.is_delayed = is_delayed && route.is_some();
         let wait_us = if self.is_delayed { DELAY_US } else { POLL_US };
-        self.wakes_us = now_us + scene.draw.between(1_000, wait_us);
-        if route.is_some_and(|it| scene.history.proxy.in_flight(it.0) > 1) {
-            scene.findings.count("http-concurrent");
+        self.wakes_us = now_us + cx.draw.between(1_000, wait_us);
+        if route.is_some_and(|it| cx.history.proxy.in_flight(it.0) > 1) {
+            cx.findings.count("http-concurrent");
         }
     }
 }
@@ -60,23 +59,23 @@ impl ProxyConnection {
 fn judge_response(
     call: &ProxyCall,
     id: PartitionId,
-    told: &PartitionProduced,
-    scene: &mut Scene,
+    returned: &PartitionProduced,
+    cx: &mut Context,
 ) -> Verdict {
     use ErrorCode::*;
-    let is_given_up = !scene.history.proxy.awaits(call.number);
-    let is_explained = match told.error {
+    let is_given_up = !cx.history.proxy.awaits(call.number);
+    let is_explained = match returned.error {
         // The producer has abandoned the request, and may have raised its epoch since.
         InvalidProducerEpoch => is_given_up,
         OutOfOrderSequenceNumber if is_given_up => true,
         OutOfOrderSequenceNumber => {
-            let head = parse_header(&batch_of(&call.request)).expect("the producer has built it");
-            return scene.judge_refused_oldest(id, head.producer_id, head.base_sequence);
+            let header = parse_header(&batch_of(&call.request)).expect("the producer has built it");
+            return cx.judge_refused_oldest(id, header.producer_id, header.base_sequence);
         }
         // A batch may take an eighth of a journal, less the journal's own overhead.
-        MessageTooLarge => batch_of(&call.request).len() as u64 > scene.plan.journal_kib * 64,
+        MessageTooLarge => batch_of(&call.request).len() as u64 > cx.plan.journal_kib * 64,
         InvalidTimestamp => {
-            scene.findings.count("http-invalid-batch");
+            cx.findings.count("http-invalid-batch");
             let (records, _) = records_of(&[batch_of(&call.request)])?;
             records.iter().any(|it| it.timestamp == INVALID_TIMESTAMP)
         }
@@ -85,47 +84,47 @@ fn judge_response(
     if is_explained {
         Ok(())
     } else {
-        scene.allows(told.error, &[])
+        cx.allows(returned.error, &[])
     }
 }
 
 impl Script for ProxyConnection {
-    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, _: &Routes, cx: &mut Context) -> Option<Call> {
         if !std::mem::take(&mut self.is_delayed) {
-            self.begin_call(scene);
-        } else if scene.history.phase != Phase::Chaos {
+            self.begin_call(cx);
+        } else if cx.history.phase != Phase::Chaos {
             // No request from the time of the faults may arrive after the final read.
-            self.end_call(Err(ErrorCode::RequestTimedOut), scene);
+            self.end_call(Err(ErrorCode::RequestTimedOut), cx);
         }
         let call = self.call.as_ref().filter(|_| !self.is_delayed)?;
-        if !scene.history.proxy.awaits(call.number) {
-            scene.findings.count("http-late");
+        if !cx.history.proxy.awaits(call.number) {
+            cx.findings.count("http-late");
         }
-        let node = call.route.map_or_else(|| scene.any_node(), |it| it.1);
+        let node = call.route.map_or_else(|| cx.any_node(), |it| it.1);
         Some((node, call.request.clone()))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let call = self.call.as_ref();
         match (&response, call.zip(call.and_then(|it| it.route))) {
-            (Response::Produce(told), Some((call, (id, _)))) => {
-                judge_response(call, id, &told.topics[0].partitions[0], scene)?
+            (Response::Produce(returned), Some((call, (id, _)))) => {
+                judge_response(call, id, &returned.topics[0].partitions[0], cx)?
             }
-            (Response::InitProducerId(told), None) => {
-                scene.producer_id(told)?;
+            (Response::InitProducerId(returned), None) => {
+                cx.producer_id(returned)?;
             }
-            _ => return Err(unasked(&response)),
+            _ => return Err(unexpected_response(&response)),
         }
-        self.end_call(Ok(response), scene);
+        self.end_call(Ok(response), cx);
         Ok(true)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
-        let error = match scene.call.conn {
+    fn on_no_response(&mut self, cx: &mut Context) {
+        let error = match cx.call.conn {
             Some(_) => ErrorCode::RequestTimedOut,
             None => ErrorCode::LeaderNotAvailable,
         };
-        self.end_call(Err(error), scene);
+        self.end_call(Err(error), cx);
     }
 
     fn takes_new_connection(&mut self) -> bool {

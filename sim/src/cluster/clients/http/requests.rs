@@ -6,7 +6,7 @@ use seedlog_core::api::{Request, Response};
 use seedlog_core::ids::PartitionId;
 
 use super::sequenced::Sequenced;
-use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::history::proxy::{HttpRequest, INVALID_TIMESTAMP};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -38,17 +38,17 @@ fn request(
     topic: &str,
     partitions: &[PartitionId],
     may_be_invalid: bool,
-    scene: &mut Scene,
+    cx: &mut Context,
 ) -> HttpRequest {
-    let now_ms = scene.wall_ms();
+    let now_ms = cx.wall_ms();
     let record = |id: &PartitionId| {
-        let size = scene.draw.pick(&[20, 20, 20, 100, 600]);
-        let time = if may_be_invalid && scene.draw.chance(1, INVALID_ONE_IN) {
+        let size = cx.draw.pick(&[20, 20, 20, 100, 600]);
+        let time = if may_be_invalid && cx.draw.chance(1, INVALID_ONE_IN) {
             INVALID_TIMESTAMP
         } else {
             now_ms
         };
-        (*id, scene.history.record(*id, client, size, time))
+        (*id, cx.history.record(*id, client, size, time))
     };
     HttpRequest {
         client,
@@ -72,9 +72,9 @@ impl Requests {
         }
     }
 
-    fn learn_leaders(&mut self, routes: &Routes, scene: &mut Scene) {
-        let lasting = scene.plan.workload.topic_names();
-        let proxy = &mut scene.history.proxy;
+    fn learn_leaders(&mut self, routes: &Routes, cx: &mut Context) {
+        let lasting = cx.plan.workload.topic_names();
+        let proxy = &mut cx.history.proxy;
         proxy.leaders.clear();
         for route in routes.values().filter(|it| lasting.contains(&&it.name[..])) {
             let target = (route.name.clone(), route.id.index as i32);
@@ -84,72 +84,72 @@ impl Requests {
         }
     }
 
-    fn restart_if_due(&mut self, scene: &mut Scene) {
-        let now_us = scene.findings.now_us;
+    fn restart_if_due(&mut self, cx: &mut Context) {
+        let now_us = cx.findings.now_us;
         if self.plan.restart_ms > 0 && now_us >= self.restarts_us {
-            self.restarts_us = now_us + scene.draw.below(self.plan.restart_ms * 2_000);
-            scene.findings.count("http-restarted");
-            scene.history.proxy.restart();
+            self.restarts_us = now_us + cx.draw.below(self.plan.restart_ms * 2_000);
+            cx.findings.count("http-restarted");
+            cx.history.proxy.restart();
         }
     }
 
     /// Posts a few requests to one topic at once, so that some of them share a batch.
-    fn post_any(&mut self, scene: &mut Scene) {
-        let Some((topic, partitions)) = scene.any_of(self.topics.iter()) else {
+    fn post_any(&mut self, cx: &mut Context) {
+        let Some((topic, partitions)) = cx.any_of(self.topics.iter()) else {
             return;
         };
-        let now_us = scene.findings.now_us;
+        let now_us = cx.findings.now_us;
         let partitions = Vec::from_iter(partitions.clone());
-        for _ in 0..scene.draw.between(1, 4) {
-            let client = scene.draw.below(self.plan.clients) as u8;
-            let count = scene.draw.between(1, 4);
-            let chosen = Vec::from_iter((0..count).map(|_| scene.draw.pick(&partitions)));
-            let request = request(client, topic, &chosen, true, scene);
-            scene.history.proxy.submit(now_us, request);
+        for _ in 0..cx.draw.between(1, 4) {
+            let client = cx.draw.below(self.plan.clients) as u8;
+            let count = cx.draw.between(1, 4);
+            let chosen = Vec::from_iter((0..count).map(|_| cx.draw.pick(&partitions)));
+            let request = request(client, topic, &chosen, true, cx);
+            cx.history.proxy.submit(now_us, request);
         }
-        let new_request = |scene: &mut Scene| {
-            let chosen = vec![scene.draw.pick(&partitions); scene.draw.between(1, 3) as usize];
-            request(0, topic, &chosen, false, scene)
+        let new_request = |cx: &mut Context| {
+            let chosen = vec![cx.draw.pick(&partitions); cx.draw.between(1, 3) as usize];
+            request(0, topic, &chosen, false, cx)
         };
         let sequenced = self.sequenced.as_mut();
-        if let Some(request) = sequenced.and_then(|it| it.next_request(scene, new_request)) {
-            scene.history.proxy.submit(now_us, request);
+        if let Some(request) = sequenced.and_then(|it| it.next_request(cx, new_request)) {
+            cx.history.proxy.submit(now_us, request);
         }
     }
 
     /// Posts a record for each client and partition that has had none acknowledged after the faults.
-    fn post_missing(&mut self, scene: &mut Scene) {
+    fn post_missing(&mut self, cx: &mut Context) {
         for client in 0..self.plan.clients as u8 {
             for (topic, partitions) in &self.topics {
-                let served = &scene.history.proxy.served;
+                let served = &cx.history.proxy.served;
                 let is_missing = |id: &PartitionId| !served.contains(&(client, *id));
                 let missing = Vec::from_iter(partitions.iter().copied().filter(is_missing));
                 if !missing.is_empty() {
-                    let request = request(client, topic, &missing, false, scene);
-                    scene.history.proxy.submit(scene.findings.now_us, request);
+                    let request = request(client, topic, &missing, false, cx);
+                    cx.history.proxy.submit(cx.findings.now_us, request);
                 }
             }
         }
-        self.is_served = !self.topics.is_empty() && scene.history.proxy.is_idle();
+        self.is_served = !self.topics.is_empty() && cx.history.proxy.is_idle();
     }
 }
 
 impl Script for Requests {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let now_us = scene.findings.now_us;
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let now_us = cx.findings.now_us;
+        let phase = cx.history.phase;
         if self.is_served {
             return None;
         }
         if phase == Phase::Chaos {
-            self.restart_if_due(scene);
+            self.restart_if_due(cx);
         }
-        self.learn_leaders(routes, scene);
+        self.learn_leaders(routes, cx);
         if now_us >= self.wakes_us {
-            self.wakes_us = now_us + scene.draw.between(1, scene.plan.pace_ms * 2_000);
+            self.wakes_us = now_us + cx.draw.between(1, cx.plan.pace_ms * 2_000);
             match phase {
-                Phase::Chaos => self.post_any(scene),
-                Phase::Writing if scene.history.proxy.is_idle() => self.post_missing(scene),
+                Phase::Chaos => self.post_any(cx),
+                Phase::Writing if cx.history.proxy.is_idle() => self.post_missing(cx),
                 _ => {}
             }
         }
@@ -157,22 +157,22 @@ impl Script for Requests {
             return None;
         }
         self.looks_up_us = now_us + LEADERS_KEPT_US;
-        if phase == Phase::Chaos && self.sequenced.is_none() && scene.draw.chance(1, 3) {
+        if phase == Phase::Chaos && self.sequenced.is_none() && cx.draw.chance(1, 3) {
             let request = Request::InitProducerId(Default::default());
-            return Some((scene.any_node(), request));
+            return Some((cx.any_node(), request));
         }
-        Some(scene.fetch_metadata())
+        Some(cx.fetch_metadata())
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::InitProducerId(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::InitProducerId(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        self.sequenced = scene.producer_id(told)?.map(Sequenced::new);
+        self.sequenced = cx.producer_id(returned)?.map(Sequenced::new);
         Ok(true)
     }
 
-    fn timeout_us(&self, _: &mut Scene) -> u64 {
+    fn timeout_us(&self, _: &mut Context) -> u64 {
         TIMEOUT_US
     }
 

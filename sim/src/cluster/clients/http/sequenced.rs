@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_core::ids::PartitionId;
 
-use crate::cluster::clients::scene::Scene;
+use crate::cluster::clients::context::Context;
 use crate::cluster::history::proxy::HttpRequest;
 
 #[derive(Clone)]
@@ -31,14 +31,14 @@ impl Sequenced {
     /// A repeat may come at any time: while the first copy waits, after its response, or after a restart of the proxy.
     pub fn next_request(
         &mut self,
-        scene: &mut Scene,
-        new_request: impl FnOnce(&mut Scene) -> HttpRequest,
+        cx: &mut Context,
+        new_request: impl FnOnce(&mut Context) -> HttpRequest,
     ) -> Option<HttpRequest> {
         if self.repeats_left > 0 {
             self.repeats_left -= 1;
             return self.last.clone();
         }
-        let proxy = &scene.history.proxy;
+        let proxy = &cx.history.proxy;
         if proxy.waiting.values().any(|it| it.1.producer.is_some()) {
             return None;
         }
@@ -52,9 +52,9 @@ impl Sequenced {
                 (next.0 + 1, 0)
             };
         }
-        let request = new_request(scene);
+        let request = new_request(cx);
         let (epoch, sequence) = *self.next.entry(request.records[0].0).or_default();
-        self.repeats_left = scene.draw.below(3);
+        self.repeats_left = cx.draw.below(3);
         self.last = Some(HttpRequest {
             producer: Some((self.producer_id, epoch, sequence)),
             is_repeated: self.repeats_left > 0,

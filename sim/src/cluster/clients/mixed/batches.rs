@@ -7,7 +7,7 @@ use seedlog_net::records;
 use seedlog_net::records::Record;
 
 use super::{is_stamped, BATCH_MAX};
-use crate::cluster::clients::scene::{Route, Scene};
+use crate::cluster::clients::context::{Context, Route};
 use crate::cluster::scenario::workload::{EXPIRING, PLAIN, STAMPED};
 use crate::wire::packed::{packed, repeated};
 
@@ -32,14 +32,14 @@ impl MixedBatch {
         sizes: &[usize],
         time: i64,
         producer: Option<records::Producer>,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> MixedBatch {
         let record = |size: &usize| {
-            scene.history.record(
+            cx.history.record(
                 route.id,
-                scene.draw.below(8) as u8,
+                cx.draw.below(8) as u8,
                 *size,
-                time + scene.draw.below(5) as i64,
+                time + cx.draw.below(5) as i64,
             )
         };
         let records = Vec::from_iter(sizes.iter().map(record));
@@ -54,28 +54,28 @@ impl MixedBatch {
     pub fn valid(
         route: &Route,
         producer: Option<records::Producer>,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> MixedBatch {
-        let (count, most) = match scene.draw.below(32) {
+        let (count, most) = match cx.draw.below(32) {
             0 => (1, 12_000),
             // Offset deltas in such a batch can take more than one byte.
-            1 | 2 if route.name != PLAIN => (scene.draw.between(20, 80), 28),
-            _ => (scene.draw.between(1, 4), 900),
+            1 | 2 if route.name != PLAIN => (cx.draw.between(20, 80), 28),
+            _ => (cx.draw.between(1, 4), 900),
         };
-        let sizes = Vec::from_iter((0..count).map(|_| scene.draw.between(20, most) as usize));
+        let sizes = Vec::from_iter((0..count).map(|_| cx.draw.between(20, most) as usize));
         // One partition imports old records.
-        let is_old = (route.name == EXPIRING && route.id.index == 1) || scene.draw.chance(1, 24);
-        let time = scene.wall_ms()
+        let is_old = (route.name == EXPIRING && route.id.index == 1) || cx.draw.chance(1, 24);
+        let time = cx.wall_ms()
             + if is_old {
                 -30 * DAY_MS
             } else {
-                60_000 * i64::from(scene.draw.chance(1, 24))
+                60_000 * i64::from(cx.draw.chance(1, 24))
             };
-        let mut batch = MixedBatch::of(route, &sizes, time, producer, scene);
+        let mut batch = MixedBatch::of(route, &sizes, time, producer, cx);
         if sizes[0] > 6_000 {
             batch.bytes = repeated(&batch.bytes);
-        } else if scene.draw.chance(1, 4) {
-            batch.bytes = packed(&batch.bytes, scene.draw.below(60));
+        } else if cx.draw.chance(1, 4) {
+            batch.bytes = packed(&batch.bytes, cx.draw.below(60));
         }
         batch
     }
@@ -85,31 +85,31 @@ impl MixedBatch {
         route: &Route,
         producer: records::Producer,
         error: ErrorCode,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> MixedBatch {
         MixedBatch {
             refusal: Some(error),
-            ..MixedBatch::of(route, &[20; 3], scene.wall_ms(), Some(producer), scene)
+            ..MixedBatch::of(route, &[20; 3], cx.wall_ms(), Some(producer), cx)
         }
     }
 
-    pub fn invalid(route: &Route, scene: &mut Scene) -> MixedBatch {
-        let now_ms = scene.wall_ms();
+    pub fn invalid(route: &Route, cx: &mut Context) -> MixedBatch {
+        let now_ms = cx.wall_ms();
         let is_limited = route.name == STAMPED;
-        let (size, time, error) = match scene.draw.below(4) {
+        let (size, time, error) = match cx.draw.below(4) {
             0 | 1 if is_limited => (BATCH_MAX, now_ms, ErrorCode::MessageTooLarge),
             // A batch may take an eighth of a journal.
-            0 if scene.plan.journal_kib == 256 => (40_000, now_ms, ErrorCode::MessageTooLarge),
-            2 if !(is_limited && is_stamped(scene.plan)) => {
+            0 if cx.plan.journal_kib == 256 => (40_000, now_ms, ErrorCode::MessageTooLarge),
+            2 if !(is_limited && is_stamped(cx.plan)) => {
                 (20, now_ms + 10 * DAY_MS, ErrorCode::InvalidTimestamp)
             }
             _ => (20, now_ms, ErrorCode::InvalidRecord),
         };
-        let mut batch = MixedBatch::of(route, &[size], time, None, scene);
+        let mut batch = MixedBatch::of(route, &[size], time, None, cx);
         if error == ErrorCode::InvalidRecord {
             let mut bytes = batch.bytes.to_vec();
             // The header claims one record too many, or a codec that the batch does not use.
-            if scene.draw.chance(1, 2) {
+            if cx.draw.chance(1, 2) {
                 bytes[HEAD_LEN - 1] += 1;
             } else {
                 bytes[ATTRIBUTES_AT] |= GZIP;

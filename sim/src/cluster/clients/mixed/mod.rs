@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 
-use super::scene::{Route, Scene};
+use super::context::{Context, Route};
 use crate::choices::Choices;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{
@@ -123,10 +123,10 @@ fn some_led_by<'a>(
     leader: NodeId,
     count: u64,
     routes: impl Iterator<Item = &'a Route> + Clone,
-    scene: &mut Scene,
+    cx: &mut Context,
 ) -> Vec<&'a Route> {
     let drawn =
-        (0..count).filter_map(|_| scene.any_of(routes.clone().filter(|it| it.leader == leader)));
+        (0..count).filter_map(|_| cx.any_of(routes.clone().filter(|it| it.leader == leader)));
     BTreeMap::from_iter(drawn.map(|it| (it.id, it)))
         .into_values()
         .collect()

@@ -10,8 +10,8 @@ use seedlog_net::records::Record;
 
 use super::batches::MixedBatch;
 use super::{by_topic, is_lasting, some_led_by};
+use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -61,49 +61,48 @@ impl MixedProducer {
         }
     }
 
-    fn batch(&mut self, route: &Route, is_alone: bool, scene: &mut Scene) -> MixedBatch {
+    fn batch(&mut self, route: &Route, is_alone: bool, cx: &mut Context) -> MixedBatch {
         let known = self
             .id
             .zip(self.sequences.get(&route.id).copied())
             .filter(|_| is_alone);
-        let batch = match (scene.draw.below(20), known) {
-            (0, _) => MixedBatch::invalid(route, scene),
+        let batch = match (cx.draw.below(20), known) {
+            (0, _) => MixedBatch::invalid(route, cx),
             (1, Some((id, _))) if self.epoch > 0 => MixedBatch::refused(
                 route,
                 (id, self.epoch - 1, 0),
                 ErrorCode::InvalidProducerEpoch,
-                scene,
+                cx,
             ),
             // The batch overlaps the last one: its first sequence is used, and the others are not.
             (2, Some((id, next @ 1..))) => MixedBatch::refused(
                 route,
                 (id, self.epoch, next - 1),
                 ErrorCode::OutOfOrderSequenceNumber,
-                scene,
+                cx,
             ),
             _ => {
                 let next = self
                     .sequences
                     .entry(route.id)
                     .or_insert(self.first_sequence);
-                let batch =
-                    MixedBatch::valid(route, self.id.map(|id| (id, self.epoch, *next)), scene);
+                let batch = MixedBatch::valid(route, self.id.map(|id| (id, self.epoch, *next)), cx);
                 *next = next.wrapping_add(batch.records.len() as i32) & i32::MAX;
                 return batch;
             }
         };
-        scene.findings.count("bad-batch");
+        cx.findings.count("bad-batch");
         batch
             .records
             .iter()
-            .try_for_each(|it| scene.history.refused(it))
+            .try_for_each(|it| cx.history.refused(it))
             .expect("they are new");
         batch
     }
 
     /// Builds the batches of the next requests, and returns their leader.
-    fn fill(&mut self, routes: &Routes, scene: &mut Scene) -> Option<NodeId> {
-        if self.is_idempotent && scene.draw.chance(1, 20) {
+    fn fill(&mut self, routes: &Routes, cx: &mut Context) -> Option<NodeId> {
+        if self.is_idempotent && cx.draw.chance(1, 20) {
             self.epoch += 1;
             self.first_sequence = 0;
             self.sequences.clear();
@@ -113,19 +112,19 @@ impl MixedProducer {
         let usable = routes
             .values()
             .filter(move |it| !is_idempotent || [PLAIN, STAMPED].contains(&&it.name[..]));
-        let leader = scene.any_of(usable.clone())?.leader;
-        let chosen = some_led_by(leader, scene.draw.pick(&[1, 1, 3]), usable, scene);
+        let leader = cx.any_of(usable.clone())?.leader;
+        let chosen = some_led_by(leader, cx.draw.pick(&[1, 1, 3]), usable, cx);
         // A leader accepts any sequence from an unknown producer, so the first batch goes alone.
         let is_known = chosen.iter().all(|it| self.sequences.contains_key(&it.id));
         let count = if is_known {
-            scene.draw.pick(&[1, 1, 1, 2, 5])
+            cx.draw.pick(&[1, 1, 1, 2, 5])
         } else {
             1
         };
         for _ in 0..count {
             let batches = chosen
                 .iter()
-                .map(|it| self.batch(it, count == 1, scene))
+                .map(|it| self.batch(it, count == 1, cx))
                 .collect();
             self.open.push_back(batches);
         }
@@ -141,22 +140,20 @@ impl MixedProducer {
     fn produced(
         &mut self,
         batch: MixedBatch,
-        told: &PartitionProduced,
-        scene: &mut Scene,
+        returned: &PartitionProduced,
+        cx: &mut Context,
     ) -> Verdict {
         let id = batch.route.id;
-        if told.error == ErrorCode::None {
-            for (record, offset) in batch.records.into_iter().zip(told.base_offset..) {
-                scene
-                    .history
-                    .acknowledged(id, &Record { offset, ..record })?;
+        if returned.error == ErrorCode::None {
+            for (record, offset) in batch.records.into_iter().zip(returned.base_offset..) {
+                cx.history.acknowledged(id, &Record { offset, ..record })?;
             }
             return Ok(());
         }
         let is_stale =
-            told.error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id);
-        if !scene.findings.excuses(Excuse::FormerLeader, is_stale) {
-            scene.allows(told.error, batch.refusal.as_slice())?;
+            returned.error == ErrorCode::OutOfOrderSequenceNumber && cx.may_be_deposed(id);
+        if !cx.findings.excuses(Excuse::FormerLeader, is_stale) {
+            cx.allows(returned.error, batch.refusal.as_slice())?;
         }
         self.retry(batch);
         Ok(())
@@ -164,12 +161,12 @@ impl MixedProducer {
 }
 
 impl Script for MixedProducer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         self.is_silent = false;
         let leader = match self.again.first().map(|it| it.route.id) {
             Some(id) => {
                 let Some(route) = routes.get(&id) else {
-                    return Some(scene.fetch_metadata());
+                    return Some(cx.fetch_metadata());
                 };
                 self.open = self
                     .again
@@ -178,57 +175,57 @@ impl Script for MixedProducer {
                     .collect();
                 route.leader
             }
-            None if !scene.has_mixed_load() => return None,
-            None if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 40)) => {
-                return Some(scene.ask_for_producer_id())
+            None if !cx.has_mixed_load() => return None,
+            None if self.is_idempotent && (self.id.is_none() || cx.draw.chance(1, 40)) => {
+                return Some(cx.producer_id_request())
             }
-            None => self.fill(routes, scene)?,
+            None => self.fill(routes, cx)?,
         };
         let acks = if self.is_idempotent {
             -1
         } else {
-            scene.draw.pick(&[-1, -1, 1, 0])
+            cx.draw.pick(&[-1, -1, 1, 0])
         };
         self.is_silent = acks == 0;
         self.must_be_closed =
             self.is_silent && self.open.iter().flatten().any(|it| it.refusal.is_some());
         let by_id =
-            !self.open.iter().flatten().all(|it| is_lasting(&it.route)) || scene.draw.chance(1, 4);
+            !self.open.iter().flatten().all(|it| is_lasting(&it.route)) || cx.draw.chance(1, 4);
         self.unsent = self
             .open
             .iter()
             .map(|it| request(it, acks, by_id))
             .collect();
-        if self.must_be_closed || (!self.is_silent && scene.draw.chance(1, 6)) {
+        if self.must_be_closed || (!self.is_silent && cx.draw.chance(1, 6)) {
             self.unsent
                 .push(Request::DescribeCluster(Default::default()));
         }
         Some((leader, self.unsent.remove(0)))
     }
 
-    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+    fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
         // Without a producer id, the order is guaranteed only within a connection.
-        if let Some(sender) = self.id.or(scene.call.conn.map(|it| -(it.0 as i64))) {
+        if let Some(sender) = self.id.or(cx.call.conn.map(|it| -(it.0 as i64))) {
             self.open
                 .iter()
                 .flatten()
                 .flat_map(|it| &it.records)
-                .for_each(|it| scene.history.sent_by(sender, it));
+                .for_each(|it| cx.history.sent_by(sender, it));
         }
         if self.is_silent {
-            scene.findings.count("acks-0");
+            cx.findings.count("acks-0");
             let batches = Vec::from_iter(self.open.drain(..).flatten());
             let is_safe = |it: &MixedBatch| {
                 is_lasting(&it.route)
-                    && scene.history.logs[&it.route.id].end() > 0
-                    && scene.has_led(it.route.id)
+                    && cx.history.logs[&it.route.id].end() > 0
+                    && cx.has_led(it.route.id)
             };
             if !self.must_be_closed
-                && (scene.plan.dead == 0 || scene.history.phase == Phase::Writing)
-                && scene.history.sound_us.is_some()
+                && (cx.plan.dead == 0 || cx.history.phase == Phase::Writing)
+                && cx.history.sound_us.is_some()
                 && batches.iter().all(is_safe)
             {
-                scene.history.unacknowledged.extend(
+                cx.history.unacknowledged.extend(
                     batches
                         .into_iter()
                         .filter(|it| [PLAIN, STAMPED].contains(&&it.route.name[..]))
@@ -239,22 +236,22 @@ impl Script for MixedProducer {
         self.unsent.drain(..).map(|it| (0, it)).collect()
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match &response {
-            Response::InitProducerId(told) => {
-                if let Some(id) = scene.producer_id(told)? {
-                    let near_end = i32::MAX - scene.draw.below(10) as i32;
+            Response::InitProducerId(returned) => {
+                if let Some(id) = cx.producer_id(returned)? {
+                    let near_end = i32::MAX - cx.draw.below(10) as i32;
                     *self = MixedProducer {
                         id: Some(id),
-                        first_sequence: scene.draw.pick(&[0, near_end]),
+                        first_sequence: cx.draw.pick(&[0, near_end]),
                         ..MixedProducer::new(true)
                     };
                 }
             }
-            Response::Produce(told) => {
-                let rows = told.topics.iter().flat_map(|it| &it.partitions);
-                for (batch, told) in self.open.pop_front().into_iter().flatten().zip(rows) {
-                    self.produced(batch, told, scene)?;
+            Response::Produce(returned) => {
+                let rows = returned.topics.iter().flat_map(|it| &it.partitions);
+                for (batch, returned) in self.open.pop_front().into_iter().flatten().zip(rows) {
+                    self.produced(batch, returned, cx)?;
                 }
             }
             _ => {
@@ -268,15 +265,15 @@ impl Script for MixedProducer {
         Ok(first_error(&response) == ErrorCode::None)
     }
 
-    fn missed(&mut self, _: &mut Scene) {
+    fn on_no_response(&mut self, _: &mut Context) {
         std::mem::take(&mut self.open)
             .into_iter()
             .flatten()
             .for_each(|it| self.retry(it));
     }
 
-    fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        scene.draw.pick(&[400_000, 2_000_000, 2_000_000, 7_000_000])
+    fn timeout_us(&self, cx: &mut Context) -> u64 {
+        cx.draw.pick(&[400_000, 2_000_000, 2_000_000, 7_000_000])
     }
 
     fn is_done(&self, phase: Phase) -> bool {

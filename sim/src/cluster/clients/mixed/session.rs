@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, NodeId, PartitionId};
 
 use super::{by_topic, is_lasting};
-use crate::cluster::clients::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes, Script};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::FAR_OFFSET;
 
@@ -23,27 +23,27 @@ pub struct SessionReader {
 }
 
 impl Script for SessionReader {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let toggled = scene
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let toggled = cx
             .any_of(routes.values().filter(|it| is_lasting(it)))
-            .filter(|_| scene.has_mixed_load())?;
+            .filter(|_| cx.has_mixed_load())?;
         if self.id == 0 {
             *self = SessionReader {
                 node: toggled.leader,
                 ..SessionReader::default()
             };
         }
-        self.is_wrong = self.id != 0 && scene.draw.chance(1, 60);
+        self.is_wrong = self.id != 0 && cx.draw.chance(1, 60);
         let mut request = FetchRequest {
             session_id: self.id,
             session_epoch: self.epoch + i32::from(self.is_wrong),
-            max_wait_ms: scene.draw.pick(&[0, 40, 80]),
+            max_wait_ms: cx.draw.pick(&[0, 40, 80]),
             min_bytes: 1,
             max_bytes: 20_000,
             ..Default::default()
         };
         if self.offsets.len() > 1
-            && scene.draw.chance(1, 8)
+            && cx.draw.chance(1, 8)
             && self.offsets.remove(&toggled.id).is_some()
         {
             request.forgotten.push(ForgottenTopic {
@@ -55,10 +55,10 @@ impl Script for SessionReader {
         }
         let moved = self.offsets.iter_mut().filter_map(|(id, offset)| {
             let route = routes.get(id)?;
-            let fetch_offset = match scene.draw.below(60) {
+            let fetch_offset = match cx.draw.below(60) {
                 0 => FAR_OFFSET,
                 1..=20 if *offset >= 0 => *offset,
-                _ => scene.history.log(*id).end(),
+                _ => cx.history.log(*id).end(),
             };
             (std::mem::replace(offset, fetch_offset) != fetch_offset).then(|| {
                 (
@@ -76,28 +76,28 @@ impl Script for SessionReader {
         Some((self.node, Request::Fetch(request)))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Response::Fetch(told) = &response else {
-            return Err(unasked(&response));
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Response::Fetch(returned) = &response else {
+            return Err(unexpected_response(&response));
         };
-        let has_reconnected = std::mem::replace(&mut self.conn, scene.call.conn) != self.conn;
+        let has_reconnected = std::mem::replace(&mut self.conn, cx.call.conn) != self.conn;
         let expected = if self.is_wrong {
             ErrorCode::InvalidFetchSessionEpoch
         } else {
             ErrorCode::None
         };
         require!(
-            told.error == expected
-                || (has_reconnected && told.error == ErrorCode::FetchSessionIdNotFound),
+            returned.error == expected
+                || (has_reconnected && returned.error == ErrorCode::FetchSessionIdNotFound),
             "session",
             "a fetch in a session gets {}",
-            told.error.name()
+            returned.error.name()
         );
-        for row in told.topics.iter().flat_map(|it| &it.partitions) {
-            scene.allows(row.error, &[ErrorCode::OffsetOutOfRange])?;
+        for row in returned.topics.iter().flat_map(|it| &it.partitions) {
+            cx.allows(row.error, &[ErrorCode::OffsetOutOfRange])?;
         }
-        self.id = if told.error == ErrorCode::None {
-            told.session_id
+        self.id = if returned.error == ErrorCode::None {
+            returned.session_id
         } else {
             0
         };
@@ -105,7 +105,7 @@ impl Script for SessionReader {
         Ok(true)
     }
 
-    fn missed(&mut self, _: &mut Scene) {
+    fn on_no_response(&mut self, _: &mut Context) {
         self.id = 0;
     }
 }

@@ -7,8 +7,8 @@ use seedlog_net::records;
 use seedlog_net::records::Record;
 
 use crate::choices::Choices;
+use crate::cluster::clients::context::{Call, Context, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::scene::{Call, Routes, Scene, Script};
 use crate::cluster::history::{records_of, Phase};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
@@ -34,21 +34,21 @@ impl TableClient {
         }
     }
 
-    fn next_batch(&mut self, scene: &mut Scene) -> (Bytes, i64) {
+    fn next_batch(&mut self, cx: &mut Context) -> (Bytes, i64) {
         // A small set of keys fits into one compaction pass, and a large set does not.
-        let keys = Choices::new(scene.plan.seed, "keys", 0).between(8, 200);
+        let keys = Choices::new(cx.plan.seed, "keys", 0).between(8, 200);
         let (keys, records_max, time_ms) = match self.topic {
             TABLE => (keys, 12, 1_000),
             // With few keys, this topic's segments shrink, so that compaction merges them.
-            WINDOWED => (2, 8, scene.wall_ms() - 50),
+            WINDOWED => (2, 8, cx.wall_ms() - 50),
             _ => (keys, 3, 1_000),
         };
-        let count = scene.draw.between(1, records_max) as i64;
+        let count = cx.draw.between(1, records_max) as i64;
         let record = |offset: i64| Record {
             // Keys go out of use, so that no later value hides a record that compaction has left behind.
-            key: Some(vec![(offset as u64 / 4 + scene.draw.below(keys)) as u8].into()),
+            key: Some(vec![(offset as u64 / 4 + cx.draw.below(keys)) as u8].into()),
             // An empty value is no tombstone.
-            value: scene
+            value: cx
                 .draw
                 .chance(5, 6)
                 .then(|| offset.to_be_bytes().repeat(offset as usize % 17).into()),
@@ -67,51 +67,51 @@ impl TableClient {
 }
 
 impl Script for TableClient {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         // The compacted topic stays idle after the faults, so that no write helps its replicas to drop tombstones.
         let is_due =
-            scene.history.phase == Phase::Chaos || (self.topic != TABLE && scene.has_mixed_load());
+            cx.history.phase == Phase::Chaos || (self.topic != TABLE && cx.has_mixed_load());
         let route = routes.values().find(|it| it.name == self.topic && is_due)?;
         let compacts = self.topic == TABLE;
-        self.is_keyless = compacts && scene.draw.chance(1, 40);
+        self.is_keyless = compacts && cx.draw.chance(1, 40);
         if self.is_keyless {
             return Some((
                 route.leader,
                 route.produce(records::build(&[Record::default()], None), 1_000),
             ));
         }
-        if compacts && scene.draw.chance(3, 5) {
+        if compacts && cx.draw.chance(3, 5) {
             return Some((
                 route.leader,
-                Request::Fetch(route.fetch(self.position, scene.draw.between(1, 8_000) as i32)),
+                Request::Fetch(route.fetch(self.position, cx.draw.between(1, 8_000) as i32)),
             ));
         }
         if self.batch.is_none() {
-            if compacts && (self.producer.is_none() || scene.draw.chance(1, 15)) {
-                return Some(scene.ask_for_producer_id());
+            if compacts && (self.producer.is_none() || cx.draw.chance(1, 15)) {
+                return Some(cx.producer_id_request());
             }
-            self.batch = Some(self.next_batch(scene));
+            self.batch = Some(self.next_batch(cx));
         }
         Some((route.leader, route.produce(self.batch.clone()?.0, 1_000)))
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = first_error(&response);
-        let id = scene.history.metadata.partition(self.topic, 0);
+        let id = cx.history.metadata.partition(self.topic, 0);
         match &response {
-            Response::InitProducerId(told) => {
-                self.producer = scene.producer_id(told)?.map(|id| (id, 0, 0))
+            Response::InitProducerId(returned) => {
+                self.producer = cx.producer_id(returned)?.map(|id| (id, 0, 0))
             }
             Response::Produce(_) if self.is_keyless => {
                 require!(
-                    error == ErrorCode::InvalidRecord || scene.may_retry(error),
+                    error == ErrorCode::InvalidRecord || cx.may_retry(error),
                     "abuse-taken",
                     "{id:?} answers a record without a key with {}",
                     error.name()
                 );
             }
-            Response::Produce(told) if error == ErrorCode::None => {
-                let offset = told.topics[0].partitions[0].base_offset;
+            Response::Produce(returned) if error == ErrorCode::None => {
+                let offset = returned.topics[0].partitions[0].base_offset;
                 require!(
                     self.producer.is_none() || offset == self.end,
                     "duplicated",
@@ -120,14 +120,14 @@ impl Script for TableClient {
                 );
                 self.end += self.batch.take().map_or(0, |(_, count)| count);
             }
-            Response::Fetch(told) if !scene.may_retry(error) => {
-                self.position = records_of(&told.topics[0].partitions[0].records)?.1
+            Response::Fetch(returned) if !cx.may_retry(error) => {
+                self.position = records_of(&returned.topics[0].partitions[0].records)?.1
             }
-            _ if scene.findings.excuses(
+            _ if cx.findings.excuses(
                 Excuse::FormerLeader,
-                error == ErrorCode::OutOfOrderSequenceNumber && scene.may_be_deposed(id),
+                error == ErrorCode::OutOfOrderSequenceNumber && cx.may_be_deposed(id),
             ) => {}
-            _ => scene.allows(error, &[])?,
+            _ => cx.allows(error, &[])?,
         }
         Ok(error == ErrorCode::None)
     }

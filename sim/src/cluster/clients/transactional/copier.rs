@@ -11,11 +11,11 @@ use super::dialect::Dialect;
 use super::producer::Producer;
 use super::reader::{Fetching, READ_COMMITTED};
 use super::steps::{any_ending, is_copy, Batch, Offset, Step};
+use crate::cluster::clients::context::{usual_timeout_us, Call, Context, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::clients::groups::membership::{
     GroupProtocol, MemberConfig, Membership, OF_MEMBERSHIP,
 };
-use crate::cluster::clients::scene::{usual_timeout_us, Call, Route, Routes, Scene, Script};
 use crate::cluster::history::outcomes::Input;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
@@ -72,9 +72,9 @@ impl Copier {
         self.served_in == phase && !self.producer.is_open() && self.inputs.is_empty()
     }
 
-    fn begin(&mut self, routes: &Routes, scene: &mut Scene) -> Option<()> {
-        let lasting = scene.plan.workload.topic_names();
-        let output = scene.any_of(routes.values().filter(|it| lasting.contains(&&it.name[..])))?;
+    fn begin(&mut self, routes: &Routes, cx: &mut Context) -> Option<()> {
+        let lasting = cx.plan.workload.topic_names();
+        let output = cx.any_of(routes.values().filter(|it| lasting.contains(&&it.name[..])))?;
         let group = self.member.config.group;
         let input = self.fetching.route.clone();
         let id = input.id;
@@ -92,49 +92,49 @@ impl Copier {
                 number: 0,
             }),
         ];
-        match scene.history.phase {
+        match cx.history.phase {
             Phase::Chaos => {
                 // During this stall, the group may give the partition to another member before the offset is committed.
-                if scene.draw.chance(1, 20) {
-                    steps.insert(2, Step::Stall(scene.draw.below(SHORT_SESSION_MS * 2_000)));
+                if cx.draw.chance(1, 20) {
+                    steps.insert(2, Step::Stall(cx.draw.below(SHORT_SESSION_MS * 2_000)));
                 }
-                steps.extend(any_ending(scene));
+                steps.extend(any_ending(cx));
             }
             _ => steps.push(Step::End(true)),
         }
-        let number = self.producer.begin(steps, scene);
-        scene.history.outcomes.transactions[number].consumed_to = Some((group, id, offset));
+        let number = self.producer.begin(steps, cx);
+        cx.history.outcomes.transactions[number].consumed_to = Some((group, id, offset));
         Some(())
     }
 
     /// Handles the end of a transaction. After anything but a commit, the copier rewinds to the committed offsets.
-    fn note_end(&mut self, scene: &mut Scene) {
+    fn note_end(&mut self, cx: &mut Context) {
         match self.producer.has_committed.take() {
             Some(true) => {
-                scene.findings.count("copied");
-                (self.served_in, self.may_pause) = (scene.history.phase, true);
+                cx.findings.count("copied");
+                (self.served_in, self.may_pause) = (cx.history.phase, true);
             }
             Some(false) => self.positions.clear(),
             None => {}
         }
     }
 
-    fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         let Some(coordinator) = self.coordinator else {
-            return Some(scene.find_coordinator(self.member.config.group));
+            return Some(cx.find_coordinator(self.member.config.group));
         };
-        if let Some(request) = self.member.request(scene) {
+        if let Some(request) = self.member.request(cx) {
             self.is_rebalancing = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
             return Some((coordinator, request));
         }
         let assigned = &self.member.owned;
         if assigned.is_empty() {
-            self.served_in = scene.history.phase;
+            self.served_in = cx.history.phase;
             return None;
         }
         let is_own = |it: &&Route| assigned.contains_key(&it.id);
-        let Some(route) = scene.any_of(routes.values().filter(is_own)) else {
-            return Some(scene.fetch_metadata());
+        let Some(route) = cx.any_of(routes.values().filter(is_own)) else {
+            return Some(cx.fetch_metadata());
         };
         let Some(position) = self.positions.get(&route.id) else {
             self.fetching.route = route.clone();
@@ -144,109 +144,110 @@ impl Copier {
             ));
         };
         self.fetching = Fetching::new(route, *position, READ_COMMITTED);
-        Some(self.fetching.call(route.leader, scene))
+        Some(self.fetching.call(route.leader, cx))
     }
 
-    fn fetched(&mut self, response: &Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Some((records, next)) = self.fetching.hear(response, scene)? else {
+    fn fetched(&mut self, response: &Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Some((records, next)) = self.fetching.on_response(response, cx)? else {
             return Ok(false);
         };
         let group = self.member.config.group;
         let id = self.fetching.route.id;
         if self.positions.insert(id, next) == Some(next) {
-            (self.served_in, self.may_pause) = (scene.history.phase, true);
+            (self.served_in, self.may_pause) = (cx.history.phase, true);
         }
         let inputs = records.iter().filter(|it| !is_copy(it));
         self.inputs = inputs.map(|it| (group, id, it.offset)).collect();
         Ok(true)
     }
 
-    fn fetched_offset(&mut self, told: &GroupOffsets, scene: &mut Scene) -> ErrorCode {
-        if told.error != ErrorCode::None {
-            return told.error;
+    fn fetched_offset(&mut self, returned: &GroupOffsets, cx: &mut Context) -> ErrorCode {
+        if returned.error != ErrorCode::None {
+            return returned.error;
         }
-        let told = &told.topics[0].partitions[0];
-        match told.error {
+        let returned = &returned.topics[0].partitions[0];
+        match returned.error {
             ErrorCode::None => {
                 self.positions
-                    .insert(self.fetching.route.id, told.offset.max(0));
+                    .insert(self.fetching.route.id, returned.offset.max(0));
             }
 
-            ErrorCode::UnstableOffsetCommit => scene.findings.count("offset-unstable"),
+            ErrorCode::UnstableOffsetCommit => cx.findings.count("offset-unstable"),
             error => return error,
         }
         ErrorCode::None
     }
 
-    fn heard_group(&mut self, response: &Response, scene: &mut Scene) -> Result<bool, Violation> {
+    fn on_group_response(
+        &mut self,
+        response: &Response,
+        cx: &mut Context,
+    ) -> Result<bool, Violation> {
         self.is_rebalancing = false;
         let error = match response {
-            Response::FindCoordinator(told) => {
-                self.coordinator = scene.coordinator(told)?;
+            Response::FindCoordinator(returned) => {
+                self.coordinator = cx.coordinator(returned)?;
                 return Ok(self.coordinator.is_some());
             }
-            Response::OffsetFetch(told) => self.fetched_offset(&told.groups[0], scene),
+            Response::OffsetFetch(returned) => self.fetched_offset(&returned.groups[0], cx),
             _ => {
                 let before = (self.member.identity(), self.member.owned.clone());
-                self.member.hear(response, scene)?;
-                self.member.comply();
+                self.member.on_response(response, cx)?;
+                self.member.take_assignment();
                 if before != (self.member.identity(), self.member.owned.clone()) {
                     self.positions.clear();
                 }
                 first_error(response)
             }
         };
-        scene.allows(error, OF_MEMBERSHIP)?;
-        Ok(self
-            .coordinator
-            .take_if(|_| scene.may_retry(error))
-            .is_none())
+        cx.allows(error, OF_MEMBERSHIP)?;
+        Ok(self.coordinator.take_if(|_| cx.may_retry(error)).is_none())
     }
 }
 
 impl Script for Copier {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         self.may_pause = false;
-        if !scene.runs_transactions() || (phase != Phase::Chaos && self.is_served(phase)) {
+        if !cx.runs_transactions() || (phase != Phase::Chaos && self.is_served(phase)) {
             return None;
         }
-        if routes.is_empty() || (!self.inputs.is_empty() && self.begin(routes, scene).is_none()) {
-            return Some(scene.fetch_metadata());
+        if routes.is_empty() || (!self.inputs.is_empty() && self.begin(routes, cx).is_none()) {
+            return Some(cx.fetch_metadata());
         }
         if self.producer.is_ready() {
-            return self.consume(routes, scene);
+            return self.consume(routes, cx);
         }
-        let call = self.producer.ask(routes, scene);
-        self.note_end(scene);
+        let call = self.producer.next_request(routes, cx);
+        self.note_end(cx);
         call
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        if self.producer.is_asking() || matches!(response, Response::Produce(_)) {
-            let is_well = self.producer.hear(response, scene)?;
-            self.note_end(scene);
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        if self.producer.is_in_flight() || matches!(response, Response::Produce(_)) {
+            let is_well = self.producer.on_response(response, cx)?;
+            self.note_end(cx);
             return Ok(is_well);
         }
         match response {
-            Response::Fetch(_) => self.fetched(&response, scene),
-            _ => self.heard_group(&response, scene),
+            Response::Fetch(_) => self.fetched(&response, cx),
+            _ => self.on_group_response(&response, cx),
         }
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
+    fn on_no_response(&mut self, cx: &mut Context) {
         (self.coordinator, self.is_rebalancing) = (None, false);
-        if !self.producer.is_asking() {
-            self.member.missed();
+        if !self.producer.is_in_flight() {
+            self.member.on_no_response();
         }
-        self.producer.missed(scene);
+        self.producer.on_no_response(cx);
     }
 
-    fn timeout_us(&self, scene: &mut Scene) -> u64 {
+    fn timeout_us(&self, cx: &mut Context) -> u64 {
         if self.is_rebalancing {
             4_000 * SHORT_SESSION_MS
         } else {
-            usual_timeout_us(scene)
+            usual_timeout_us(cx)
         }
     }
 

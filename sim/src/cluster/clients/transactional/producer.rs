@@ -12,8 +12,8 @@ use seedlog_core::ids::NodeId;
 use super::dialect::Dialect;
 use super::session::{Circumstances, Reaction, Responder, Session};
 use super::steps::{Offset, Step};
+use crate::cluster::clients::context::{unexpected_response, Call, Context, Routes};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::scene::{unasked, Call, Routes, Scene};
 use crate::cluster::history::outcomes::{Witness, Written};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
@@ -36,7 +36,7 @@ struct Open {
 
 /// The kind of the request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
+enum InFlight {
     Coordinator,
     GroupCoordinator,
     /// An InitProducerId, with its number among those of the transactional id, or `None` if another is in flight.
@@ -57,7 +57,7 @@ pub struct Producer {
     coordinator: Option<NodeId>,
     group_coordinator: Option<NodeId>,
     open: Option<Open>,
-    asked: Option<Asked>,
+    in_flight: Option<InFlight>,
     version: Option<i16>,
     /// The unsent Produce requests behind the first. `failed` counts the errors in this attempt.
     pipelined: Vec<Request>,
@@ -81,7 +81,7 @@ impl Producer {
             coordinator: None,
             group_coordinator: None,
             open: None,
-            asked: None,
+            in_flight: None,
             version: None,
             pipelined: Vec::new(),
             failed: 0,
@@ -100,8 +100,8 @@ impl Producer {
         self.open.is_some()
     }
 
-    pub fn is_asking(&self) -> bool {
-        self.asked.is_some()
+    pub fn is_in_flight(&self) -> bool {
+        self.in_flight.is_some()
     }
 
     pub fn session(&self) -> Option<&Session> {
@@ -109,11 +109,11 @@ impl Producer {
     }
 
     pub fn version(&self) -> Option<i16> {
-        self.asked.and(self.version)
+        self.in_flight.and(self.version)
     }
 
-    pub fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
-        let delayed = |it| (scene.draw.pick(&[0, 0, 1_000]), it);
+    pub fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
+        let delayed = |it| (cx.draw.pick(&[0, 0, 1_000]), it);
         self.pipelined.drain(..).map(delayed).collect()
     }
 
@@ -124,16 +124,16 @@ impl Producer {
     /// Whether the fault `hold-request` may hold the current request.
     pub fn may_be_held(&self) -> bool {
         let session = self.session.as_ref();
-        self.asked == Some(Asked::Step) && session.is_some_and(|it| !it.has_held_request)
+        self.in_flight == Some(InFlight::Step) && session.is_some_and(|it| !it.has_held_request)
     }
 
     /// Begins a transaction, and returns its number.
-    pub fn begin(&mut self, steps: Vec<Step>, scene: &mut Scene) -> usize {
-        let home = scene.coordinator_of(&self.id);
-        let number = scene.history.outcomes.begin(&self.id, home);
+    pub fn begin(&mut self, steps: Vec<Step>, cx: &mut Context) -> usize {
+        let home = cx.coordinator_of(&self.id);
+        let number = cx.history.outcomes.begin(&self.id, home);
         let session = self.session.as_mut().expect("it is ready");
         session.begun_since_hold += u64::from(session.has_held_request);
-        scene.history.outcomes.transactions[number].follows_held_end = session.has_held_end;
+        cx.history.outcomes.transactions[number].follows_held_end = session.has_held_end;
         let is_needed = |step: &Step| !step.is_add() || self.dialect.adds_partitions();
         self.open = Some(Open {
             number,
@@ -144,30 +144,30 @@ impl Producer {
     }
 
     /// Returns the next request, unless the producer stalls or has nothing left to do.
-    pub fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        self.take_silent_steps(scene);
-        if self.is_ready() || self.is_stalled(scene) {
+    pub fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        self.take_silent_steps(cx);
+        if self.is_ready() || self.is_stalled(cx) {
             return None;
         }
         let call = if self.open.is_some() {
-            self.step(routes, scene)?
+            self.step(routes, cx)?
         } else {
-            self.init(scene)
+            self.init(cx)
         };
         self.version = self.dialect.version(&call.1);
         Some(call)
     }
 
-    fn take_silent_steps(&mut self, scene: &mut Scene) {
-        while !self.is_stalled(scene) {
+    fn take_silent_steps(&mut self, cx: &mut Context) {
+        while !self.is_stalled(cx) {
             let Some(open) = &mut self.open else {
                 return;
             };
             match open.steps.front() {
-                Some(Step::Stall(us)) => self.stalls_until_us = scene.findings.now_us + us,
+                Some(Step::Stall(us)) => self.stalls_until_us = cx.findings.now_us + us,
                 Some(Step::Reconnect) => self.reconnects = true,
                 Some(Step::Vanish) => {
-                    scene.findings.count("producer-vanished");
+                    cx.findings.count("producer-vanished");
                     self.reconnects = true;
                     return self.restart();
                 }
@@ -182,8 +182,8 @@ impl Producer {
         }
     }
 
-    fn is_stalled(&self, scene: &Scene) -> bool {
-        scene.history.phase == Phase::Chaos && scene.findings.now_us < self.stalls_until_us
+    fn is_stalled(&self, cx: &Context) -> bool {
+        cx.history.phase == Phase::Chaos && cx.findings.now_us < self.stalls_until_us
     }
 
     fn finish(&mut self) {
@@ -208,24 +208,24 @@ impl Producer {
         }
     }
 
-    fn find_coordinator(&mut self, scene: &mut Scene) -> Call {
-        self.asked = Some(Asked::Coordinator);
-        scene.find_transaction_coordinator(&self.id)
+    fn find_coordinator(&mut self, cx: &mut Context) -> Call {
+        self.in_flight = Some(InFlight::Coordinator);
+        cx.find_transaction_coordinator(&self.id)
     }
 
-    fn init(&mut self, scene: &mut Scene) -> Call {
+    fn init(&mut self, cx: &mut Context) -> Call {
         let Some(node) = self.coordinator else {
-            return self.find_coordinator(scene);
+            return self.find_coordinator(cx);
         };
         self.session.take_if(|_| self.dialect == Dialect::Old);
         if self.session.is_none() {
-            self.process = scene.history.outcomes.new_process();
-            self.timeout_ms = scene.draw.pick(&[500, 1_500, 4_000]);
+            self.process = cx.history.outcomes.new_process();
+            self.timeout_ms = cx.draw.pick(&[500, 1_500, 4_000]);
         }
-        let inits = scene.history.outcomes.inits.entry(self.id.clone());
+        let inits = cx.history.outcomes.inits.entry(self.id.clone());
         let inits = inits.or_default();
         (inits.sent, inits.open) = (inits.sent + 1, inits.open + 1);
-        self.asked = Some(Asked::Init((inits.open == 1).then_some(inits.sent)));
+        self.in_flight = Some(InFlight::Init((inits.open == 1).then_some(inits.sent)));
         let (producer_id, producer_epoch) = self.session.as_ref().map_or((-1, -1), |it| it.pair);
         let request = InitProducerIdRequest {
             transactional_id: Some(self.id.clone()),
@@ -237,7 +237,7 @@ impl Producer {
         (node, Request::InitProducerId(request))
     }
 
-    fn step(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn step(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         let open = self.open.as_mut()?;
         let session = self.session.as_mut()?;
         let step = open.steps.front_mut()?;
@@ -248,40 +248,40 @@ impl Producer {
             }
             _ => self.coordinator,
         };
-        let is_impatient = scene.history.phase == Phase::Chaos && open.tries > 0;
+        let is_impatient = cx.history.phase == Phase::Chaos && open.tries > 0;
         let is_stranded = matches!(step, Step::Produce(_)) && node.is_none();
-        if !step.is_end() && (is_impatient || is_stranded) && scene.draw.chance(1, 3) {
+        if !step.is_end() && (is_impatient || is_stranded) && cx.draw.chance(1, 3) {
             self.abort();
-            return self.ask(routes, scene);
+            return self.next_request(routes, cx);
         }
         let Some(node) = node else {
             return Some(match step {
-                Step::Produce(_) => scene.fetch_metadata(),
+                Step::Produce(_) => cx.fetch_metadata(),
                 Step::CommitOffset(it) | Step::CommitOutside(it) | Step::FetchOffset(it) => {
-                    self.asked = Some(Asked::GroupCoordinator);
-                    scene.find_coordinator(it.group)
+                    self.in_flight = Some(InFlight::GroupCoordinator);
+                    cx.find_coordinator(it.group)
                 }
-                _ => self.find_coordinator(scene),
+                _ => self.find_coordinator(cx),
             });
         };
         open.tries += 1;
-        (self.asked, self.failed) = (Some(Asked::Step), 0);
-        self.pipelined = step.requests((&self.id, open.number), session, scene);
+        (self.in_flight, self.failed) = (Some(InFlight::Step), 0);
+        self.pipelined = step.requests((&self.id, open.number), session, cx);
         Some((node, self.pipelined.remove(0)))
     }
 
     /// Handles a timeout or a closed connection: no more responses will come.
-    pub fn missed(&mut self, scene: &mut Scene) {
-        let was_sent = scene.call.conn.is_some();
-        match self.asked.take() {
-            Some(Asked::Init(_)) if !was_sent => self.close_init(scene),
-            Some(Asked::Step) if was_sent => self.gave_up(scene),
+    pub fn on_no_response(&mut self, cx: &mut Context) {
+        let was_sent = cx.call.conn.is_some();
+        match self.in_flight.take() {
+            Some(InFlight::Init(_)) if !was_sent => self.close_init(cx),
+            Some(InFlight::Step) if was_sent => self.gave_up(cx),
             _ => {}
         }
         (self.coordinator, self.group_coordinator) = (None, None);
     }
 
-    fn gave_up(&mut self, scene: &mut Scene) {
+    fn gave_up(&mut self, cx: &mut Context) {
         let (Some(open), Some(session)) = (&mut self.open, &mut self.session) else {
             return;
         };
@@ -289,17 +289,17 @@ impl Producer {
             return;
         };
         session.has_late_request = true;
-        session.has_held_request |= scene.call.is_held;
-        if !(self.is_careless && scene.call.is_held) {
+        session.has_held_request |= cx.call.is_held;
+        if !(self.is_careless && cx.call.is_held) {
             self.needs_epoch |= self.dialect.adds_partitions();
             return;
         }
         session.has_held_end = step.is_end();
         for written in step.writes() {
-            scene.history.outcomes.write(written, open.number).is_held = true;
+            cx.history.outcomes.write(written, open.number).is_held = true;
         }
         // Some clients abort after a timeout, and go on with the next sequence.
-        if let (Step::Produce(batches), 1, true) = (step, open.tries, scene.draw.chance(1, 2)) {
+        if let (Step::Produce(batches), 1, true) = (step, open.tries, cx.draw.chance(1, 2)) {
             session
                 .doubtful
                 .extend(batches.iter().map(|it| it.route.id));
@@ -307,32 +307,34 @@ impl Producer {
         }
     }
 
-    fn close_init(&self, scene: &mut Scene) {
-        let inits = scene.history.outcomes.inits.entry(self.id.clone());
+    fn close_init(&self, cx: &mut Context) {
+        let inits = cx.history.outcomes.inits.entry(self.id.clone());
         inits.and_modify(|it| it.open = it.open.saturating_sub(1));
     }
 
     /// Handles a response. Returns false if the client's metadata may be out of date.
-    pub fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let asked = self.asked;
-        let reaction = match (&response, asked) {
-            (Response::FindCoordinator(told), _) => return self.found(told, scene).map(|()| true),
-            (Response::InitProducerId(told), Some(Asked::Init(place))) => {
-                self.initialized(told, place, scene)?
+    pub fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let in_flight = self.in_flight;
+        let reaction = match (&response, in_flight) {
+            (Response::FindCoordinator(returned), _) => {
+                return self.found(returned, cx).map(|()| true)
             }
-            (Response::Produce(told), Some(Asked::Step)) => {
-                return self.produced(&told.topics[0].partitions[0], scene)
+            (Response::InitProducerId(returned), Some(InFlight::Init(place))) => {
+                self.initialized(returned, place, cx)?
+            }
+            (Response::Produce(returned), Some(InFlight::Step)) => {
+                return self.produced(&returned.topics[0].partitions[0], cx)
             }
             // An earlier response on this connection has ended the step.
             (Response::Produce(_), _) => return Ok(false),
-            _ => self.answered(&response, scene)?,
+            _ => self.answered(&response, cx)?,
         };
         self.react(reaction);
         Ok(reaction != Reaction::Retry)
     }
 
     fn react(&mut self, reaction: Reaction) {
-        self.asked = None;
+        self.in_flight = None;
         match (reaction, &mut self.open) {
             (Reaction::Done, Some(open)) => {
                 open.steps.pop_front();
@@ -348,9 +350,9 @@ impl Producer {
         }
     }
 
-    fn found(&mut self, told: &FindCoordinatorResponse, scene: &Scene) -> Verdict {
-        let node = scene.coordinator(told)?;
-        if self.asked.take() == Some(Asked::Coordinator) {
+    fn found(&mut self, response: &FindCoordinatorResponse, cx: &Context) -> Verdict {
+        let node = cx.coordinator(response)?;
+        if self.in_flight.take() == Some(InFlight::Coordinator) {
             self.coordinator = node;
         } else {
             self.group_coordinator = node;
@@ -358,9 +360,9 @@ impl Producer {
         Ok(())
     }
 
-    fn circumstances(&self, scene: &Scene) -> Circumstances<'_> {
+    fn circumstances(&self, cx: &Context) -> Circumstances<'_> {
         let open = self.open.as_ref();
-        let transactions = &scene.history.outcomes.transactions;
+        let transactions = &cx.history.outcomes.transactions;
         Circumstances {
             id: &self.id,
             dialect: self.dialect,
@@ -374,35 +376,35 @@ impl Producer {
         &self,
         responder: Responder,
         error: ErrorCode,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
-        self.circumstances(scene).judge(responder, error, scene)
+        self.circumstances(cx).judge(responder, error, cx)
     }
 
     fn initialized(
         &mut self,
-        told: &InitProducerIdResponse,
+        response: &InitProducerIdResponse,
         place: Option<u64>,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
-        self.close_init(scene);
-        let reaction = self.judge(Responder::Coordinator, told.error, scene)?;
+        self.close_init(cx);
+        let reaction = self.judge(Responder::Coordinator, response.error, cx)?;
         if reaction == Reaction::Done {
-            let pair = (told.producer_id, told.producer_epoch);
-            self.take_epoch(pair, place, scene)?;
-            scene.history.promises.push(Promise::Fenced(pair.0, pair.1));
+            let pair = (response.producer_id, response.producer_epoch);
+            self.take_epoch(pair, place, cx)?;
+            cx.history.promises.push(Promise::Fenced(pair.0, pair.1));
         }
         Ok(reaction)
     }
 
-    fn take_epoch(&mut self, pair: (i64, i16), init: Option<u64>, scene: &mut Scene) -> Verdict {
-        let outcomes = &mut scene.history.outcomes;
-        outcomes.issued(pair, self.process, scene.plan.epoch_max())?;
+    fn take_epoch(&mut self, pair: (i64, i16), init: Option<u64>, cx: &mut Context) -> Verdict {
+        let outcomes = &mut cx.history.outcomes;
+        outcomes.issued(pair, self.process, cx.plan.epoch_max())?;
         if outcomes.ids.insert(pair.0, self.id.clone()).as_ref() != Some(&self.id) {
-            scene.history.producer_id(pair.0)?;
+            cx.history.producer_id(pair.0)?;
         }
         self.needs_epoch = false;
-        scene.history.outcomes.timed_out.remove(&self.id);
+        cx.history.outcomes.timed_out.remove(&self.id);
         self.session = Some(Session {
             pair,
             init,
@@ -411,34 +413,34 @@ impl Producer {
         Ok(())
     }
 
-    fn answered(&mut self, response: &Response, scene: &mut Scene) -> Result<Reaction, Violation> {
+    fn answered(&mut self, response: &Response, cx: &mut Context) -> Result<Reaction, Violation> {
         let step = self.open.as_ref().and_then(|it| it.steps.front()).cloned();
         let reaction = match (response, step) {
-            (Response::AddPartitionsToTxn(told), _) => self.added(told, scene)?,
-            (Response::AddOffsetsToTxn(told), _) => {
-                self.judge(Responder::Coordinator, told.error, scene)?
+            (Response::AddPartitionsToTxn(returned), _) => self.added(returned, cx)?,
+            (Response::AddOffsetsToTxn(returned), _) => {
+                self.judge(Responder::Coordinator, returned.error, cx)?
             }
-            (Response::TxnOffsetCommit(told), Some(Step::CommitOffset(offset))) => {
-                return self.committed_offset(&offset, told.topics[0].partitions[0].error, scene)
+            (Response::TxnOffsetCommit(returned), Some(Step::CommitOffset(offset))) => {
+                return self.committed_offset(&offset, returned.topics[0].partitions[0].error, cx)
             }
             (Response::OffsetCommit(_), Some(Step::CommitOutside(_))) => {
-                scene.allows(first_error(response), &[])?;
+                cx.allows(first_error(response), &[])?;
                 return Ok(Reaction::Done);
             }
             (Response::OffsetFetch(_), Some(Step::FetchOffset(_))) => {
-                scene.allows(first_error(response), &[ErrorCode::UnstableOffsetCommit])?;
+                cx.allows(first_error(response), &[ErrorCode::UnstableOffsetCommit])?;
                 return Ok(Reaction::Done);
             }
-            (Response::EndTxn(told), Some(Step::End(is_commit))) => {
-                return self.ended(is_commit, told, scene)
+            (Response::EndTxn(returned), Some(Step::End(is_commit))) => {
+                return self.ended(is_commit, returned, cx)
             }
-            (other, _) => return Err(unasked(other)),
+            (other, _) => return Err(unexpected_response(other)),
         };
         if let Some(open) = &mut self.open {
             open.has_added |= reaction == Reaction::Done;
             // If the coordinator has changed since the add, the new one does not know the producer's connection.
-            let has_moved = !scene.has_led(scene.coordinator_of(&self.id));
-            let transaction = &mut scene.history.outcomes.transactions[open.number];
+            let has_moved = !cx.has_led(cx.coordinator_of(&self.id));
+            let transaction = &mut cx.history.outcomes.transactions[open.number];
             transaction.is_exposed |= transaction.follows_held_end && open.has_added && has_moved;
         }
         Ok(reaction)
@@ -447,11 +449,12 @@ impl Producer {
     /// Checks an AddPartitionsToTxn response: either all partitions are added, or none is.
     fn added(
         &mut self,
-        told: &AddPartitionsToTxnResponse,
-        scene: &mut Scene,
+        response: &AddPartitionsToTxnResponse,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
         let errors = || {
-            told.topics
+            response
+                .topics
                 .iter()
                 .flat_map(|it| &it.partitions)
                 .map(|it| it.error)
@@ -469,33 +472,33 @@ impl Producer {
             return Err(("answer-shape", "AddPartitionsToTxn has two outcomes".into()));
         }
         // A recreated topic may have fewer partitions.
-        let metadata = &scene.history.metadata;
+        let metadata = &cx.history.metadata;
         let lacks = |it: &TxnTopicAdded| {
             let mut indexes = it.partitions.iter().map(|it| it.index);
             indexes.any(|index| !metadata.has_partition(&it.name, index as u32))
         };
-        if is_unknown && told.topics.iter().any(lacks) {
+        if is_unknown && response.topics.iter().any(lacks) {
             return Ok(Reaction::Abort);
         }
-        self.judge(Responder::Coordinator, first, scene)
+        self.judge(Responder::Coordinator, first, cx)
     }
 
     fn committed_offset(
         &mut self,
         offset: &Offset,
         error: ErrorCode,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
         let is_stale = matches!(
             error,
             ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId
         );
         if is_stale && offset.member.is_some() {
-            scene.findings.count("stale-member-refused");
+            cx.findings.count("stale-member-refused");
             return Ok(Reaction::Abort);
         }
-        let reaction = self.judge(Responder::Leader, error, scene)?;
-        let write = scene
+        let reaction = self.judge(Responder::Leader, error, cx)?;
+        let write = cx
             .history
             .outcomes
             .writes
@@ -509,48 +512,52 @@ impl Producer {
     fn ended(
         &mut self,
         is_commit: bool,
-        told: &EndTxnResponse,
-        scene: &mut Scene,
+        response: &EndTxnResponse,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
-        let reaction = self.judge(Responder::Coordinator, told.error, scene)?;
+        let reaction = self.judge(Responder::Coordinator, response.error, cx)?;
         let Some(open) = self.open.as_mut().filter(|_| reaction != Reaction::Retry) else {
             return Ok(reaction);
         };
         // A commit that is refused at its first attempt can no longer take effect.
         let is_refused = reaction != Reaction::Done && open.tries == 1 && open.outcome.is_none();
-        let outcomes = &mut scene.history.outcomes;
+        let outcomes = &mut cx.history.outcomes;
         if reaction == Reaction::Done || is_refused {
             let seen = (is_commit && !is_refused, Witness::Coordinator);
-            outcomes.decide(open.number, seen, || "the end".into(), scene.findings)?;
+            outcomes.decide(open.number, seen, || "the end".into(), cx.findings)?;
         }
         if reaction != Reaction::Done {
             return Ok(reaction);
         }
         outcomes.transactions[open.number].follows_held_end = false;
         if open.outcome.replace(is_commit).is_some() {
-            scene.findings.count("end-repeated");
+            cx.findings.count("end-repeated");
         }
         if self.dialect == Dialect::V2 {
             let init = self.session.as_ref().and_then(|it| it.init);
-            self.take_epoch((told.producer_id, told.producer_epoch), init, scene)?;
+            self.take_epoch((response.producer_id, response.producer_epoch), init, cx)?;
         }
         Ok(reaction)
     }
 
     /// Handles the response to the oldest batch in flight.
-    fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Result<bool, Violation> {
+    fn produced(
+        &mut self,
+        returned: &PartitionProduced,
+        cx: &mut Context,
+    ) -> Result<bool, Violation> {
         let step = self.open.as_ref().and_then(|it| it.steps.front());
         let Some(Step::Produce(batches)) = step else {
             return Ok(false);
         };
         let batch = batches[self.failed].clone();
 
-        let reaction = self.circumstances(scene).judge_batch(
+        let reaction = self.circumstances(cx).judge_batch(
             batch.route.id,
             batch.sequence,
             self.failed > 0,
-            told.error,
-            scene,
+            returned.error,
+            cx,
         )?;
         let (Some(open), Some(session)) = (&mut self.open, &mut self.session) else {
             return Ok(false);
@@ -562,7 +569,7 @@ impl Producer {
             Reaction::Done => {
                 batches.remove(self.failed);
                 open.has_added = true;
-                batch.acknowledge(told.base_offset, session, scene)?;
+                batch.acknowledge(returned.base_offset, session, cx)?;
             }
             Reaction::Retry => self.failed += 1,
             Reaction::Abort | Reaction::Restart => {

@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::Record;
 
-use crate::cluster::clients::scene::{unasked, Call, Route, Routes, Scene, Script};
+use crate::cluster::clients::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::report::words::InWords;
@@ -38,11 +38,11 @@ impl Fetching {
         }
     }
 
-    pub fn call(&mut self, node: NodeId, scene: &mut Scene) -> Call {
+    pub fn call(&mut self, node: NodeId, cx: &mut Context) -> Call {
         let id = self.route.id;
         let isolation = self.isolation;
-        let is_current = node == self.route.leader && scene.must_be_current(id, node);
-        let log = scene.history.log(id);
+        let is_current = node == self.route.leader && cx.must_be_current(id, node);
+        let log = cx.history.log(id);
         self.known = is_current.then(|| (log.end(), log.stable));
         if self.position == LATEST {
             let partitions = vec![PartitionOffsetQuery {
@@ -58,7 +58,7 @@ impl Fetching {
             };
             return (node, Request::ListOffsets(request));
         }
-        let max_bytes = scene.draw.pick(&[300, 2_000, 20_000, 20_000]);
+        let max_bytes = cx.draw.pick(&[300, 2_000, 20_000, 20_000]);
         let partitions = vec![PartitionFetch {
             index: id.index as i32,
             fetch_offset: self.position,
@@ -67,7 +67,7 @@ impl Fetching {
         }];
         let topic = self.route.by_id();
         let request = FetchRequest {
-            max_wait_ms: scene.draw.pick(&[0, 100, 300]),
+            max_wait_ms: cx.draw.pick(&[0, 100, 300]),
             min_bytes: 1,
             max_bytes,
             isolation,
@@ -79,78 +79,77 @@ impl Fetching {
     }
 
     /// Checks the response. On success, returns its committed records and the next position.
-    pub fn hear(
+    pub fn on_response(
         &mut self,
         response: &Response,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Option<(Vec<Record>, i64)>, Violation> {
         match response {
-            Response::Fetch(told) => {
-                scene.allows(told.error, &[])?;
-                let told = &told.topics[0].partitions[0];
-                match told.error {
+            Response::Fetch(returned) => {
+                cx.allows(returned.error, &[])?;
+                let returned = &returned.topics[0].partitions[0];
+                match returned.error {
                     ErrorCode::None | ErrorCode::OffsetOutOfRange => {
-                        self.fetched(told, scene).map(Some)
+                        self.fetched(returned, cx).map(Some)
                     }
-                    error => scene.allows(error, &[]).map(|()| None),
+                    error => cx.allows(error, &[]).map(|()| None),
                 }
             }
-            Response::ListOffsets(told) => match told.topics[0].partitions[0] {
-                told if told.error == ErrorCode::None => {
-                    Ok(Some((Vec::new(), self.listed(told.offset, scene)?)))
+            Response::ListOffsets(returned) => match returned.topics[0].partitions[0] {
+                returned if returned.error == ErrorCode::None => {
+                    Ok(Some((Vec::new(), self.listed(returned.offset, cx)?)))
                 }
-                told => scene.allows(told.error, &[]).map(|()| None),
+                returned => cx.allows(returned.error, &[]).map(|()| None),
             },
-            other => Err(unasked(other)),
+            other => Err(unexpected_response(other)),
         }
     }
 
     fn fetched(
         &mut self,
-        told: &PartitionFetched,
-        scene: &mut Scene,
+        returned: &PartitionFetched,
+        cx: &mut Context,
     ) -> Result<(Vec<Record>, i64), Violation> {
         let id = self.route.id;
         let from = self.position;
-        if told.error == ErrorCode::OffsetOutOfRange {
-            let log = scene.history.log(id);
-            let is_deleted = from < log.start_asked;
+        if returned.error == ErrorCode::OffsetOutOfRange {
+            let log = cx.history.log(id);
+            let is_deleted = from < log.requested_start;
             require!(
                 is_deleted || self.known.is_none_or(|(end, _)| from > end),
                 "lost",
                 "{id:?}: offset {from} is out of range"
             );
             // The reader skips what may be deleted. Markers may follow the last record that clients know.
-            let next = (from + 1).max(log.start_asked.min(log.end()));
+            let next = (from + 1).max(log.requested_start.min(log.end()));
             return Ok((Vec::new(), if is_deleted { next } else { from }));
         }
-        self.high_watermark = told.high_watermark;
-        let compacts = scene.plan.workload.is_compacted(&self.route.name);
-        let next = scene.history.read(id, from, &told.records, compacts)?;
+        self.high_watermark = returned.high_watermark;
+        let compacts = cx.plan.workload.is_compacted(&self.route.name);
+        let next = cx.history.read(id, from, &returned.records, compacts)?;
         if self.isolation != READ_COMMITTED {
             require!(
-                told.aborted.iter().flatten().next().is_none(),
+                returned.aborted.iter().flatten().next().is_none(),
                 "answer-shape",
                 "{id:?}: a read_uncommitted fetch lists {}",
-                told.aborted.words()
+                returned.aborted.words()
             );
             return Ok((Vec::new(), next));
         }
-        let records = scene
+        let records = cx
             .history
-            .read_committed((id, from), told, scene.findings)?;
+            .read_committed((id, from), returned, cx.findings)?;
         if next > from && !compacts {
-            scene.history.promises.push(Promise::Aborted {
+            cx.history.promises.push(Promise::Aborted {
                 id,
-                log_start: told.log_start_offset,
+                log_start: returned.log_start_offset,
                 offsets: from..next,
-                listed: told.aborted.clone().unwrap_or_default(),
+                listed: returned.aborted.clone().unwrap_or_default(),
             });
         }
         if next > from {
-            scene
-                .findings
-                .count(if scene.history.metadata.leads(id, scene.call.node) {
+            cx.findings
+                .count(if cx.history.metadata.leads(id, cx.call.node) {
                     "read-committed"
                 } else {
                     "read-committed-from-follower"
@@ -159,7 +158,7 @@ impl Fetching {
         Ok((records, next))
     }
 
-    fn listed(&self, offset: i64, scene: &mut Scene) -> Result<i64, Violation> {
+    fn listed(&self, offset: i64, cx: &mut Context) -> Result<i64, Violation> {
         let id = self.route.id;
         let least = self.known.map_or(0, |(_, stable)| stable);
         require!(
@@ -167,8 +166,8 @@ impl Fetching {
             "stable-offset",
             "{id:?} is stable up to {offset}, and was up to {least}"
         );
-        scene.findings.count("stable-offset-listed");
-        scene.history.told_stable(id, offset);
+        cx.findings.count("stable-offset-listed");
+        cx.history.observe_stable_offset(id, offset);
         Ok(offset)
     }
 }
@@ -194,68 +193,65 @@ impl Reader {
         }
     }
 
-    fn roam(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let route = scene.any_of(routes.values())?;
-        let is_lasting = scene.plan.workload.topic_names().contains(&&route.name[..]);
-        let log = scene.history.log(route.id);
-        let start = log.start_asked.min(log.end());
+    fn read_any(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let route = cx.any_of(routes.values())?;
+        let is_lasting = cx.plan.workload.topic_names().contains(&&route.name[..]);
+        let log = cx.history.log(route.id);
+        let start = log.requested_start.min(log.end());
         let end = log.end();
-        let (position, isolation) = match (scene.draw.below(8), self.positions.get(&route.id)) {
+        let (position, isolation) = match (cx.draw.below(8), self.positions.get(&route.id)) {
             // ListOffsets identifies a topic by name, and a new topic may have taken the name of a deleted one.
             (0, _) if is_lasting => (LATEST, READ_COMMITTED),
             (1 | 2, Some(position)) => (*position, READ_COMMITTED),
             (3, _) => (log.stable, READ_COMMITTED),
             (draw, _) => {
-                let position = scene.draw.between(start as u64, end as u64) as i64;
+                let position = cx.draw.between(start as u64, end as u64) as i64;
                 (position, i8::from(draw != 4))
             }
         };
         let replicas = self.replicas.get(&route.id).into_iter().flatten().copied();
-        let any = scene.any_of(replicas).filter(|_| position >= 0);
+        let any = cx.any_of(replicas).filter(|_| position >= 0);
         self.fetching = Fetching::new(route, position, isolation);
-        Some(self.fetching.call(any.unwrap_or(route.leader), scene))
+        Some(self.fetching.call(any.unwrap_or(route.leader), cx))
     }
 
-    fn read_all(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+    fn read_all(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
         let route = routes.values().find(|it| !self.finished.contains(&it.id));
         self.has_read_all = route.is_none();
         let route = route?;
         let position = self.positions.get(&route.id).copied().unwrap_or(0);
         self.fetching = Fetching::new(route, position, READ_COMMITTED);
-        Some(self.fetching.call(route.leader, scene))
+        Some(self.fetching.call(route.leader, cx))
     }
 }
 
 impl Script for Reader {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        if std::mem::replace(&mut self.phase, scene.history.phase) != self.phase {
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        if std::mem::replace(&mut self.phase, cx.history.phase) != self.phase {
             self.positions.clear();
         }
         match self.phase {
-            Phase::Chaos => self.roam(routes, scene),
-            Phase::Reading if self.is_last => self.read_all(routes, scene),
+            Phase::Chaos => self.read_any(routes, cx),
+            Phase::Reading if self.is_last => self.read_all(routes, cx),
             _ => None,
         }
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let Some((_, next)) = self.fetching.hear(&response, scene)? else {
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let Some((_, next)) = self.fetching.on_response(&response, cx)? else {
             return Ok(false);
         };
         let id = self.fetching.route.id;
         self.positions.insert(id, next);
-        let end = self
-            .fetching
-            .high_watermark
-            .max(scene.history.log(id).end());
+        let end = self.fetching.high_watermark.max(cx.history.log(id).end());
         if self.phase == Phase::Reading && next >= end {
             self.finished.insert(id);
         }
         Ok(true)
     }
 
-    fn learn(&mut self, told: &MetadataResponse) {
-        let partitions = told.topics.iter().flat_map(|topic| {
+    fn on_metadata(&mut self, response: &MetadataResponse) {
+        let partitions = response.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| {
                 let topic = topic.id;
                 let index = it.index as u32;

@@ -10,7 +10,7 @@ use seedlog_core::ids::PartitionId;
 
 use super::dialect::Dialect;
 
-use crate::cluster::clients::scene::Scene;
+use crate::cluster::clients::context::Context;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::Violation;
 
@@ -62,22 +62,22 @@ pub struct Circumstances<'a> {
 }
 
 impl Circumstances<'_> {
-    fn may_be_fenced(&self, scene: &Scene) -> bool {
-        let outcomes = &scene.history.outcomes;
+    fn may_be_fenced(&self, cx: &Context) -> bool {
+        let outcomes = &cx.history.outcomes;
         let last_init = outcomes.inits.get(self.id).map(|it| it.sent);
         self.session
             .is_some_and(|it| it.init != last_init || outcomes.timed_out.contains(self.id))
     }
 
     /// Whether a former coordinator may have decided the response, from state that its successor has changed since.
-    fn may_be_stale(&self, responder: Responder, scene: &Scene) -> bool {
-        let home = scene.coordinator_of(self.id);
+    fn may_be_stale(&self, responder: Responder, cx: &Context) -> bool {
+        let home = cx.coordinator_of(self.id);
         match responder {
-            Responder::Coordinator => scene.may_be_deposed(home),
-            Responder::Leader => scene
+            Responder::Coordinator => cx.may_be_deposed(home),
+            Responder::Leader => cx
                 .history
                 .metadata
-                .may_have_former_leader(home, scene.call.sent_us),
+                .may_have_former_leader(home, cx.call.sent_us),
         }
     }
 
@@ -85,7 +85,7 @@ impl Circumstances<'_> {
         &self,
         responder: Responder,
         error: ErrorCode,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
         use ErrorCode::*;
         let (fenced, not_open) = match responder {
@@ -93,18 +93,18 @@ impl Circumstances<'_> {
             Responder::Leader => (InvalidProducerEpoch, self.dialect.not_added()),
         };
         let is_fenced = error == fenced || error == InvalidProducerIdMapping;
-        let has_expired = error == InvalidProducerIdMapping && scene.plan.expires_ids();
-        let is_stale = (is_fenced || error == not_open) && self.may_be_stale(responder, scene);
+        let has_expired = error == InvalidProducerIdMapping && cx.plan.expires_ids();
+        let is_stale = (is_fenced || error == not_open) && self.may_be_stale(responder, cx);
         if has_expired
-            || (is_fenced && self.may_be_fenced(scene))
-            || scene
+            || (is_fenced && self.may_be_fenced(cx))
+            || cx
                 .findings
                 .excuses(Excuse::LateEnd, error == not_open && self.is_exposed)
-            || scene.findings.excuses(Excuse::FormerLeader, is_stale)
+            || cx.findings.excuses(Excuse::FormerLeader, is_stale)
         {
             return Ok(Reaction::Restart);
         }
-        scene.allows(error, &[])?;
+        cx.allows(error, &[])?;
         Ok(if error == None {
             Reaction::Done
         } else {
@@ -119,16 +119,12 @@ impl Circumstances<'_> {
         sequence: i32,
         follows_failure: bool,
         error: ErrorCode,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Result<Reaction, Violation> {
         let is_doubtful = self.session.is_some_and(|it| it.doubtful.contains(&id));
         if error == ErrorCode::OutOfOrderSequenceNumber {
             if !is_doubtful && !follows_failure {
-                scene.judge_refused_oldest(
-                    id,
-                    self.session.map_or(-1, |it| it.pair.0),
-                    sequence,
-                )?;
+                cx.judge_refused_oldest(id, self.session.map_or(-1, |it| it.pair.0), sequence)?;
             }
             return Ok(if follows_failure && !is_doubtful {
                 Reaction::Retry
@@ -136,13 +132,13 @@ impl Circumstances<'_> {
                 Reaction::Abort
             });
         }
-        let reaction = self.judge(Responder::Leader, error, scene)?;
+        let reaction = self.judge(Responder::Leader, error, cx)?;
         // A former leader has not seen the abort, and mistakes a reused sequence for a retry.
         let is_void = is_doubtful
             && (error != ErrorCode::None
-                || scene
+                || cx
                     .findings
-                    .excuses(Excuse::FormerLeader, scene.may_be_deposed(id)));
+                    .excuses(Excuse::FormerLeader, cx.may_be_deposed(id)));
         Ok(if is_void { Reaction::Abort } else { reaction })
     }
 }

@@ -5,7 +5,7 @@ use seedlog_core::batch::into_transactional;
 use seedlog_net::records::{self, Record};
 
 use super::session::Session;
-use crate::cluster::clients::scene::{Route, Scene};
+use crate::cluster::clients::context::{Context, Route};
 use crate::cluster::history::outcomes::{Input, Written};
 use crate::cluster::history::{written, Promise, MARKER_KEYS};
 use crate::cluster::report::findings::Verdict;
@@ -73,20 +73,20 @@ impl Batch {
         }
     }
 
-    fn fill(&mut self, transaction: usize, session: &mut Session, scene: &mut Scene) {
+    fn fill(&mut self, transaction: usize, session: &mut Session, cx: &mut Context) {
         let next = session.sequences.entry(self.route.id).or_default();
         self.sequence = *next;
         *next += self.inputs.len() as i32;
-        let time = scene.wall_ms();
+        let time = cx.wall_ms();
         for input in &self.inputs {
-            let key = scene.draw.below(8) as u8;
+            let key = cx.draw.below(8) as u8;
             let (key, size) = match input {
                 Some(_) => (FIRST_COPY_KEY + key, 20),
-                None if scene.draw.chance(1, 8) => (scene.draw.pick(&MARKER_KEYS), 20),
-                None => (key, scene.draw.pick(&[20, 20, 100, 600])),
+                None if cx.draw.chance(1, 8) => (cx.draw.pick(&MARKER_KEYS), 20),
+                None => (key, cx.draw.pick(&[20, 20, 100, 600])),
             };
-            let record = scene.history.record(self.route.id, key, size, time);
-            let write = scene.history.outcomes.write(written(&record), transaction);
+            let record = cx.history.record(self.route.id, key, size, time);
+            let write = cx.history.outcomes.write(written(&record), transaction);
             write.input = *input;
             self.records.push(record);
         }
@@ -104,9 +104,9 @@ impl Batch {
     }
 
     /// Records that a leader has acknowledged the batch at offset `base`.
-    pub fn acknowledge(self, base: i64, session: &mut Session, scene: &mut Scene) -> Verdict {
+    pub fn acknowledge(self, base: i64, session: &mut Session, cx: &mut Context) -> Verdict {
         let id = self.route.id;
-        let history = &mut *scene.history;
+        let history = &mut *cx.history;
         let end = base + self.records.len() as i64;
         history.promises.push(Promise::Committed(id, end));
         session.doubtful.remove(&id);
@@ -206,11 +206,11 @@ impl Step {
         &mut self,
         (id, number): (&str, usize),
         session: &mut Session,
-        scene: &mut Scene,
+        cx: &mut Context,
     ) -> Vec<Request> {
         let transactional_id = id.to_string();
         let (producer_id, producer_epoch) = session.pair;
-        let outcomes = &mut scene.history.outcomes;
+        let outcomes = &mut cx.history.outcomes;
         vec![match self {
             Step::Add(routes) => Request::AddPartitionsToTxn(AddPartitionsToTxnRequest {
                 transactional_id,
@@ -221,7 +221,7 @@ impl Step {
             }),
             Step::Produce(batches) => {
                 let new = batches.iter_mut().filter(|it| it.records.is_empty());
-                new.for_each(|it| it.fill(number, session, scene));
+                new.for_each(|it| it.fill(number, session, cx));
                 return Vec::from_iter(batches.iter().map(|it| it.request(id, session.pair)));
             }
             Step::AddGroup(group) => Request::AddOffsetsToTxn(AddOffsetsToTxnRequest {
@@ -237,7 +237,7 @@ impl Step {
                 offset.in_transaction(id, session.pair)
             }
             Step::CommitOutside(offset) => offset.outside(),
-            Step::FetchOffset(it) => it.route.fetch_offset(it.group, scene.draw.chance(2, 3)),
+            Step::FetchOffset(it) => it.route.fetch_offset(it.group, cx.draw.chance(2, 3)),
             Step::End(committed) => {
                 outcomes.transactions[number].is_commit_sent |= *committed;
                 Request::EndTxn(EndTxnRequest {
@@ -254,13 +254,13 @@ impl Step {
 }
 
 /// Returns random last steps for a transaction during the faults: mostly a commit, sometimes after a stall.
-pub fn any_ending(scene: &mut Scene) -> Vec<Step> {
+pub fn any_ending(cx: &mut Context) -> Vec<Step> {
     let mut steps = Vec::new();
-    if scene.draw.chance(1, 8) {
-        let most_us = scene.draw.pick(&[200_000, 1_000_000, 2_500_000]);
-        steps.push(Step::Stall(scene.draw.below(most_us)));
+    if cx.draw.chance(1, 8) {
+        let most_us = cx.draw.pick(&[200_000, 1_000_000, 2_500_000]);
+        steps.push(Step::Stall(cx.draw.below(most_us)));
     }
-    steps.push(match scene.draw.below(25) {
+    steps.push(match cx.draw.below(25) {
         0 => Step::Vanish,
         1..=7 => Step::End(false),
         _ => Step::End(true),

@@ -5,7 +5,7 @@ use seedlog_core::api::{Request, Response};
 use super::dialect::Dialect;
 use super::producer::Producer;
 use super::steps::{any_ending, Batch, Offset, Step};
-use crate::cluster::clients::scene::{Call, Route, Routes, Scene, Script};
+use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{TransactionsPlan, TRANSACTION_GROUPS};
@@ -34,24 +34,24 @@ impl Writer {
         }
     }
 
-    fn choose_partitions(&self, routes: &Routes, scene: &mut Scene) -> Vec<Route> {
+    fn choose_partitions(&self, routes: &Routes, cx: &mut Context) -> Vec<Route> {
         let doubtful = self
             .producer
             .session()
             .into_iter()
             .flat_map(|it| &it.doubtful);
         let mut chosen = Vec::from_iter(doubtful.filter_map(|it| routes.get(it)).cloned());
-        for _ in 0..scene.draw.between(1, 3) {
-            let route = scene.any_of(routes.values());
+        for _ in 0..cx.draw.between(1, 3) {
+            let route = cx.any_of(routes.values());
             let is_new = |route: &&Route| chosen.iter().all(|it| it.id != route.id);
             chosen.extend(route.filter(is_new).cloned());
         }
         chosen
     }
 
-    fn writes(&self, chosen: &[Route], scene: &mut Scene) -> Vec<Step> {
-        let lasting = scene.plan.workload.topic_names();
-        let adds_at_once = scene.draw.chance(1, 2);
+    fn writes(&self, chosen: &[Route], cx: &mut Context) -> Vec<Step> {
+        let lasting = cx.plan.workload.topic_names();
+        let adds_at_once = cx.draw.chance(1, 2);
         let mut steps = Vec::from_iter(adds_at_once.then(|| Step::Add(chosen.to_vec())));
         for route in chosen {
             steps.extend((!adds_at_once).then(|| Step::Add(vec![route.clone()])));
@@ -59,51 +59,51 @@ impl Writer {
             if self.producer.dialect.adds_partitions() && !lasting.contains(&&route.name[..]) {
                 continue;
             }
-            let count = scene.draw.pick(&[1, 1, 1, 2, 3]);
-            let batch = |_| Batch::new(route, vec![None; scene.draw.between(1, 2) as usize]);
+            let count = cx.draw.pick(&[1, 1, 1, 2, 3]);
+            let batch = |_| Batch::new(route, vec![None; cx.draw.between(1, 2) as usize]);
             steps.push(Step::Produce((0..count).map(batch).collect()));
         }
         steps
     }
 
-    fn offsets(routes: &Routes, scene: &mut Scene) -> Option<Vec<Step>> {
-        let first_topic = scene.plan.workload.first_topic();
-        let route = scene.any_of(routes.values().filter(|it| it.name == first_topic))?;
-        let offset = |scene: &mut Scene| Offset {
+    fn offsets(routes: &Routes, cx: &mut Context) -> Option<Vec<Step>> {
+        let first_topic = cx.plan.workload.first_topic();
+        let route = cx.any_of(routes.values().filter(|it| it.name == first_topic))?;
+        let offset = |cx: &mut Context| Offset {
             group: GROUP,
             member: None,
             route: route.clone(),
-            offset: scene.draw.below(1 << 40) as i64,
+            offset: cx.draw.below(1 << 40) as i64,
             number: 0,
         };
-        let mut steps = vec![Step::AddGroup(GROUP), Step::CommitOffset(offset(scene))];
-        match scene.draw.below(4) {
-            0 => steps.push(Step::CommitOutside(offset(scene))),
-            1 => steps.push(Step::CommitOffset(offset(scene))),
-            _ => steps.push(Step::FetchOffset(offset(scene))),
+        let mut steps = vec![Step::AddGroup(GROUP), Step::CommitOffset(offset(cx))];
+        match cx.draw.below(4) {
+            0 => steps.push(Step::CommitOutside(offset(cx))),
+            1 => steps.push(Step::CommitOffset(offset(cx))),
+            _ => steps.push(Step::FetchOffset(offset(cx))),
         }
         Some(steps)
     }
 
-    fn plan(&self, routes: &Routes, scene: &mut Scene) -> Vec<Step> {
-        let chosen = self.choose_partitions(routes, scene);
-        let mut steps = self.writes(&chosen, scene);
-        if scene.history.phase != Phase::Chaos {
+    fn plan(&self, routes: &Routes, cx: &mut Context) -> Vec<Step> {
+        let chosen = self.choose_partitions(routes, cx);
+        let mut steps = self.writes(&chosen, cx);
+        if cx.history.phase != Phase::Chaos {
             steps.push(Step::End(true));
             return steps;
         }
         let dialect = self.producer.dialect;
-        let ending = any_ending(scene);
+        let ending = any_ending(cx);
         let aborts = matches!(ending.last(), Some(Step::End(false)));
         if let Some(Step::Produce(batches)) = steps.last_mut() {
-            let is_lost = aborts && dialect.adds_partitions() && scene.draw.chance(1, 4);
+            let is_lost = aborts && dialect.adds_partitions() && cx.draw.chance(1, 4);
             batches
                 .last_mut()
                 .into_iter()
                 .for_each(|it| it.is_response_lost = is_lost);
         }
-        if dialect != Dialect::Mixed && scene.draw.chance(1, 4) {
-            steps.extend(Writer::offsets(routes, scene).unwrap_or_default());
+        if dialect != Dialect::Mixed && cx.draw.chance(1, 4) {
+            steps.extend(Writer::offsets(routes, cx).unwrap_or_default());
         }
         steps.extend(ending);
         // Flink commits from a new producer after a restart, and cannot know whether it has done so before.
@@ -115,37 +115,37 @@ impl Writer {
 }
 
 impl Script for Writer {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
-        let phase = scene.history.phase;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
+        let phase = cx.history.phase;
         // One commit is enough for each phase after the faults.
-        if !scene.runs_transactions() || (phase != Phase::Chaos && self.committed_in == phase) {
+        if !cx.runs_transactions() || (phase != Phase::Chaos && self.committed_in == phase) {
             return None;
         }
         if self.producer.is_ready() && !routes.is_empty() {
             self.began_in = phase;
-            self.producer.begin(self.plan(routes, scene), scene);
+            self.producer.begin(self.plan(routes, cx), cx);
         }
-        self.producer.ask(routes, scene)
+        self.producer.next_request(routes, cx)
     }
 
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
-        let is_well = self.producer.hear(response, scene)?;
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        let is_well = self.producer.on_response(response, cx)?;
         if self.producer.has_committed.take() == Some(true) {
             self.committed_in = self.began_in;
         }
         Ok(is_well)
     }
 
-    fn missed(&mut self, scene: &mut Scene) {
-        self.producer.missed(scene);
+    fn on_no_response(&mut self, cx: &mut Context) {
+        self.producer.on_no_response(cx);
     }
 
     fn version(&self) -> Option<i16> {
         self.producer.version()
     }
 
-    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
-        self.producer.behind(scene)
+    fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
+        self.producer.pipelined(cx)
     }
 
     fn takes_new_connection(&mut self) -> bool {

@@ -61,7 +61,7 @@ impl<'a> Words<'a> {
             is_routine: true,
             ..Event::default()
         };
-        let phrases = Vec::from_iter(transactions::asked(request));
+        let phrases = Vec::from_iter(transactions::describe_request(request));
         Words {
             names,
             phrases,
@@ -111,13 +111,13 @@ impl<'a> Words<'a> {
         self.event
     }
 
-    fn produced(&mut self, asked: &ProduceRequest, told: &ProduceResponse) {
-        let counts = asked
+    fn produced(&mut self, request: &ProduceRequest, response: &ProduceResponse) {
+        let counts = request
             .topics
             .iter()
             .flat_map(|it| &it.partitions)
             .map(record_count);
-        let parts = told
+        let parts = response
             .topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
@@ -131,17 +131,17 @@ impl<'a> Words<'a> {
         }
     }
 
-    fn fetched(&mut self, id: PartitionId, told: &PartitionFetched) {
-        if !self.succeeded(id, told.error) {
+    fn fetched(&mut self, id: PartitionId, returned: &PartitionFetched) {
+        if !self.succeeded(id, returned.error) {
             return;
         }
-        let (records, end) = records_of(&told.records).unwrap_or_default();
+        let (records, end) = records_of(&returned.records).unwrap_or_default();
         let read = records
             .first()
             .map_or("no record".into(), |it| offsets(it.offset, end));
-        let start = told.log_start_offset;
-        let watermark = told.high_watermark;
-        let isolation = transactions::isolation(told);
+        let start = returned.log_start_offset;
+        let watermark = returned.high_watermark;
+        let isolation = transactions::isolation(returned);
         self.about(
             id,
             format!("{read}, log start {start}, high watermark {watermark}{isolation}"),
@@ -154,14 +154,14 @@ impl<'a> Words<'a> {
 
     fn assigned(
         &mut self,
-        asked: &ConsumerGroupHeartbeatRequest,
-        told: &ConsumerGroupHeartbeatResponse,
+        request: &ConsumerGroupHeartbeatRequest,
+        response: &ConsumerGroupHeartbeatResponse,
     ) {
         self.outcome(
-            told.error,
-            format!("{} has epoch {}", asked.member_id, told.member_epoch),
+            response.error,
+            format!("{} has epoch {}", request.member_id, response.member_epoch),
         );
-        let Some(assignment) = &told.assignment else {
+        let Some(assignment) = &response.assignment else {
             return;
         };
         let mut names = Vec::new();
@@ -173,11 +173,11 @@ impl<'a> Words<'a> {
                 names.push(name_of(id, self.names));
                 self.event
                     .facts
-                    .push(Fact::Assignment(asked.group_id.clone(), id));
+                    .push(Fact::Assignment(request.group_id.clone(), id));
             }
         }
         self.event.is_routine &=
-            asked.member_epoch > 0 && asked.owned.as_ref() == Some(&assignment.topics);
+            request.member_epoch > 0 && request.owned.as_ref() == Some(&assignment.topics);
         self.phrases.push(if names.is_empty() {
             "assigned nothing".into()
         } else {
@@ -185,13 +185,13 @@ impl<'a> Words<'a> {
         });
     }
 
-    fn committed(&mut self, asked: &OffsetCommitRequest, told: &OffsetCommitResponse) {
-        let errors = told
+    fn committed(&mut self, request: &OffsetCommitRequest, response: &OffsetCommitResponse) {
+        let errors = response
             .topics
             .iter()
             .flat_map(|it| &it.partitions)
             .map(|it| it.error);
-        let parts = asked
+        let parts = request
             .topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
@@ -204,22 +204,22 @@ impl<'a> Words<'a> {
             if error == ErrorCode::None {
                 self.event
                     .facts
-                    .push(Fact::GroupOffset(asked.group_id.clone(), id));
+                    .push(Fact::GroupOffset(request.group_id.clone(), id));
             }
         }
     }
 
     fn of_partitions(&mut self, response: &Response) {
         match response {
-            Response::Fetch(told) => {
-                for (topic, parts) in told.topics.iter().map(PerTopic::parts) {
+            Response::Fetch(returned) => {
+                for (topic, parts) in returned.topics.iter().map(PerTopic::parts) {
                     parts
                         .iter()
                         .for_each(|it| self.fetched(self.id(topic, it.index), it));
                 }
             }
-            Response::ListOffsets(told) => {
-                for (topic, part) in told
+            Response::ListOffsets(returned) => {
+                for (topic, part) in returned
                     .topics
                     .iter()
                     .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
@@ -230,8 +230,8 @@ impl<'a> Words<'a> {
                     }
                 }
             }
-            Response::DeleteRecords(told) => {
-                for (topic, part) in told
+            Response::DeleteRecords(returned) => {
+                for (topic, part) in returned
                     .topics
                     .iter()
                     .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
@@ -272,7 +272,7 @@ impl<'a> Words<'a> {
             Response::CreatePartitions(it) => (it.topics.first()?.error, done()),
             Response::DeleteTopics(it) => (it.topics.first()?.error, done()),
             Response::IncrementalAlterConfigs(it) => (it.results.first()?.error, done()),
-            _ => transactions::told(response)?,
+            _ => transactions::describe_response(response)?,
         };
         self.outcome(error, success);
         Some(())
@@ -280,11 +280,11 @@ impl<'a> Words<'a> {
 }
 
 /// Returns the event of sending `request`, without its time, sender and receiver.
-pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
+pub fn describe_request(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
     let mut words = Words::new(request, names);
     match request {
-        Request::Produce(asked) => {
-            for topic in &asked.topics {
+        Request::Produce(requested) => {
+            for topic in &requested.topics {
                 for part in &topic.partitions {
                     let count = record_count(part);
                     let plural = if count == 1 { "" } else { "s" };
@@ -295,8 +295,8 @@ pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
                 }
             }
         }
-        Request::Fetch(asked) => {
-            for topic in &asked.topics {
+        Request::Fetch(requested) => {
+            for topic in &requested.topics {
                 for part in &topic.partitions {
                     let id = words.id(&topic.topic, part.index);
                     words.about(id, format!("from {}", part.fetch_offset));
@@ -317,16 +317,23 @@ pub fn asked(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
 }
 
 /// Returns the event of sending `response` to `request`, without its time, sender and receiver.
-pub fn told(request: &Request, response: &Response, names: &BTreeMap<Uuid, String>) -> Event {
+pub fn describe_response(
+    request: &Request,
+    response: &Response,
+    names: &BTreeMap<Uuid, String>,
+) -> Event {
     let mut words = Words::new(request, names);
     match (request, response) {
-        (Request::Produce(asked), Response::Produce(told)) => words.produced(asked, told),
-        (Request::OffsetCommit(asked), Response::OffsetCommit(told)) => {
-            words.committed(asked, told)
+        (Request::Produce(requested), Response::Produce(returned)) => {
+            words.produced(requested, returned)
         }
-        (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(told)) => {
-            words.assigned(asked, told)
+        (Request::OffsetCommit(requested), Response::OffsetCommit(returned)) => {
+            words.committed(requested, returned)
         }
+        (
+            Request::ConsumerGroupHeartbeat(requested),
+            Response::ConsumerGroupHeartbeat(returned),
+        ) => words.assigned(requested, returned),
         _ => {
             words.of_whole(response);
             words.of_partitions(response);
@@ -340,7 +347,7 @@ pub fn exchange(request: &Request, response: &Response) -> String {
     let names = BTreeMap::new();
     format!(
         "\"{}\" gets \"{}\"",
-        asked(request, &names).text,
-        told(request, response, &names).text
+        describe_request(request, &names).text,
+        describe_response(request, response, &names).text
     )
 }

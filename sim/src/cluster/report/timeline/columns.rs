@@ -2,7 +2,7 @@
 
 use super::event::{seconds, Event, Kind, Lane};
 use super::explanation::Explanation;
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 
 /// The number of events before a failure that are shown even if they are routine.
 const LAST_EVENTS: usize = 12;
@@ -11,7 +11,7 @@ const LAST_EVENTS: usize = 12;
 #[derive(Clone, Copy, Default)]
 struct Cell {
     is_up: bool,
-    replica: Option<Marks>,
+    replica: Option<ReplicaOffsets>,
 }
 
 impl Cell {
@@ -35,7 +35,7 @@ impl Explanation {
             let is_general = it.subjects.is_empty() && it.kind != Kind::Call;
             !it.is_routine && (is_general || is_near(it))
         };
-        let mut told = Vec::from_iter(self.events.iter().map(is_news));
+        let mut returned = Vec::from_iter(self.events.iter().map(is_news));
         if self.findings.violation.is_some() {
             let all = self.events.iter().enumerate().rev();
             // Requests are omitted, because each response repeats the subject of its request.
@@ -43,9 +43,9 @@ impl Explanation {
             let near =
                 all.filter(|(_, it)| is_near(it) && it.kind != Kind::Heartbeat && !is_request(it));
             let last = near.take(LAST_EVENTS).map(|it| it.0);
-            last.chain(self.earlier).for_each(|at| told[at] = true);
+            last.chain(self.earlier).for_each(|at| returned[at] = true);
         }
-        told
+        returned
     }
 
     fn heading(&self, log: &str, width: usize) -> Vec<String> {

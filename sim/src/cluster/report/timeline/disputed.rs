@@ -18,11 +18,11 @@ impl Disputed {
     /// Describes the record at this offset. Returns `None` unless the committed log has a transactional record there.
     pub fn at(world: &World, id: PartitionId, offset: i64) -> Option<Disputed> {
         let batches = &world.monitor.commits.get(&id)?.batches;
-        let (_, (head, _)) = batches.range(..=offset).next_back()?;
-        if !head.is_transactional() || head.last_offset() < offset {
+        let (_, (header, _)) = batches.range(..=offset).next_back()?;
+        if !header.is_transactional() || header.last_offset() < offset {
             return None;
         }
-        let marker = world.transactions.fold(id)?.marker_of(head);
+        let marker = world.transactions.fold(id)?.marker_of(header);
         let end = marker.map_or("no marker has ended its transaction".into(), |it| {
             format!(
                 "its {} marker is at offset {}",
@@ -30,14 +30,14 @@ impl Disputed {
                 it.offset
             )
         });
-        let owner = world.history.outcomes.ids.get(&head.producer_id);
+        let owner = world.history.outcomes.ids.get(&header.producer_id);
         Some(Disputed {
             text: format!(
                 "{} offset {offset} is from producer {}{} in epoch {}; {end}",
                 name_of(id, &world.monitor.names),
-                head.producer_id,
+                header.producer_id,
                 owner.map_or(String::new(), |it| format!(" ({it})")),
-                head.producer_epoch
+                header.producer_epoch
             ),
             marker: marker.map(|it| Fact::Committed(id, it.offset..it.offset + 1)),
         })

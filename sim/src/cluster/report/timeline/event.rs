@@ -7,7 +7,7 @@ use seedlog_core::ids::{CallId, ConnId, PartitionId, Uuid};
 use seedlog_core::image::Image;
 use seedlog_core::metadata::METADATA;
 
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::report::facts::Fact;
 
 /// The name of the metadata log in a timeline and a trace.
@@ -62,7 +62,7 @@ pub struct Event {
     /// The end time of a fault.
     pub until_us: Option<u64>,
     /// The new state of this node's replica of the first subject.
-    pub replica: Option<Marks>,
+    pub replica: Option<ReplicaOffsets>,
     pub facts: Vec<Fact>,
 }
 
@@ -77,7 +77,7 @@ impl Event {
 pub struct Timeline {
     pub events: Vec<Event>,
     pub(super) image: Image,
-    pub(super) replicas: BTreeMap<(usize, PartitionId), Marks>,
+    pub(super) replicas: BTreeMap<(usize, PartitionId), ReplicaOffsets>,
     /// Each node's last epoch and vote.
     pub(super) votes: BTreeMap<usize, (i32, i32)>,
     /// The requests in flight, each with the node that it was sent to.

@@ -9,10 +9,10 @@ use seedlog_core::image::{Image, PartitionState};
 
 use super::event::{name_of, Arrival, Event, Kind, Lane, METADATA_NAME};
 use super::{calls, messages, transactions};
-use crate::cluster::check::commits::Marks;
+use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
-use crate::cluster::world::node::{replicas_of, Place};
+use crate::cluster::world::node::{replicas_of, ShardAddress};
 use crate::cluster::world::World;
 use crate::kernel::trace::words::noted;
 
@@ -40,7 +40,7 @@ fn partition_text(name: &str, it: &PartitionState) -> String {
 }
 
 /// Describes a replica's change between two turns, and returns whether the change is routine.
-fn replica_text(name: &str, old: Option<Marks>, new: Marks) -> (String, bool) {
+fn replica_text(name: &str, old: Option<ReplicaOffsets>, new: ReplicaOffsets) -> (String, bool) {
     let Some(old) = old else {
         let role = new.leads.map_or(String::new(), |epoch| {
             format!(", and leads it in epoch {epoch}")
@@ -230,7 +230,7 @@ impl World {
         });
     }
 
-    pub fn observe_note(&mut self, place: Place, note: &Note) {
+    pub fn observe_note(&mut self, place: ShardAddress, note: &Note) {
         self.record(|_| {
             let (text, is_routine) = note_text(note, place.shard);
             Event {
@@ -288,16 +288,16 @@ impl World {
                 lane: Lane::Node(node),
                 at_us: Some(world.now_us + CALL_US),
             }),
-            ..calls::asked(request, &world.monitor.names)
+            ..calls::describe_request(request, &world.monitor.names)
         });
     }
 
-    /// Records that a response reaches `client`. Without `answer`, the client abandons this connection's requests.
+    /// Records that a response reaches `client`. Without `result`, the client abandons this connection's requests.
     pub fn observe_response(
         &mut self,
         client: usize,
         conn: ConnId,
-        answer: Option<&(CallId, Response)>,
+        result: Option<&(CallId, Response)>,
     ) {
         let Some(timeline) = &mut self.timeline else {
             return;
@@ -307,12 +307,12 @@ impl World {
             .range(..=(conn, CallId(u64::MAX)))
             .next_back();
         let last = last.map_or(CallId(0), |it| it.0 .1);
-        let call = (conn, answer.map_or(last, |it| it.0));
+        let call = (conn, result.map_or(last, |it| it.0));
         let Some((node, request)) = timeline.calls.remove(&call) else {
             return;
         };
         let names = &self.monitor.names;
-        let event = match answer {
+        let event = match result {
             Some((_, response)) => Event {
                 at_us: self.now_us - CALL_US,
                 lane: Lane::Node(node),
@@ -320,21 +320,21 @@ impl World {
                     lane: Lane::Client(client),
                     at_us: Some(self.now_us),
                 }),
-                ..calls::told(&request, response, names)
+                ..calls::describe_response(&request, response, names)
             },
             None => Event {
                 at_us: self.now_us,
                 lane: Lane::Client(client),
                 text: format!("gets no response from n{node} to {}", request.api().name),
                 is_routine: false,
-                ..calls::asked(&request, names)
+                ..calls::describe_request(&request, names)
             },
         };
         timeline.events.push(event);
     }
 
     /// Records what a shard's turn has changed in the metadata and in its replicas.
-    pub fn observe_turn(&mut self, place: Place) {
+    pub fn observe_turn(&mut self, place: ShardAddress) {
         if self.timeline.is_none() {
             return;
         }
@@ -342,13 +342,13 @@ impl World {
         let shard = &self.nodes[place.node].shards[place.shard];
         let replicas = replicas_of(shard).filter(|_| shard.has_recovered());
         let replicas =
-            Vec::from_iter(replicas.map(|it| (it.log().id(), Marks::of(it, place.life))));
-        for (id, marks) in replicas {
-            self.observe_replica(place.node, id, marks);
+            Vec::from_iter(replicas.map(|it| (it.log().id(), ReplicaOffsets::of(it, place.life))));
+        for (id, offsets) in replicas {
+            self.observe_replica(place.node, id, offsets);
         }
     }
 
-    fn observe_replica(&mut self, node: usize, id: PartitionId, new: Marks) {
+    fn observe_replica(&mut self, node: usize, id: PartitionId, new: ReplicaOffsets) {
         let known = self
             .timeline
             .as_mut()

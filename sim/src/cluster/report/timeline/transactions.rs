@@ -49,7 +49,7 @@ pub fn outcome(is_commit: bool) -> &'static str {
     }
 }
 
-pub fn asked(request: &Request) -> Option<String> {
+pub fn describe_request(request: &Request) -> Option<String> {
     let id = id_of(request)?;
     Some(match request {
         Request::AddPartitionsToTxn(it) => {
@@ -71,7 +71,7 @@ pub fn asked(request: &Request) -> Option<String> {
 }
 
 /// Returns the error of a response, and the text to show if there is no error.
-pub fn told(response: &Response) -> Option<(ErrorCode, String)> {
+pub fn describe_response(response: &Response) -> Option<(ErrorCode, String)> {
     let producer = |id: i64, epoch: i16| match id {
         ..0 => "done".into(),
         _ => format!("producer id {id} in epoch {epoch}"),
@@ -92,11 +92,11 @@ pub fn told(response: &Response) -> Option<(ErrorCode, String)> {
 }
 
 /// Describes a fetched partition's last stable offset and aborted transactions. Empty if none is open or aborted.
-pub fn isolation(told: &PartitionFetched) -> String {
-    let stable = told.last_stable_offset;
-    let is_held = (0..told.high_watermark).contains(&stable);
+pub fn isolation(returned: &PartitionFetched) -> String {
+    let stable = returned.last_stable_offset;
+    let is_held = (0..returned.high_watermark).contains(&stable);
     let held = is_held.then(|| format!(", last stable offset {stable}"));
-    let aborted = told.aborted.iter().flatten().map(|it| {
+    let aborted = returned.aborted.iter().flatten().map(|it| {
         let producer = it.producer_id;
         let first = it.first_offset;
         format!(", producer {producer} aborted from {first}")
@@ -126,12 +126,13 @@ pub fn sent(message: &PeerMessage) -> Vec<(PartitionId, String)> {
                 .map(|it| (it.id, text.clone()))
                 .collect()
         }
-        PeerMessage::Enlisted(told) => {
+        PeerMessage::Enlisted(returned) => {
             let text = |error: ErrorCode| match error {
-                ErrorCode::None => format!("producer {} may write", told.producer_id),
-                _ => format!("producer {} gets {}", told.producer_id, error.name()),
+                ErrorCode::None => format!("producer {} may write", returned.producer_id),
+                _ => format!("producer {} gets {}", returned.producer_id, error.name()),
             };
-            told.partitions
+            returned
+                .partitions
                 .iter()
                 .map(|it| (it.id, text(it.error)))
                 .collect()

@@ -67,7 +67,7 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
         let faults = faults::read(&mut line, &plan, end_ms)?;
         plan.faults.extend(faults);
     }
-    if plan.loses_folders() {
+    if plan.loses_directories() {
         let why = "unclean does not go with a lost folder, which may hold its topic's only copy";
         refuse_above_zero(text, "unclean", why)?;
     }

@@ -128,7 +128,7 @@ impl Plan {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::GENERAL)));
         // Kinds that lose a directory are added below, only if every record has a second copy.
-        kinds.retain(|kind| !kind.loses_folder() && !kind.strikes_copy());
+        kinds.retain(|kind| !kind.loses_directory() && !kind.strikes_copy());
         if self.brokers == 1 {
             kinds = Vec::from_iter((0..draw.between(3, 9)).map(|_| draw.pick(LOCAL)));
             kinds.push(Kind::PowerLoss);
@@ -261,7 +261,7 @@ impl Plan {
     fn add_kinds_in_turn(&mut self, draw: &mut Choices) {
         for turn in [self.seed, self.seed / 2] {
             let kind = Kind::GENERAL[turn as usize % Kind::GENERAL.len()];
-            if !kind.strikes_copy() && (!kind.loses_folder() || self.least_copies > 1) {
+            if !kind.strikes_copy() && (!kind.loses_directory() || self.least_copies > 1) {
                 self.add_twice(kind, draw);
             }
         }
@@ -352,8 +352,8 @@ impl Plan {
         self.take_rare_shape(draw);
         // The topic for unclean elections may be down to one copy, and must stay on its two brokers.
         self.unclean &=
-            u64::from(!self.loses_folders() && self.holders() > 1 && self.balancer == 0);
-        self.flush_messages *= u64::from(!self.loses_folders() && self.balancer == 0);
+            u64::from(!self.loses_directories() && self.holders() > 1 && self.balancer == 0);
+        self.flush_messages *= u64::from(!self.loses_directories() && self.balancer == 0);
         if self.unclean > 0 && self.faults.len() > 4 && draw.chance(2, 3) {
             self.strand_first_replica(draw);
         }
@@ -391,12 +391,12 @@ fn rot(draw: &mut Choices) -> Vec<Kind> {
 type Step = (u64, Kind, Target, u64);
 
 /// Generates a sequence of faults that chance would seldom produce, for this number of brokers.
-type Motif = fn(&mut Choices, usize) -> Vec<Step>;
+type FaultSequence = fn(&mut Choices, usize) -> Vec<Step>;
 
-fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
-    let any: [Motif; 7] = [
-        duel,
-        duel,
+fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<FaultSequence> {
+    let any: [FaultSequence; 7] = [
+        diverging_leaders,
+        diverging_leaders,
         long_tail,
         round_trip,
         round_trip,
@@ -405,15 +405,15 @@ fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
     ];
     match draw.below(5) {
         0 | 1 => None,
-        2 | 3 if kinds.contains(&Kind::Restore) => Some(relapse),
+        2 | 3 if kinds.contains(&Kind::Restore) => Some(restore_then_elect),
         2 if plan.operator > 0 => Some(reshuffle),
-        3 if kinds.contains(&Kind::Rot) => Some(stale_lender),
+        3 if kinds.contains(&Kind::Rot) => Some(stale_repair_source),
         _ => Some(draw.pick(&any)),
     }
 }
 
 /// Restores an older directory, and forces an election before the restored node is admitted.
-fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+fn restore_then_elect(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let node = Target::Node(draw.below(brokers as u64) as usize);
     vec![
         (0, Kind::Restore, node, 50),
@@ -435,7 +435,7 @@ fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
 }
 
 /// Changes leaders while little is replicated, so that each log gets a diverging tail (Raft's figure 8, KIP-279).
-fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+fn diverging_leaders(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let (cut, leader) = draw.pick(&[
         (Kind::HoldMetadata, Target::Controller),
         (Kind::CutBulk, Target::Leader),
@@ -516,7 +516,7 @@ fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
 }
 
 /// Leaves a former leader with a diverging tail while the others request copies to repair rot at those offsets.
-fn stale_lender(draw: &mut Choices, _: usize) -> Vec<Step> {
+fn stale_repair_source(draw: &mut Choices, _: usize) -> Vec<Step> {
     let mut steps = vec![
         (0, Kind::HoldMetadata, Target::Leader, 9_000),
         (0, Kind::Pause, Target::Same, 1_700),

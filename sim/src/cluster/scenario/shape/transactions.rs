@@ -39,7 +39,7 @@ impl Plan {
             self.declare_topics(draw);
         }
         if self.unclean == 0 && draw.chance(1, 3) {
-            self.calm_down();
+            self.remove_general_faults();
         }
         // A partition with an open transaction loses its only replica, while the coordinators keep running.
         if self.least_copies == 1 && self.brokers > 1 {
@@ -53,7 +53,7 @@ impl Plan {
     }
 
     /// Removes the general faults. Few transactions end under them, and a late message only harms a next transaction.
-    fn calm_down(&mut self) {
+    fn remove_general_faults(&mut self) {
         self.faults.clear();
         (self.chaos_ms, self.pace_ms, self.nap_ms, self.dead) = (5_000, 100, 0, 0);
         self.latency_us = self.latency_us.min(1_000);
@@ -107,7 +107,7 @@ impl Plan {
             }
         }
         if draw.chance(2, 3) {
-            let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::Marks]));
+            let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::ReplicaOffsets]));
             let kind = draw.pick(&[Crash, PowerLoss, HandOver, FalseHint]);
             // The longest outage lets the other replicas compact twice.
             let at_ms = draw.below(self.chaos_ms);

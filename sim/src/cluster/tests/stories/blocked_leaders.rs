@@ -2,7 +2,7 @@
 
 use super::{plan_of, without_clients};
 use crate::cluster::scenario::plan::Kind;
-use crate::cluster::world::links::Trouble;
+use crate::cluster::world::links::LinkFault;
 
 #[test]
 fn two_replicas_that_reach_only_each_other_resign_for_the_other_three() {
@@ -11,18 +11,18 @@ fn two_replicas_that_reach_only_each_other_resign_for_the_other_three() {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n0 n1 n2 n3 n4", "need-three n0"], 1_000);
         world.disturb(1 << 50);
-        world.links.troubles.push(Trouble {
+        world.links.troubles.push(LinkFault {
             kind: Kind::CutBulk,
             near: 0b11,
             far: 0b11100,
             percent: 100,
             until_us: u64::MAX,
         });
-        let answers = world.verb("produce n0", 40_000);
-        assert!(!answers.concat().contains("BROKEN"), "{answers:?}");
+        let responses = world.verb("produce n0", 40_000);
+        assert!(!responses.concat().contains("BROKEN"), "{responses:?}");
         let (_, state) = world.monitor.partitions().next().expect("it was made");
-        let answers = world.verb(&format!("produce n{}", state.leader.0), 500);
-        answers.concat().contains("acknowledged")
+        let responses = world.verb(&format!("produce n{}", state.leader.0), 500);
+        responses.concat().contains("acknowledged")
     };
     assert_eq!([0, 752].map(takes_writes), [true, false]);
 }
@@ -36,17 +36,17 @@ fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps()
             world.verb(line, 1_000);
         }
         world.disturb(1 << 50);
-        world.links.troubles.push(Trouble {
+        world.links.troubles.push(LinkFault {
             kind: Kind::CutBulk,
             near: 0b10,
             far: 0b1100,
             percent: 100,
             until_us: u64::MAX,
         });
-        let answers = world.verb("produce n1", 13_000);
+        let responses = world.verb("produce n1", 13_000);
         assert!(
-            bug != 0 || !answers.concat().contains("BROKEN"),
-            "{answers:?}"
+            bug != 0 || !responses.concat().contains("BROKEN"),
+            "{responses:?}"
         );
         let changes = world
             .monitor

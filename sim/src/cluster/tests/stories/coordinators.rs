@@ -5,14 +5,14 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::planted::Bug;
 
-use super::{ask, plan_of, reassignment, without_clients, TOPIC};
+use super::{plan_of, reassignment, send_to, without_clients, TOPIC};
 use crate::cluster::clients::probes;
 use crate::cluster::world::World;
 
 fn move_group(world: &mut World, replicas: &[NodeId]) {
-    let index = world.history.metadata.home_of("g").index as i32;
+    let index = world.history.metadata.offsets_partition_of("g").index as i32;
     assert_eq!(
-        ask(world, 2, &reassignment(OFFSETS_TOPIC, index, replicas)),
+        send_to(world, 2, &reassignment(OFFSETS_TOPIC, index, replicas)),
         "answered NONE"
     );
 }
@@ -58,19 +58,19 @@ fn a_former_coordinator_serves_no_stable_offset() {
             keys: vec!["id".into()],
             ..Default::default()
         };
-        ask(&mut world, 0, &Request::FindCoordinator(of_transactions));
+        send_to(&mut world, 0, &Request::FindCoordinator(of_transactions));
         for replicas in [&[NodeId(0)][..], &[NodeId(0), NodeId(1)]] {
             move_group(&mut world, replicas);
             world.verbs(&["wait"], 2_000);
         }
-        assert_eq!(ask(&mut world, 0, &commit(1)), "answered NONE");
-        assert_eq!(ask(&mut world, 0, &fetch(true)), "offset 1");
+        assert_eq!(send_to(&mut world, 0, &commit(1)), "answered NONE");
+        assert_eq!(send_to(&mut world, 0, &fetch(true)), "offset 1");
 
         world.verbs(&["hold-metadata n0"], 0);
         move_group(&mut world, &[NodeId(1)]);
-        assert_eq!(ask(&mut world, 1, &commit(2)), "answered NONE");
-        assert_eq!(ask(&mut world, 0, &fetch(false)), "offset 1");
-        ask(&mut world, 0, &fetch(true)) + &world.verb("heal", 2_000).concat()
+        assert_eq!(send_to(&mut world, 1, &commit(2)), "answered NONE");
+        assert_eq!(send_to(&mut world, 0, &fetch(false)), "offset 1");
+        send_to(&mut world, 0, &fetch(true)) + &world.verb("heal", 2_000).concat()
     };
     assert_eq!(stable_offset(0), "answered NOT_COORDINATOR");
     let with_bug = stable_offset(Bug::FormerCoordinatorServesStableOffsets.number());
@@ -90,15 +90,15 @@ fn a_coordinator_below_min_isr_keeps_no_request() {
             move_group(&mut world, replicas);
             world.verbs(&["wait"], 2_000);
         }
-        assert_eq!(ask(&mut world, 0, &commit(1)), "answered NONE");
+        assert_eq!(send_to(&mut world, 0, &commit(1)), "answered NONE");
         world.verbs(&["crash n1"], 0);
         // The OffsetCommit starts to wait before the ISR shrinks. The OffsetFetch then reads its uncommitted offset.
-        let answers = [commit(2), fetch(false)]
-            .map(|it| ask(&mut world, 0, &it) + &world.verb("wait", 6_000).concat());
-        (answers, world.nodes[0].shards[0].pools().requests.held())
+        let responses = [commit(2), fetch(false)]
+            .map(|it| send_to(&mut world, 0, &it) + &world.verb("wait", 6_000).concat());
+        (responses, world.nodes[0].shards[0].pools().requests.held())
     };
-    let (answers, held) = held_bytes(0);
-    assert_eq!(answers, ["answered NOT_COORDINATOR"; 2]);
+    let (responses, held) = held_bytes(0);
+    assert_eq!(responses, ["answered NOT_COORDINATOR"; 2]);
     assert_eq!(held, 0);
     assert!(held_bytes(Bug::CoordinatorWaitsUnderMinIsr.number()).1 > 0);
 }

@@ -16,7 +16,7 @@ fn replicas(world: &World) -> Vec<i32> {
 #[test]
 fn a_decommissioning_broker_gets_no_new_partition() {
     let plan = plan_of("brokers 5\nobservers 2");
-    let answers = |bug| {
+    let responses = |bug| {
         let mut world = without_clients(&plan, bug);
         // The only replica cannot move off n0 while no broker can copy it.
         world.verbs(&["wait", "create n0", "produce n0", "cut-bulk n0"], 1_000);
@@ -35,8 +35,8 @@ fn a_controller_decommissions_itself_and_an_observer_takes_its_vote() {
     world.verbs(&["create n1 n2 n3", "produce n1"], 500);
     world.history.decommissioned.insert(NodeId(controller));
     world.history.unregistered.insert(NodeId(controller));
-    let answers = world.verb(&format!("decommission n0 n{controller}"), 8_000);
-    assert_eq!(answers, ["answered NONE"]);
+    let responses = world.verb(&format!("decommission n0 n{controller}"), 8_000);
+    assert_eq!(responses, ["answered NONE"]);
     let others = Vec::from_iter((0..4).filter(|it| *it != controller));
     assert_eq!(replicas(&world), others);
     assert_eq!(world.monitor.voters.newest(), 0b1111 ^ 1 << controller);
@@ -46,7 +46,7 @@ fn a_controller_decommissions_itself_and_an_observer_takes_its_vote() {
 #[test]
 fn a_decommissioned_directory_cannot_register_again() {
     let plan = plan_of("brokers 4\nobservers 1");
-    let answers = |bug| {
+    let responses = |bug| {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n0 n1", "crash n0"], 2_000);
         world.history.decommissioned.insert(NodeId(0));

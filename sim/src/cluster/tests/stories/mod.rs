@@ -196,14 +196,14 @@ fn of_config(verb: &str, nodes: &[NodeId]) -> Request {
 fn answer(response: &Response) -> String {
     let error = match response {
         Response::Produce(it) => match &it.topics[0].partitions[0] {
-            told if told.base_offset >= 0 => {
-                return format!("acknowledged at {}", told.base_offset)
+            returned if returned.base_offset >= 0 => {
+                return format!("acknowledged at {}", returned.base_offset)
             }
-            told => told.error,
+            returned => returned.error,
         },
         Response::Fetch(it) => match &it.topics[0].partitions[0] {
-            told if told.diverging.is_some() => return "diverged".into(),
-            told => told.error,
+            returned if returned.diverging.is_some() => return "diverged".into(),
+            returned => returned.error,
         },
         Response::DeleteRecords(it) => it.topics[0].partitions[0].error,
         Response::CreateTopics(it) => it.topics[0].error,
@@ -216,7 +216,7 @@ fn answer(response: &Response) -> String {
         Response::ConsumerGroupHeartbeat(it) => it.error,
         Response::OffsetCommit(it) => it.topics[0].partitions[0].error,
         Response::OffsetFetch(it) => match it.groups[0].topics.first() {
-            Some(told) => return format!("offset {}", told.partitions[0].offset),
+            Some(returned) => return format!("offset {}", returned.partitions[0].offset),
             None => it.groups[0].error,
         },
         Response::ListGroups(it) if it.groups.is_empty() => it.error,
@@ -257,16 +257,16 @@ impl World {
         let until_us = self.now_us + for_ms * 1_000;
         // Time advances only from event to event, so schedule one that does nothing.
         self.queue.push(until_us, Event::Answer(ConnId(0), None));
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         while self.now_us < until_us {
             if let Some(Event::Answer(_, Some((_, response)))) = self.queue.first_mut() {
-                answers.push(answer(response));
+                responses.push(answer(response));
                 self.queue.pop();
             } else if let Err((rule, _)) = self.step() {
                 return vec![format!("BROKEN: {rule}")];
             }
         }
-        answers
+        responses
     }
 
     fn state(&self) -> Vec<String> {
@@ -289,7 +289,7 @@ impl World {
                 it.leader, it.leader_epoch, it.replicas, it.isr, it.elr
             ));
             for node in &self.nodes {
-                let told = match node.replicas().find(|it| it.log().id() == id) {
+                let returned = match node.replicas().find(|it| it.log().id() == id) {
                     Some(it) => format!(
                         "start={} committed={} end={} epochs={:?}",
                         it.log().start(),
@@ -300,7 +300,7 @@ impl World {
                     None if node.is_up() => "has no replica".into(),
                     None => "is down".into(),
                 };
-                lines.push(format!("{:?} {told}", node.id));
+                lines.push(format!("{:?} {returned}", node.id));
             }
         }
         lines
@@ -308,7 +308,7 @@ impl World {
 }
 
 /// Sends a request to this node, and returns the responses that arrive within 200 ms, as text.
-fn ask(world: &mut World, node: usize, request: &Request) -> String {
+fn send_to(world: &mut World, node: usize, request: &Request) -> String {
     let conn = world.connect(0, node).expect("the node is up");
     world.send_request(conn, request, None);
     world.verb("wait", 200).concat()
@@ -334,27 +334,27 @@ fn without_clients(plan: &Plan, bug: u16) -> World {
 }
 
 /// Runs a script, which is a plan's header, an empty line, and verbs. Returns each verb with its effects.
-fn tell(script: &str, bug: u16) -> String {
+fn trace(script: &str, bug: u16) -> String {
     let (header, verbs) = script.split_once("\n\n").expect("it has both");
     let plan = plan_of(header);
     let mut world = without_clients(&plan, bug);
     // An unclean election may lose records, which the checkers inside the brokers would report as a broken rule.
     world.options.clients_only = verbs.contains("elect-unclean");
-    let mut told = String::new();
+    let mut returned = String::new();
     let mut before = Vec::new();
     for line in ["wait"].into_iter().chain(verbs.lines()) {
-        told += &format!("{line}\n");
-        let answers = world.verb(line, if line == "wait" { 6_000 } else { 500 });
+        returned += &format!("{line}\n");
+        let responses = world.verb(line, if line == "wait" { 6_000 } else { 500 });
         let state = world.state();
-        for news in answers
+        for news in responses
             .iter()
             .chain(state.iter().filter(|it| !before.contains(*it)))
         {
-            told += &format!("    {}\n", readable(news));
+            returned += &format!("    {}\n", readable(news));
         }
         before = state;
     }
-    told
+    returned
 }
 
 #[test]
@@ -370,20 +370,20 @@ fn stories_are_told_as_written_and_otherwise_with_their_bugs() {
     for file in files {
         let text = std::fs::read_to_string(&file).expect("it is text");
         let (script, expected) = text.split_once("----\n").unwrap_or((&text, ""));
-        let told = tell(script, 0);
+        let returned = trace(script, 0);
         if std::env::var_os("REWRITE").is_some() {
-            std::fs::write(&file, format!("{script}----\n{told}")).expect("it can be written");
+            std::fs::write(&file, format!("{script}----\n{returned}")).expect("it can be written");
             continue;
         }
         assert!(
-            told == expected && !told.contains("BROKEN"),
-            "{file:?} went otherwise:\n{told}"
+            returned == expected && !returned.contains("BROKEN"),
+            "{file:?} went otherwise:\n{returned}"
         );
         let bug = script
             .lines()
             .find_map(|it| it.strip_prefix("# Goes otherwise with bug ")?.parse().ok());
         assert!(
-            tell(script, bug.expect("it names one")) != told,
+            trace(script, bug.expect("it names one")) != returned,
             "{file:?} does not show its bug"
         );
     }
@@ -400,10 +400,10 @@ fn a_follower_with_a_slower_disk_joins_under_load() {
         world.verb("heal", 0);
         world.verb("slow-disk n2", 0);
         (0..1_500).any(|_| {
-            let answers = world.verb("produce n0", 2);
+            let responses = world.verb("produce n0", 2);
             assert!(
-                answers.iter().all(|it| it.starts_with("acknowledged")),
-                "{answers:?}"
+                responses.iter().all(|it| it.starts_with("acknowledged")),
+                "{responses:?}"
             );
             world.monitor.partitions().any(|(_, it)| it.isr.len() == 3)
         })
@@ -417,8 +417,8 @@ fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
     let deletes = |(bug, is_cut)| {
         let mut world = without_clients(&plan, bug);
         let mut run = |line, times, for_ms| {
-            let answers = Vec::from_iter((0..times).flat_map(|_| world.verb(line, for_ms)));
-            assert!(!answers.concat().contains("BROKEN"), "{answers:?}");
+            let responses = Vec::from_iter((0..times).flat_map(|_| world.verb(line, for_ms)));
+            assert!(!responses.concat().contains("BROKEN"), "{responses:?}");
         };
         run("wait", 1, 2_000);
         run("create n0 n1 n2", 1, 500);
@@ -442,7 +442,7 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
     let plan = plan_of("observers 1\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
     let broken_rule = |bug| {
         let mut world = without_clients(&plan, bug);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for line in [
             "wait",
             "create n0 n1 n2",
@@ -452,23 +452,23 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
             "mute n0",
             "wait",
         ] {
-            answers.extend(world.verb(line, 1_000));
+            responses.extend(world.verb(line, 1_000));
         }
         world
             .links
             .troubles
             .retain(|it| it.kind == Kind::HoldMetadata);
-        answers.extend((0..40).flat_map(|_| world.verb("produce-much n1", 50)));
+        responses.extend((0..40).flat_map(|_| world.verb("produce-much n1", 50)));
         let (id, _) = world.monitor.partitions().next().expect("it was made");
-        assert!(world.wound(2, (id, 0, 0), false), "{answers:?}");
-        answers.extend(
+        assert!(world.wound(2, (id, 0, 0), false), "{responses:?}");
+        responses.extend(
             ["cut-bulk n1", "heal"]
                 .map(|line| world.verb(line, 5_000))
                 .concat(),
         );
         assert!(
-            bug != 0 || !answers.concat().contains("BROKEN"),
-            "{answers:?}"
+            bug != 0 || !responses.concat().contains("BROKEN"),
+            "{responses:?}"
         );
         world.is_whole().and(world.audit()).err().map(|it| it.0)
     };
@@ -479,8 +479,8 @@ impl World {
     /// Carries out each verb, and runs for `for_ms` after it. Panics if a rule is broken.
     fn verbs(&mut self, lines: &[&str], for_ms: u64) {
         for line in lines {
-            let answers = self.verb(line, for_ms).concat();
-            assert!(!answers.contains("BROKEN"), "{line}: {answers}");
+            let responses = self.verb(line, for_ms).concat();
+            assert!(!responses.contains("BROKEN"), "{line}: {responses}");
         }
     }
 

@@ -27,7 +27,7 @@ fn a_copy_does_not_restart_retention() {
 #[test]
 fn a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged() {
     let plan = plan_of("hints_percent 100");
-    let answer = |bug| {
+    let response = |bug| {
         let mut world = without_clients(&plan, bug);
         world.verbs(
             &["wait", "create n0 n1 n2", "crash n1", "produce n0"],
@@ -39,5 +39,8 @@ fn a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged() {
         assert!(replica.log().start() == 1 && replica.leader_epoch() > 1);
         world.verb("fetch-after-one n1", 500).concat()
     };
-    assert_eq!([0, 748].map(answer), ["answered NONE", "BROKEN: diverging"]);
+    assert_eq!(
+        [0, 748].map(response),
+        ["answered NONE", "BROKEN: diverging"]
+    );
 }

@@ -3,7 +3,7 @@
 use seedlog_core::planted::Bug;
 use seedlog_net::records;
 
-use super::{ask, plan_of, reassignment, without_clients, NodeId, TOPIC};
+use super::{plan_of, reassignment, send_to, without_clients, NodeId, TOPIC};
 use crate::cluster::clients::Route;
 use crate::cluster::world::World;
 use crate::kernel::clock::Clock;
@@ -11,7 +11,7 @@ use crate::wire::records::record;
 
 #[test]
 fn an_only_replica_holds_back_a_gap_behind_deleted_batches() {
-    let answers = |bug| {
+    let responses = |bug| {
         let mut world = without_clients(&plan_of("brokers 3"), bug);
         world.verbs(&["wait", "create n0"], 2_000);
         let route = Route {
@@ -22,12 +22,15 @@ fn an_only_replica_holds_back_a_gap_behind_deleted_batches() {
         let produce = |world: &mut World, node, sequence| {
             let record = record(0, Clock::default().wall_ms(world.now_us), 20);
             let batch = records::build(&[record], Some((7, 0, sequence)));
-            ask(world, node, &route.produce(batch, 1_000))
+            send_to(world, node, &route.produce(batch, 1_000))
         };
         assert_eq!(produce(&mut world, 0, 0), "acknowledged at 0");
-        ask(&mut world, 0, &reassignment(TOPIC, 0, &[NodeId(1)]));
+        send_to(&mut world, 0, &reassignment(TOPIC, 0, &[NodeId(1)]));
         world.verbs(&["wait"], 2_000);
-        assert_eq!(ask(&mut world, 1, &route.delete_before(1)), "answered NONE");
+        assert_eq!(
+            send_to(&mut world, 1, &route.delete_before(1)),
+            "answered NONE"
+        );
         [2, 1, 2].map(|it| produce(&mut world, 1, it))
     };
     let in_order = [

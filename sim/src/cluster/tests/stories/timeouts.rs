@@ -49,10 +49,10 @@ fn requests_for_a_partition_below_min_isr_leave_the_pool_to_others() {
         !has_room(&world)
     });
     assert!(is_filled);
-    let answers = world.verb("wait", 5_000);
+    let responses = world.verb("wait", 5_000);
     assert!(
-        answers.contains(&"answered REQUEST_TIMED_OUT".into()),
-        "{answers:?}"
+        responses.contains(&"answered REQUEST_TIMED_OUT".into()),
+        "{responses:?}"
     );
     assert!(has_room(&world));
 }

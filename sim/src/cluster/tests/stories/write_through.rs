@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::check::commits::Commits;
-use crate::cluster::world::node::Place;
+use crate::cluster::world::node::ShardAddress;
 
 const PLAN: &str = "journal_kib 256\nthrough_bytes 1";
 
@@ -88,14 +88,14 @@ fn a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off() {
         world.nodes[0]
             .disk
             .patch(&file, last.position as usize + 30, b"rot");
-        let next = Place {
+        let next = ShardAddress {
             life: world.nodes[0].life + 1,
             ..world.nodes[0].place(0)
         };
         world.damage.strike_file(next, &file);
         world.verbs(&["start n0", "start n1", "wait"], 12_000);
-        let answers = ["produce n0", "produce n1"].map(|it| world.verb(it, 500));
-        answers.concat().contains(&"acknowledged at 30".into()) && world.is_whole().is_ok()
+        let responses = ["produce n0", "produce n1"].map(|it| world.verb(it, 500));
+        responses.concat().contains(&"acknowledged at 30".into()) && world.is_whole().is_ok()
     };
     assert_eq!([0, 745].map(takes_writes), [true, false]);
 }

@@ -3,10 +3,10 @@
 use seedlog_core::metadata::METADATA;
 
 use crate::choices::Choices;
-use crate::cluster::check::voters::are_most;
+use crate::cluster::check::voters::is_majority;
 use crate::cluster::report::findings::{readable, Verdict};
 use crate::cluster::scenario::plan::{Kind, Plan};
-use crate::cluster::world::links::Trouble;
+use crate::cluster::world::links::LinkFault;
 use crate::cluster::world::{Event, World};
 use crate::kernel;
 use crate::kernel::trace::{self, Actor};
@@ -42,12 +42,12 @@ impl World {
         for node in (first..first + dead).map(|it| it % count) {
             self.history.frozen |= 1 << node;
             self.findings
-                .tell("fault", format_args!("n{node}: {} for good", kind.name()));
+                .trace("fault", format_args!("n{node}: {} for good", kind.name()));
             self.observe_node_fault(node, kind.name(), NEVER_US);
             if kind == Kind::Cut {
                 let near = 1 << node;
                 let bridge = 1 << ((node + dead) % count);
-                self.links.troubles.push(Trouble {
+                self.links.troubles.push(LinkFault {
                     kind,
                     near,
                     far: !(near | bridge),
@@ -71,7 +71,7 @@ impl World {
             .iter()
             .filter(|it| it.kind == Kind::Cut && it.until_us == NEVER_US);
         let own = bridges.clone().find(|it| {
-            it.near == 1 << controller && are_most(!it.far, self.monitor.voters.of(controller))
+            it.near == 1 << controller && is_majority(!it.far, self.monitor.voters.of(controller))
         });
         if let Some(frozen) = own
             .map(|it| it.far)
@@ -81,7 +81,7 @@ impl World {
         }
         self.monitor
             .voters
-            .all(|it| are_most(!self.history.frozen, it))
+            .all(|it| is_majority(!self.history.frozen, it))
     }
 
     pub fn is_minority_stalled(&self) -> bool {

@@ -10,12 +10,12 @@ use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
 use seedlog_core::log::{Log, Segment, SET_ASIDE};
 
 use crate::choices::Choices;
-use crate::cluster::world::node::{Node, Place};
+use crate::cluster::world::node::{Node, ShardAddress};
 use crate::disk::{SimDisk, SECTOR};
 use crate::kernel::paths::dir_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Harm {
+pub enum DamageKind {
     /// A flipped bit in a batch's base offset or leader epoch, which the batch's CRC does not cover.
     FlipPlace,
     FlipBatch,
@@ -29,9 +29,9 @@ pub enum Harm {
     LoseRows,
 }
 
-impl Harm {
-    pub fn draw(draw: &mut Choices) -> Harm {
-        use Harm::*;
+impl DamageKind {
+    pub fn draw(draw: &mut Choices) -> DamageKind {
+        use DamageKind::*;
         let lost = draw.pick(&[LoseSegment, LoseRows]);
         let misdirected = draw.pick(&[Overwritten, Overwritten, Unwritten]);
         draw.pick(&[FlipPlace, FlipBatch, FlipRow, BadSector, lost, misdirected])
@@ -40,11 +40,11 @@ impl Harm {
 
 /// Damage to one file.
 #[derive(Clone)]
-pub struct Wound {
+pub struct FileDamage {
     pub node: usize,
     pub id: PartitionId,
     pub file: Path,
-    pub harm: Harm,
+    pub damage_kind: DamageKind,
     /// The original bytes. `at` is their position in the file.
     pub before: Bytes,
     pub at: usize,
@@ -59,12 +59,12 @@ pub struct Wound {
     pub is_passing: bool,
 }
 
-impl std::fmt::Debug for Wound {
+impl std::fmt::Debug for FileDamage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
             "n{} {:?} {:?} {} {:?}",
-            self.node, self.harm, self.id, self.file, self.offsets
+            self.node, self.damage_kind, self.id, self.file, self.offsets
         )
     }
 }
@@ -94,14 +94,14 @@ fn rows_in(log: &Log, segment: &Segment, is_last: bool, side: &[u8]) -> Option<V
     listed.chain(through.map(Some)).collect()
 }
 
-impl Wound {
+impl FileDamage {
     /// Plans damage to the batch at this offset, if a segment holds it. The damage may reach written-through batches.
     pub fn at(
         node: &Node,
         (id, offset): (PartitionId, i64),
-        harm: Harm,
+        damage_kind: DamageKind,
         draw: &mut Choices,
-    ) -> Option<Wound> {
+    ) -> Option<FileDamage> {
         let log = log_of(node, id).filter(|it| it.start() <= offset)?;
         let segment = log.segment_at(offset)?;
         let data = log.segment_path(segment.name());
@@ -119,15 +119,15 @@ impl Wound {
         let is_growing = is_last && log.is_writing_through();
         let any = span(&row).start + draw.below(row.size.into()) as usize;
         let byte = |at| at..at + 1;
-        let (file, bytes, offsets) = match harm {
-            Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
-            Harm::FlipBatch => (data, byte(any), one),
-            Harm::Overwritten | Harm::Unwritten => (data, span(&row), one),
-            Harm::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
-            Harm::LoseSegment | Harm::LoseRows if is_growing => return None,
-            Harm::LoseSegment => (data, 0..size, all),
-            Harm::LoseRows => (side, 0..rows.len() * ROW_LEN, all),
-            Harm::BadSector => {
+        let (file, bytes, offsets) = match damage_kind {
+            DamageKind::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
+            DamageKind::FlipBatch => (data, byte(any), one),
+            DamageKind::Overwritten | DamageKind::Unwritten => (data, span(&row), one),
+            DamageKind::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
+            DamageKind::LoseSegment | DamageKind::LoseRows if is_growing => return None,
+            DamageKind::LoseSegment => (data, 0..size, all),
+            DamageKind::LoseRows => (side, 0..rows.len() * ROW_LEN, all),
+            DamageKind::BadSector => {
                 // A read that ends where the sector begins touches it.
                 let sector = (any / SECTOR * SECTOR).saturating_sub(1)..(any / SECTOR + 1) * SECTOR;
                 let hit = Vec::from_iter(rows.iter().filter(|it| overlap(&span(it), &sector)));
@@ -140,7 +140,7 @@ impl Wound {
             }
         };
         let page = segment.pages_from(offset).next()?.range();
-        Some(Wound {
+        Some(FileDamage {
             node: node.id.0 as usize,
             id,
             before: node
@@ -148,9 +148,9 @@ impl Wound {
                 .peek(&file, bytes.clone())
                 .filter(|it| it.len() == bytes.len())?,
             file,
-            harm,
+            damage_kind,
             at: bytes.start,
-            reach: if harm == Harm::FlipRow {
+            reach: if damage_kind == DamageKind::FlipRow {
                 page.from..page.to
             } else {
                 offsets.clone()
@@ -163,16 +163,16 @@ impl Wound {
     }
 
     pub fn apply(&self, disk: &mut SimDisk) {
-        match self.harm {
-            Harm::FlipPlace | Harm::FlipBatch | Harm::FlipRow => {
+        match self.damage_kind {
+            DamageKind::FlipPlace | DamageKind::FlipBatch | DamageKind::FlipRow => {
                 disk.patch(&self.file, self.at, &[self.before[0] ^ 1])
             }
-            Harm::Overwritten | Harm::Unwritten => {
+            DamageKind::Overwritten | DamageKind::Unwritten => {
                 let bytes = self.misdirected_bytes(disk);
                 disk.patch(&self.file, self.at, &bytes);
             }
-            Harm::BadSector => disk.spoil(&self.file, self.at),
-            Harm::LoseSegment | Harm::LoseRows => disk.lose(&self.file),
+            DamageKind::BadSector => disk.spoil(&self.file, self.at),
+            DamageKind::LoseSegment | DamageKind::LoseRows => disk.lose(&self.file),
         }
     }
 
@@ -183,7 +183,7 @@ impl Wound {
             .filter(|it| it.ends_with(".log") && **it != *self.file);
         let mut starts = others.filter_map(|it| disk.peek(it, 0..self.before.len()));
         let other = starts.find(|it| !it.is_empty() && !self.before.starts_with(it));
-        let other = other.filter(|_| self.harm == Harm::Overwritten);
+        let other = other.filter(|_| self.damage_kind == DamageKind::Overwritten);
         let mut bytes = other.map_or(Vec::new(), |it| it.to_vec());
         bytes.resize(self.before.len(), 0);
         bytes
@@ -202,7 +202,7 @@ impl Wound {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Siege {
+pub enum DiskOutage {
     /// All copies of a batch are damaged, until each of their brokers has reported that.
     Ruin(PartitionId, i64),
     /// The node cannot write the repair of this log, until another node leads the log.
@@ -215,9 +215,9 @@ pub enum Siege {
 
 #[derive(Clone, Debug, Default)]
 pub struct Damage {
-    pub wounds: Vec<Wound>,
-    pub siege: Option<Siege>,
-    /// The node's incarnation in which [`Siege::Folder`] last failed a write.
+    pub damaged_files: Vec<FileDamage>,
+    pub outage: Option<DiskOutage>,
+    /// The node's incarnation in which [`DiskOutage::Folder`] last failed a write.
     pub blocked_life: Option<u64>,
     /// The time at which the last siege ended.
     pub relieved_us: u64,
@@ -235,19 +235,19 @@ pub struct Damage {
 }
 
 impl Damage {
-    pub fn strike_file(&mut self, place: Place, path: &str) {
+    pub fn strike_file(&mut self, place: ShardAddress, path: &str) {
         self.struck.insert((place.node, place.life, path.into()));
     }
 
     /// Marks the node's remaining damage as known for a new incarnation, which may find it too.
-    pub fn inherit_wounds(&mut self, Place { node, life, .. }: Place) {
-        let own = self.wounds.iter().filter(|it| it.node == node);
+    pub fn inherit_damage(&mut self, ShardAddress { node, life, .. }: ShardAddress) {
+        let own = self.damaged_files.iter().filter(|it| it.node == node);
         self.struck
             .extend(own.map(|it| (node, life, it.file.to_string())));
     }
 
     /// Whether a fault explains this incarnation's complaint about the file or directory that `text` begins with.
-    pub fn explains(&self, place: Place, text: &str) -> bool {
+    pub fn explains(&self, place: ShardAddress, text: &str) -> bool {
         let mut struck = self
             .struck
             .iter()
@@ -262,7 +262,7 @@ impl Damage {
     }
 
     /// Whether a start may set this file aside. Beside damage it keeps a crash's leftovers, which may be the good copy.
-    pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
+    pub fn may_be_set_aside(&self, node: usize, path: &str) -> bool {
         let is_beside = |it: &(usize, u64, String)| it.0 == node && dir_of(&it.2) == dir_of(path);
         let is_damaged = self.struck.iter().any(is_beside);
         (path.contains(SET_ASIDE) && is_damaged) || self.of_unlisted.contains(&(node, path.into()))

@@ -6,7 +6,7 @@
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::METADATA;
 
-use super::wounds::{has_recovered, log_of, overlap, Harm, Wound};
+use super::damaged_files::{has_recovered, log_of, overlap, DamageKind, FileDamage};
 use crate::cluster::world::World;
 
 impl World {
@@ -32,7 +32,7 @@ impl World {
         })
     }
 
-    fn has_good_copy(&self, wound: &Wound, without: Option<usize>) -> bool {
+    fn has_good_copy(&self, wound: &FileDamage, without: Option<usize>) -> bool {
         let is_good = |node: usize| {
             let held = self
                 .monitor
@@ -41,7 +41,7 @@ impl World {
                 .and_then(|it| it.held.get(&node));
             let mut own = self
                 .damage
-                .wounds
+                .damaged_files
                 .iter()
                 .filter(|it| (it.node, it.id) == (node, wound.id) && !it.is_passing);
             held.is_some_and(|it| it.marks.durable.min(it.marks.watermark) >= wound.reach.end)
@@ -56,50 +56,54 @@ impl World {
 
     /// Whether every damaged range has a good copy, even if the node `without` loses its directory.
     pub fn is_within_budget(&self, without: Option<usize>) -> bool {
-        let mut wounds = self
+        let mut damaged_files = self
             .damage
-            .wounds
+            .damaged_files
             .iter()
             .filter(|it| Some(it.node) != without);
-        wounds.all(|it| self.has_good_copy(it, without))
+        damaged_files.all(|it| self.has_good_copy(it, without))
     }
 
     /// Applies the damage, unless it exceeds the budget or overlaps other damage. Returns whether it was applied.
-    pub fn inflict(&mut self, mut wound: Wound) -> bool {
+    pub fn apply_damage(&mut self, mut wound: FileDamage) -> bool {
         let mut own = self
             .damage
-            .wounds
+            .damaged_files
             .iter()
             .filter(|it| (it.node, it.id) == (wound.node, wound.id));
         let is_apart = !own.any(|it| overlap(&it.reach, &wound.reach));
         wound.replicas = self.holders(wound.id);
         wound.metadata_offset = self.monitor.newest().offset();
-        self.damage.wounds.push(wound.clone());
+        self.damage.damaged_files.push(wound.clone());
         if !is_apart || !self.is_within_budget(None) {
-            self.damage.wounds.pop();
+            self.damage.damaged_files.pop();
             return false;
         }
         self.findings.count("wound");
 
-        self.findings.tell("fault", format_args!("{wound:?}"));
+        self.findings.trace("fault", format_args!("{wound:?}"));
         let node = &mut self.nodes[wound.node];
         self.damage.strike_file(node.place(0), &wound.file);
         node.changed.insert(wound.file.to_string());
         wound.apply(&mut node.disk);
         self.findings.count_many(
             "misdirected-write",
-            matches!(wound.harm, Harm::Overwritten | Harm::Unwritten).into(),
+            matches!(
+                wound.damage_kind,
+                DamageKind::Overwritten | DamageKind::Unwritten
+            )
+            .into(),
         );
         true
     }
 
     /// Forgets the damage that no start would find again. Undoes the damage that no broker has to repair: below the log
     /// start, where it would fail the final audit, and where a reassignment has removed the good copy.
-    pub fn review_wounds(&mut self) {
-        for index in (0..self.damage.wounds.len()).rev() {
-            let wound = &self.damage.wounds[index];
+    pub fn review_damage(&mut self) {
+        for index in (0..self.damage.damaged_files.len()).rev() {
+            let wound = &self.damage.damaged_files[index];
             let node = &self.nodes[wound.node];
-            let is_due = wound.is_passing && self.damage.siege.is_none();
+            let is_due = wound.is_passing && self.damage.outage.is_none();
             // A replica may be removed and added again between two reviews.
             let state = self.monitor.newest().partition(wound.id);
             let has_new = state.is_some_and(|it| it.added_at > wound.metadata_offset);
@@ -112,7 +116,7 @@ impl World {
                         continue;
                     }
                     self.findings
-                        .tell("fault", format_args!("undone: {wound:?}"));
+                        .trace("fault", format_args!("undone: {wound:?}"));
                     self.nodes[wound.node]
                         .disk
                         .patch(&wound.file, wound.at, &wound.before);
@@ -120,7 +124,7 @@ impl World {
                 Some(log) if log.has_unproved_swap() => continue,
                 Some(_) | None => {}
             }
-            self.damage.wounds.remove(index);
+            self.damage.damaged_files.remove(index);
         }
     }
 }

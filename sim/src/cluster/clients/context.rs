@@ -1,4 +1,4 @@
-//! The `Script` trait, which each kind of client implements, and the `Scene` in which a script takes a step.
+//! The `Script` trait, which each kind of client implements, and the `Context` in which a script takes a step.
 
 use seedlog_core::api::table::Api;
 use std::collections::BTreeMap;
@@ -184,10 +184,10 @@ impl Clone for Box<dyn Script> {
 
 /// The behaviour of one kind of client. `ask` runs again only when no request is in flight.
 pub trait Script: Boxed + Send {
-    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
+    fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call>;
 
     /// Checks the rules that no response triggers. Runs before each step.
-    fn check(&mut self, _scene: &mut Scene) -> Verdict {
+    fn check(&mut self, _scene: &mut Context) -> Verdict {
         Ok(())
     }
 
@@ -197,12 +197,12 @@ pub trait Script: Boxed + Send {
     }
 
     /// Returns a login request to send instead of the one from `ask`, now that the connection is known.
-    fn instead(&mut self, _scene: &mut Scene) -> Option<Request> {
+    fn login_request(&mut self, _scene: &mut Context) -> Option<Request> {
         None
     }
 
     /// Returns the requests to pipeline behind the one from `ask`, each with its delay in microseconds after the last.
-    fn behind(&mut self, _scene: &mut Scene) -> Vec<(u64, Request)> {
+    fn pipelined(&mut self, _scene: &mut Context) -> Vec<(u64, Request)> {
         Vec::new()
     }
 
@@ -212,8 +212,8 @@ pub trait Script: Boxed + Send {
     }
 
     /// Returns the timeout for the current requests.
-    fn timeout_us(&self, scene: &mut Scene) -> u64 {
-        usual_timeout_us(scene)
+    fn timeout_us(&self, cx: &mut Context) -> u64 {
+        usual_timeout_us(cx)
     }
 
     /// Whether the client closes its connections before it sends the current request.
@@ -227,10 +227,10 @@ pub trait Script: Boxed + Send {
     }
 
     /// Handles a timeout or a closed connection: no more responses to the current requests will come.
-    fn missed(&mut self, _scene: &mut Scene) {}
+    fn on_no_response(&mut self, _scene: &mut Context) {}
 
     /// Handles the response to a metadata refresh.
-    fn learn(&mut self, _told: &MetadataResponse) {}
+    fn on_metadata(&mut self, _told: &MetadataResponse) {}
 
     /// Whether the client uses only private topics, which the general producers and consumers leave alone.
     fn is_private(&self) -> bool {
@@ -248,7 +248,7 @@ pub trait Script: Boxed + Send {
     }
 
     /// Handles the response to the oldest request in flight. Returns false if the client should refresh its metadata.
-    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation>;
+    fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation>;
 
     /// Ends the client's process, which restarts at `until_us`. Only consumers of a declared group get this fault.
     fn end_process(&mut self, _is_clean: bool, _until_us: u64) {}
@@ -263,15 +263,15 @@ pub trait Script: Boxed + Send {
     }
 }
 
-pub fn usual_timeout_us(scene: &mut Scene) -> u64 {
-    match scene.history.phase {
-        Phase::Chaos => scene.draw.pick(&[150_000, 400_000, 400_000, 2_000_000]),
+pub fn usual_timeout_us(cx: &mut Context) -> u64 {
+    match cx.history.phase {
+        Phase::Chaos => cx.draw.pick(&[150_000, 400_000, 400_000, 2_000_000]),
         _ => 2_000_000,
     }
 }
 
 /// The part of the world that a client can use during one step.
-pub struct Scene<'a> {
+pub struct Context<'a> {
     pub plan: &'a Plan,
     pub draw: Choices,
     pub history: &'a mut History,
@@ -281,7 +281,7 @@ pub struct Scene<'a> {
     pub api: &'static Api,
 }
 
-impl Scene<'_> {
+impl Context<'_> {
     pub fn any_node(&mut self) -> NodeId {
         let frozen = self.history.frozen;
         let sound = (0..self.plan.holders() as i32).filter(|it| frozen & 1 << it == 0);
@@ -305,7 +305,7 @@ impl Scene<'_> {
         (self.any_node(), Request::FindCoordinator(request))
     }
 
-    pub fn ask_for_producer_id(&mut self) -> Call {
+    pub fn producer_id_request(&mut self) -> Call {
         (self.any_node(), Request::InitProducerId(Default::default()))
     }
 
@@ -327,8 +327,8 @@ impl Scene<'_> {
     }
 
     /// Returns the partition of `__consumer_offsets` that holds this group.
-    pub fn home_of(&self, group: &str) -> PartitionId {
-        self.history.metadata.home_of(group)
+    pub fn offsets_partition_of(&self, group: &str) -> PartitionId {
+        self.history.metadata.offsets_partition_of(group)
     }
 
     /// Returns the partition of `__transaction_state` that holds this transactional id.
@@ -374,7 +374,7 @@ impl Scene<'_> {
     }
 }
 
-pub fn unasked(response: &Response) -> Violation {
+pub fn unexpected_response(response: &Response) -> Violation {
     (
         "implausible",
         format!("nobody asked for \"{}\"", words::told(response)),
