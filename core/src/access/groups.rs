@@ -7,7 +7,7 @@ use crate::api::AclOperation::{Delete, Describe, Read};
 use crate::api::AclResourceType::{Group, TransactionalId};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::unfetched;
+use crate::group::fetch_error;
 use crate::ids::NodeId;
 
 /// Implements `Guarded` for the group membership APIs, which need only READ on the group.
@@ -82,7 +82,7 @@ impl Guarded for OffsetCommitRequest {
         }
         Verdict::each(&mut self.topics, |it| {
             let error = rights.require_on_topic(Read, &it.topic, self.by_id).err()?;
-            Some(TopicOutcomes::alike(
+            Some(TopicOutcomes::with_error(
                 it.topic.clone(),
                 it.partitions.iter().map(|it| it.index),
                 error,
@@ -109,7 +109,7 @@ impl Guarded for OffsetDeleteRequest {
                 name: it.name.clone(),
                 ..TopicRef::default()
             };
-            Some(TopicOutcomes::alike(
+            Some(TopicOutcomes::with_error(
                 topic,
                 it.partitions.iter().map(|it| it.index),
                 error,
@@ -141,7 +141,7 @@ impl Guarded for OffsetFetchRequest {
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let mut kept = Box::new(Unfetched::default());
         kept.groups = remove(&mut self.groups, |it| {
-            Some(unfetched(
+            Some(fetch_error(
                 it,
                 rights.require(Describe, Group, &it.group_id).err()?,
             ))

@@ -93,7 +93,7 @@ impl Guarded for InitProducerIdRequest {
     fn filter(_: &mut InitProducerIdResponse, (): (), _: &Rights) {}
 }
 
-fn unfetched(index: i32, error: ErrorCode) -> PartitionFetched {
+fn fetch_error(index: i32, error: ErrorCode) -> PartitionFetched {
     PartitionFetched {
         aborted: Some(Vec::new()),
         ..PartitionFetched::failed(index, error)
@@ -105,7 +105,7 @@ impl Guarded for FetchRequest {
     type Kept = Vec<TopicFetched>;
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
-        let failed = |it: &PartitionFetch, error| unfetched(it.index, error);
+        let failed = |it: &PartitionFetch, error| fetch_error(it.index, error);
         Verdict::Run(refuse_topics(
             &mut self.topics,
             self.by_id,
@@ -128,7 +128,7 @@ impl Guarded for FetchRequest {
                     .permits(Read, AclResourceType::Topic, &topic.name);
             for it in partitions {
                 if is_denied {
-                    *it = unfetched(it.index, ErrorCode::TopicAuthorizationFailed);
+                    *it = fetch_error(it.index, ErrorCode::TopicAuthorizationFailed);
                 } else if !rights.is_current() && it.error == ErrorCode::None {
                     *it = PartitionFetched::failed(it.index, ErrorCode::NotLeaderOrFollower);
                 }

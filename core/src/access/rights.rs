@@ -6,7 +6,7 @@ use super::granted::Granted;
 use crate::api::table::ApiRequest;
 use crate::api::{AclOperation, AclResourceType, TopicRef, CLUSTER_RESOURCE, OPERATIONS_OMITTED};
 use crate::authorizer::Authorizer;
-use crate::codec::front;
+use crate::codec::truncated;
 use crate::config::Config;
 use crate::contract::{AuditEvent, Denial};
 use crate::error_code::ErrorCode;
@@ -202,7 +202,7 @@ impl<'a> Rights<'a> {
             self.denials.push(Denial {
                 operation,
                 resource_type,
-                name: front(name, AUDITED_NAME_BYTES).into(),
+                name: truncated(name, AUDITED_NAME_BYTES).into(),
                 rule: rule.cloned(),
             })
         } else {

@@ -202,7 +202,7 @@ schema! {
 
 impl TopicOutcomes {
     /// Builds the outcomes with the same error code for each of these partitions.
-    pub(crate) fn alike(
+    pub(crate) fn with_error(
         topic: TopicRef,
         indexes: impl Iterator<Item = i32>,
         error: ErrorCode,

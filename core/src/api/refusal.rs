@@ -64,7 +64,9 @@ impl Request {
                 let dirs = Vec::new();
                 Response::DescribeLogDirs(DescribeLogDirsResponse { error, dirs })
             }
-            Request::AlterReplicaLogDirs(it) => Response::AlterReplicaLogDirs(unmoved(it, error)),
+            Request::AlterReplicaLogDirs(it) => {
+                Response::AlterReplicaLogDirs(alter_log_dirs_error(it, error))
+            }
             _ => self.security_refusal(error, why),
         }
     }
@@ -173,7 +175,10 @@ impl Request {
     }
 }
 
-fn unmoved(request: &AlterReplicaLogDirsRequest, error: ErrorCode) -> AlterReplicaLogDirsResponse {
+fn alter_log_dirs_error(
+    request: &AlterReplicaLogDirsRequest,
+    error: ErrorCode,
+) -> AlterReplicaLogDirsResponse {
     let failed = |&index: &i32| PartitionOutcome { index, error };
     let topics = request.dirs.iter().flat_map(|it| &it.topics);
     let topics = topics.map(|it| TopicLogDirOutcomes {

@@ -137,7 +137,7 @@ pub struct Api {
 }
 
 impl Api {
-    const fn new<Asked: Wire, Told: Wire>(key: i16, name: &'static str) -> Api {
+    const fn new<Req: Wire, Resp: Wire>(key: i16, name: &'static str) -> Api {
         Api {
             key,
             name,
@@ -146,8 +146,8 @@ impl Api {
             flexible: NEVER,
             advertised_min: 0,
             tagged_response_header: true,
-            request: Asked::TYPE,
-            response: Told::TYPE,
+            request: Req::TYPE,
+            response: Resp::TYPE,
         }
     }
 

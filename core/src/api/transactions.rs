@@ -286,12 +286,12 @@ schema! {
     }
 }
 
-fn alike(name: &str, indexes: impl Iterator<Item = i32>, error: ErrorCode) -> TopicOutcomes {
+fn topic_error(name: &str, indexes: impl Iterator<Item = i32>, error: ErrorCode) -> TopicOutcomes {
     let topic = TopicRef {
         name: name.into(),
         ..TopicRef::default()
     };
-    TopicOutcomes::alike(topic, indexes, error)
+    TopicOutcomes::with_error(topic, indexes, error)
 }
 
 impl TxnTopic {
@@ -309,7 +309,7 @@ impl TxnTopic {
 impl TxnTopicCommit {
     /// Builds this topic's part of the response, with this error code for each partition.
     pub(crate) fn outcome(&self, error: ErrorCode) -> TopicOutcomes {
-        alike(&self.name, self.partitions.iter().map(|it| it.index), error)
+        topic_error(&self.name, self.partitions.iter().map(|it| it.index), error)
     }
 }
 
@@ -317,7 +317,7 @@ impl WritableTxnMarker {
     /// Builds this marker's part of the response, with this error code for each partition.
     pub(crate) fn outcome(&self, error: ErrorCode) -> TxnMarkerWritten {
         let topics = self.topics.iter();
-        let topics = topics.map(|it| alike(&it.name, it.partitions.iter().copied(), error));
+        let topics = topics.map(|it| topic_error(&it.name, it.partitions.iter().copied(), error));
         TxnMarkerWritten {
             producer_id: self.producer_id,
             topics: topics.collect(),

@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn a_built_batch_verifies_and_a_flipped_byte_does_not() {
         let batch = build_batch(BatchSpec::plain(7), &[(Some(b"k"), b"v"), (None, b"w")]);
-        let head = verify(&batch).expect("whole");
+        let header = verify(&batch).expect("whole");
         assert_eq!(
             (
-                head.record_count,
-                head.last_offset_delta,
-                head.max_timestamp
+                header.record_count,
+                header.last_offset_delta,
+                header.max_timestamp
             ),
             (2, 1, 7)
         );
@@ -109,12 +109,12 @@ mod tests {
             };
             for batch in [batch, flagged.into()] {
                 for stamp in [None, Some(stamp(true)), Some(stamp(false))] {
-                    let (head, front, rest) = place(&batch, 41, 5, stamp);
-                    let whole = [&front[..], &rest[..]].concat();
-                    assert_eq!(verify(&whole), Ok(head));
-                    assert_eq!((head.base_offset, head.leader_epoch), (41, 5));
-                    assert_eq!(head.max_timestamp, stamp.map_or(7, |_| 99));
-                    let by_broker = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
+                    let (header, patched, rest) = place(&batch, 41, 5, stamp);
+                    let whole = [&patched[..], &rest[..]].concat();
+                    assert_eq!(verify(&whole), Ok(header));
+                    assert_eq!((header.base_offset, header.leader_epoch), (41, 5));
+                    assert_eq!(header.max_timestamp, stamp.map_or(7, |_| 99));
+                    let by_broker = header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
                     let was = batch[22] & ATTRIBUTE_LOG_APPEND_TIME as u8 != 0;
                     assert_eq!(by_broker, stamp.map_or(was, |stamp| stamp.log_append_time));
                 }
@@ -130,7 +130,7 @@ mod tests {
             log_append_time: true,
             max_timestamp: 99,
         };
-        let (head, front, rest) = place(&batch.into(), 41, 5, Some(stamp));
-        assert_eq!((verify(&front), rest.len()), (Ok(head), 0));
+        let (header, patched, rest) = place(&batch.into(), 41, 5, Some(stamp));
+        assert_eq!((verify(&patched), rest.len()), (Ok(header), 0));
     }
 }

@@ -7,7 +7,7 @@
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// Multiplies two polynomials modulo [`POLYNOMIAL`].
-const fn times(a: u32, mut b: u32) -> u32 {
+const fn multiply(a: u32, mut b: u32) -> u32 {
     let mut product = 0;
     let mut power = 0;
     while power < 32 {
@@ -20,23 +20,23 @@ const fn times(a: u32, mut b: u32) -> u32 {
 }
 
 /// The factors that advance a checksum over 1, 2, 4 ... following bytes.
-const OVER: [u32; 32] = {
-    let mut over = [1 << (31 - 8); 32];
+const FACTORS: [u32; 32] = {
+    let mut factors = [1 << (31 - 8); 32];
     let mut at = 1;
     while at < 32 {
-        over[at] = times(over[at - 1], over[at - 1]);
+        factors[at] = multiply(factors[at - 1], factors[at - 1]);
         at += 1;
     }
-    over
+    factors
 };
 
 /// Advances `change`, the XOR of the old and the new checksum of a prefix, over `len` following bytes (under 4 GiB).
 /// The XOR of the result and the old checksum of all bytes is their new checksum.
-pub fn moved_over(change: u32, len: usize) -> u32 {
+pub fn advance(change: u32, len: usize) -> u32 {
     let set = |bit: &usize| len >> bit & 1 == 1;
     (0..32)
         .filter(set)
-        .fold(change, |crc, bit| times(OVER[bit], crc))
+        .fold(change, |crc, bit| multiply(FACTORS[bit], crc))
 }
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
             bytes[4] ^= 0x51;
             let change = before ^ crc32c::crc32c(&bytes[..10]);
             let after = crc32c::crc32c(&bytes[..10 + len]);
-            assert_eq!(whole ^ moved_over(change, len), after, "over {len}");
+            assert_eq!(whole ^ advance(change, len), after, "over {len}");
             assert_ne!(whole, after);
         }
     }

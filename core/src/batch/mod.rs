@@ -23,7 +23,7 @@ pub use records::{
 };
 
 use bytes::{Bytes, BytesMut};
-use crc::moved_over;
+use crc::advance;
 
 /// The size of a batch header, in bytes.
 pub const HEADER_LEN: usize = 61;
@@ -131,18 +131,18 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 /// Parses the header of the first batch in `bytes`. Checks that the whole batch is present, but not its CRC.
 pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
-    let head = parse_bare_header(bytes)?;
-    if head.size > bytes.len() {
+    let header = parse_bare_header(bytes)?;
+    if header.size > bytes.len() {
         Err(BatchError::Truncated)
     } else {
-        Ok(head)
+        Ok(header)
     }
 }
 
 /// Returns the id of the idempotent producer that sent this batch, if its header is readable and has one.
 pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
-    let head = parse_header(batch).ok()?;
-    head.has_producer().then_some(head.producer_id)
+    let header = parse_header(batch).ok()?;
+    header.has_producer().then_some(header.producer_id)
 }
 
 /// Returns the headers of consecutive whole batches. Each batch must begin at the start of a piece.
@@ -171,7 +171,7 @@ pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         0 | 1 => return Err(BatchError::OldMagic),
         _ => return Err(BatchError::UnknownMagic),
     }
-    let head = BatchHeader {
+    let header = BatchHeader {
         base_offset: i64::from_be_bytes(array(bytes, 0)),
         size: length as usize + 12,
         leader_epoch: i32::from_be_bytes(array(bytes, 12)),
@@ -185,12 +185,13 @@ pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         base_sequence: i32::from_be_bytes(array(bytes, 53)),
         record_count: i32::from_be_bytes(array(bytes, 57)),
     };
-    let past = i64::from(head.last_offset_delta) + 1;
-    let negative = head.last_offset_delta < 0 || head.record_count < 0 || head.base_offset < 0;
-    if negative || head.base_offset.checked_add(past).is_none() {
+    let past = i64::from(header.last_offset_delta) + 1;
+    let negative =
+        header.last_offset_delta < 0 || header.record_count < 0 || header.base_offset < 0;
+    if negative || header.base_offset.checked_add(past).is_none() {
         Err(BatchError::BadCounts)
     } else {
-        Ok(head)
+        Ok(header)
     }
 }
 
@@ -203,18 +204,18 @@ pub fn crc_holds(bytes: &[u8], size: usize) -> bool {
 
 /// Parses the header of the first batch in `bytes`, and verifies the batch's length and CRC.
 pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
-    let head = parse_header(bytes)?;
-    if crc32c::crc32c(&bytes[CRC_START..head.size]) != head.crc {
+    let header = parse_header(bytes)?;
+    if crc32c::crc32c(&bytes[CRC_START..header.size]) != header.crc {
         return Err(BatchError::BadCrc);
     }
-    Ok(head)
+    Ok(header)
 }
 
 /// Continues the checksum `crc` over the `len` bytes of records that follow this header of a verified batch. Derives
 /// the result from the header's CRC, without reading the records.
 pub fn crc_over_records(crc: u32, head: &[u8; HEADER_LEN], len: usize) -> u32 {
     let change = crc ^ crc32c::crc32c(&head[CRC_START..]);
-    u32::from_be_bytes(array(head, 17)) ^ moved_over(change, len)
+    u32::from_be_bytes(array(head, 17)) ^ advance(change, len)
 }
 
 /// Writes the length and the CRC of an otherwise complete batch.
@@ -225,14 +226,14 @@ pub fn complete(batch: &mut [u8]) {
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// Builds a batch from the header bytes in `front` and these records. Takes the attributes, the timestamps and the
-/// record count from `head`.
-pub fn with_records(front: &[u8], head: &BatchHeader, records: &[u8]) -> Bytes {
-    let mut batch = [&front[..HEADER_LEN], records].concat();
-    batch[21..23].copy_from_slice(&head.attributes.to_be_bytes());
-    batch[27..35].copy_from_slice(&head.base_timestamp.to_be_bytes());
-    batch[35..43].copy_from_slice(&head.max_timestamp.to_be_bytes());
-    batch[57..61].copy_from_slice(&head.record_count.to_be_bytes());
+/// Builds a batch from the header bytes in `template` and these records. Takes the attributes, the timestamps and the
+/// record count from `header`.
+pub fn with_records(template: &[u8], header: &BatchHeader, records: &[u8]) -> Bytes {
+    let mut batch = [&template[..HEADER_LEN], records].concat();
+    batch[21..23].copy_from_slice(&header.attributes.to_be_bytes());
+    batch[27..35].copy_from_slice(&header.base_timestamp.to_be_bytes());
+    batch[35..43].copy_from_slice(&header.max_timestamp.to_be_bytes());
+    batch[57..61].copy_from_slice(&header.record_count.to_be_bytes());
     complete(&mut batch);
     batch.into()
 }
@@ -255,28 +256,28 @@ pub fn place(
     leader_epoch: i32,
     stamp: Option<Stamp>,
 ) -> (BatchHeader, Bytes, Bytes) {
-    let mut head = BytesMut::from(&batch[..HEADER_LEN]);
+    let mut header = BytesMut::from(&batch[..HEADER_LEN]);
     let rest = batch.slice(HEADER_LEN..);
-    head[0..8].copy_from_slice(&base_offset.to_be_bytes());
-    head[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
+    header[0..8].copy_from_slice(&base_offset.to_be_bytes());
+    header[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
     if let Some(stamp) = stamp {
         let flag = if stamp.log_append_time {
             ATTRIBUTE_LOG_APPEND_TIME
         } else {
             0
         };
-        let attributes = i16::from_be_bytes(array(&head, 21)) & !ATTRIBUTE_LOG_APPEND_TIME | flag;
-        head[21..23].copy_from_slice(&attributes.to_be_bytes());
-        head[35..43].copy_from_slice(&stamp.max_timestamp.to_be_bytes());
+        let attributes = i16::from_be_bytes(array(&header, 21)) & !ATTRIBUTE_LOG_APPEND_TIME | flag;
+        header[21..23].copy_from_slice(&attributes.to_be_bytes());
+        header[35..43].copy_from_slice(&stamp.max_timestamp.to_be_bytes());
         let crc = crc_over_records(
-            crc32c::crc32c(&head[CRC_START..]),
+            crc32c::crc32c(&header[CRC_START..]),
             &array(batch, 0),
             rest.len(),
         );
-        head[17..21].copy_from_slice(&crc.to_be_bytes());
+        header[17..21].copy_from_slice(&crc.to_be_bytes());
     }
-    let head = head.freeze();
-    let fields = parse_bare_header(&head)
-        .unwrap_or_else(|error| panic!("a verified head is readable: {error:?}"));
-    (fields, head, rest)
+    let header = header.freeze();
+    let fields = parse_bare_header(&header)
+        .unwrap_or_else(|error| panic!("a verified header is readable: {error:?}"));
+    (fields, header, rest)
 }

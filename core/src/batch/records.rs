@@ -75,17 +75,17 @@ impl<'a> Iterator for Headers<'a> {
 
 /// Parses the first record of `plain`, the uncompressed records of a batch, and advances `plain` past it.
 pub fn take_record<'a>(plain: &mut &'a [u8]) -> Result<RawRecord<'a>, Malformed> {
-    let length = usize::try_from(narrow_varint(plain)?);
+    let length = usize::try_from(varint32(plain)?);
     let length = length.map_err(|_| Malformed("a record's length is negative"))?;
     let mut body = split(plain, length)?;
     split(&mut body, 1)?;
     Ok(RawRecord {
         time_delta: varint(&mut body)?,
-        offset_delta: narrow_varint(&mut body)?,
+        offset_delta: varint32(&mut body)?,
         key: field(&mut body)?,
         value: field(&mut body)?,
         headers: Headers {
-            left: narrow_varint(&mut body)?,
+            left: varint32(&mut body)?,
             rest: body,
         },
     })
@@ -119,17 +119,17 @@ pub fn narrow(value: i64, bytes: usize) -> Result<i64, Malformed> {
 /// Reads a 32-bit varint, with a fast path for one or two bytes. A record has five such varints, nearly all that short.
 /// With small records, a function call and a loop for each would take a third of the broker's user-space time.
 #[inline(always)]
-fn narrow_varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
+fn varint32(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     let (value, rest) = match *bytes {
         [low @ 0..=0x7f, rest @ ..] => (i64::from(*low), rest),
         [low, high @ 0..=0x7f, rest @ ..] => (i64::from(low & 0x7f) | i64::from(*high) << 7, rest),
-        _ => return any_narrow_varint(bytes),
+        _ => return long_varint32(bytes),
     };
     *bytes = rest;
     Ok((value >> 1) ^ -(value & 1))
 }
 
-fn any_narrow_varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
+fn long_varint32(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     let before = bytes.len();
     let value = varint(bytes)?;
     narrow(value, before - bytes.len())
@@ -144,7 +144,7 @@ fn split<'a>(bytes: &mut &'a [u8], size: usize) -> Result<&'a [u8], Malformed> {
 
 /// Reads a length-prefixed field, or `None` for null.
 fn field<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
-    match narrow_varint(bytes)? {
+    match varint32(bytes)? {
         -1 => Ok(None),
         length => {
             let length =
@@ -205,9 +205,9 @@ impl RecordRules {
     };
 
     /// Whether a record may have this timestamp. -1 means that it has none (`LogValidator.java`).
-    fn admit(&self, time: i64) -> bool {
-        let untimed = time == -1 && *self != RecordRules::NEVER;
-        untimed || (self.oldest..=self.youngest).contains(&time)
+    fn allows(&self, time: i64) -> bool {
+        let has_no_timestamp = time == -1 && *self != RecordRules::NEVER;
+        has_no_timestamp || (self.oldest..=self.youngest).contains(&time)
     }
 }
 
@@ -228,18 +228,18 @@ pub struct Tally {
     base_timestamp: i64,
     count: i32,
     next: i32,
-    bounds: RecordRules,
+    rules: RecordRules,
     checked: Checked,
 }
 
 impl Tally {
     /// Starts before the first record of the batch with this header.
-    pub fn new(head: &BatchHeader, bounds: RecordRules) -> Tally {
+    pub fn new(header: &BatchHeader, rules: RecordRules) -> Tally {
         Tally {
-            base_timestamp: head.base_timestamp,
-            count: head.record_count,
+            base_timestamp: header.base_timestamp,
+            count: header.record_count,
             next: 0,
-            bounds,
+            rules,
             checked: Checked {
                 youngest: -1,
                 outside: Vec::new(),
@@ -273,10 +273,10 @@ impl Tally {
         let time = time.ok_or(Malformed("a timestamp is too far from the first"))?;
         let checked = &mut self.checked;
         checked.youngest = checked.youngest.max(time);
-        if !self.bounds.admit(time) && checked.outside.len() < NAMED_MAX {
+        if !self.rules.allows(time) && checked.outside.len() < NAMED_MAX {
             checked.outside.push((self.next, time));
         }
-        if self.bounds.keyed && !has_key && checked.keyless.len() < NAMED_MAX {
+        if self.rules.keyed && !has_key && checked.keyless.len() < NAMED_MAX {
             checked.keyless.push(self.next);
         }
         self.next += 1;
@@ -287,10 +287,10 @@ impl Tally {
     pub fn take(&mut self, mut body: &[u8]) -> Result<(), Malformed> {
         split(&mut body, 1)?;
         let time_delta = varint(&mut body)?;
-        let offset_delta = narrow_varint(&mut body)?;
+        let offset_delta = varint32(&mut body)?;
         let has_key = field(&mut body)?.is_some();
         field(&mut body)?;
-        let headers = narrow_varint(&mut body)?;
+        let headers = varint32(&mut body)?;
         if headers < 0 {
             return Err(Malformed("the number of headers is negative"));
         }
@@ -313,13 +313,13 @@ impl Tally {
 /// Validates the uncompressed records of a batch: every length fits, offsets increase by one, and no bytes are left
 /// over. One malformed record would block every consumer at its offset forever.
 pub fn check_records(
-    head: &BatchHeader,
+    header: &BatchHeader,
     mut records: &[u8],
-    bounds: RecordRules,
+    rules: RecordRules,
 ) -> Result<Checked, Malformed> {
-    let mut tally = Tally::new(head, bounds);
+    let mut tally = Tally::new(header, rules);
     while tally.wants_more() {
-        let length = usize::try_from(narrow_varint(&mut records)?);
+        let length = usize::try_from(varint32(&mut records)?);
         let length = length.map_err(|_| Malformed("a record's length is negative"))?;
         tally.take(split(&mut records, length)?)?;
     }
@@ -341,7 +341,7 @@ mod tests {
             for length in 0..=bytes.len() {
                 let mut short = &bytes[..length];
                 let mut any = &bytes[..length];
-                assert_eq!(narrow_varint(&mut short), any_narrow_varint(&mut any));
+                assert_eq!(varint32(&mut short), long_varint32(&mut any));
                 assert_eq!(short, any);
             }
         }
@@ -352,37 +352,37 @@ mod tests {
             BatchSpec::plain(70),
             &[(Some(b"key"), b"value"), (None, b"w")],
         );
-        let head = parse_header(&batch).expect("a head");
-        (head, batch[HEADER_LEN..].to_vec())
+        let header = parse_header(&batch).expect("a head");
+        (header, batch[HEADER_LEN..].to_vec())
     }
 
     #[test]
     fn well_formed_records_pass_with_their_times() {
-        let (head, mut records) = batch();
-        let youngest = |head: &BatchHeader, records: &[u8]| {
-            let checked = check_records(head, records, RecordRules::NONE).expect("well formed");
+        let (header, mut records) = batch();
+        let youngest = |header: &BatchHeader, records: &[u8]| {
+            let checked = check_records(header, records, RecordRules::NONE).expect("well formed");
             assert_eq!(checked.outside, []);
             checked.youngest
         };
-        assert_eq!(youngest(&head, &records), 70);
+        assert_eq!(youngest(&header, &records), 70);
         // The first record's timestamp delta: -3, then 3.
         records[2] = 5;
-        assert_eq!(youngest(&head, &records), 70);
+        assert_eq!(youngest(&header, &records), 70);
         records[2] = 6;
-        assert_eq!(youngest(&head, &records), 73);
+        assert_eq!(youngest(&header, &records), 73);
         // A header in the last record: "h" without a value.
         let tail = records.len() - 1;
         records.splice(tail.., [2, 2, b'h', 1]);
         let second = records.len() - 11;
         records[second] += 6;
-        assert_eq!(youngest(&head, &records), 73);
+        assert_eq!(youngest(&header, &records), 73);
         // Without timestamps, or with all before 1970, the largest timestamp is -1 (`LogValidator.java`).
         let base_timestamp = -80;
         assert_eq!(
             youngest(
                 &BatchHeader {
                     base_timestamp,
-                    ..head
+                    ..header
                 },
                 &records
             ),
@@ -392,15 +392,15 @@ mod tests {
 
     #[test]
     fn records_outside_the_bounds_are_named_up_to_a_thousand() {
-        let (head, mut records) = batch();
+        let (header, mut records) = batch();
         records[2] = 5;
         let outside = |oldest, youngest| {
-            let bounds = RecordRules {
+            let rules = RecordRules {
                 oldest,
                 youngest,
                 keyed: false,
             };
-            check_records(&head, &records, bounds)
+            check_records(&header, &records, rules)
                 .expect("well formed")
                 .outside
         };
@@ -411,25 +411,23 @@ mod tests {
         // -1 means no timestamp. Any other negative value is a timestamp before 1970.
         let bare = BatchHeader {
             base_timestamp: 2,
-            ..head
+            ..header
         };
-        let bounds = RecordRules {
+        let rules = RecordRules {
             oldest: 3,
             keyed: false,
             youngest: 9,
         };
         assert_eq!(
-            check_records(&bare, &records, bounds)
-                .expect("fine")
-                .outside,
+            check_records(&bare, &records, rules).expect("fine").outside,
             [(1, 2)]
         );
         let many = build_batch(
             BatchSpec::plain(70),
             &vec![(None, &b"v"[..]); NAMED_MAX + 5],
         );
-        let head = parse_header(&many).expect("a head");
-        let all = check_records(&head, &many[HEADER_LEN..], bounds).expect("well formed");
+        let header = parse_header(&many).expect("a head");
+        let all = check_records(&header, &many[HEADER_LEN..], rules).expect("well formed");
         assert_eq!(all.outside.len(), NAMED_MAX);
     }
 
@@ -446,25 +444,25 @@ mod tests {
             put_varint(&mut records, record.len() as i64);
             records.put_slice(&record);
         }
-        let (head, _) = batch();
-        let head = BatchHeader {
+        let (header, _) = batch();
+        let header = BatchHeader {
             base_timestamp: 0,
             record_count: 3,
-            ..head
+            ..header
         };
-        let checked = check_records(&head, &records, RecordRules::NONE).expect("well formed");
+        let checked = check_records(&header, &records, RecordRules::NONE).expect("well formed");
         assert_eq!(checked.youngest, now);
         let beyond = BatchHeader {
             base_timestamp: i64::MAX - 2,
-            ..head
+            ..header
         };
         assert!(check_records(&beyond, &records, RecordRules::NONE).is_err());
     }
 
     #[test]
     fn any_length_or_offset_that_does_not_fit_is_seen() {
-        let (head, records) = batch();
-        let refused = |records: &[u8]| check_records(&head, records, RecordRules::NONE).is_err();
+        let (header, records) = batch();
+        let refused = |records: &[u8]| check_records(&header, records, RecordRules::NONE).is_err();
         for cut in 0..records.len() {
             assert!(refused(&records[..cut]), "cut at {cut}");
         }

@@ -17,5 +17,5 @@ pub use form::{Form, Malformed};
 pub use reader::Reader;
 pub(crate) use versioned::{read_versioned, write_versioned};
 pub use wire::{Element, Nullable, Wire};
-pub(crate) use writer::front;
+pub(crate) use writer::truncated;
 pub use writer::Writer;

@@ -10,7 +10,7 @@ const WIDE_MAX: usize = i32::MAX as usize;
 const PIECE_MIN: usize = 512;
 
 /// Returns the longest prefix of `text` that has at most `max` bytes and ends at a character boundary.
-pub(crate) fn front(text: &str, max: usize) -> &str {
+pub(crate) fn truncated(text: &str, max: usize) -> &str {
     let mut ends = (0..=max.min(text.len())).rev();
     let end = ends.find(|end| text.is_char_boundary(*end)).unwrap_or(0);
     &text[..end]
@@ -91,7 +91,7 @@ impl Writer {
     /// Writes a nullable string. Truncates a string that is too long, because an overflowing length would make the
     /// whole response unreadable.
     pub(super) fn text(&mut self, text: Option<&str>) {
-        let text = text.map(|text| front(text, self.form.text_max()));
+        let text = text.map(|text| truncated(text, self.form.text_max()));
         self.length(text.map(str::len), true);
         self.raw(text.unwrap_or_default().as_bytes());
     }

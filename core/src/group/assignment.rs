@@ -11,7 +11,7 @@ pub type Partition = (Uuid, i32);
 /// A set of partitions.
 pub type Partitions = BTreeSet<Partition>;
 /// A member's partitions, each with the member epoch at which it was assigned.
-pub type Held = BTreeMap<Partition, i32>;
+pub type PartitionEpochs = BTreeMap<Partition, i32>;
 
 /// Flattens per-topic lists into a set of partitions.
 pub fn partitions_of(topics: &[PartitionsById]) -> Partitions {
@@ -58,9 +58,9 @@ pub struct Current {
     /// The member's progress towards its target.
     pub progress: Progress,
     /// The assigned partitions.
-    pub assigned: Held,
+    pub assigned: PartitionEpochs,
     /// The partitions that the member must revoke. No other member gets them until it has.
-    pub revoking: Held,
+    pub revoking: PartitionEpochs,
 }
 
 impl Current {
@@ -96,7 +96,7 @@ impl Current {
 
     /// Converts to a record's value.
     pub fn value(&self) -> CurrentValue {
-        let listed = |held: &Held| {
+        let listed = |held: &PartitionEpochs| {
             let mut epochs = held.values().copied();
             let each = by_topic(held.keys()).into_iter().map(|it| HeldPartitions {
                 topic_id: it.topic_id,

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::deadlines::{Deadlines, Due, Schedule};
+use super::deadlines::{Deadlines, GroupTimer, Schedule};
 use super::entry::{Entry, Key};
-use super::live::{GroupView, Live};
 use super::record::{Change, Record};
-use super::routing::{group_of, refusal, unfetched};
+use super::routing::{fetch_error, group_of, refusal};
 use super::state::Groups;
 use super::step::Step;
+use super::view::{GroupView, SoftState};
 use crate::api::*;
 use crate::batch::Marker;
 use crate::contract::ShardEvent;
@@ -26,7 +26,7 @@ use crate::time::{Instant, Now};
 use crate::turn::Turn;
 
 /// The approximate bytes of groups that one decision scans for expired offsets.
-const SWEPT_AT_ONCE: u64 = 1 << 20;
+const SWEEP_BYTES: u64 = 1 << 20;
 
 /// A request to the coordinator, from a client or from a timer.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ pub enum Command {
     /// The part of a client's request that concerns the groups of this partition.
     Client(Arc<Request>),
     /// A group's timer is due.
-    Due(Arc<str>, Due),
+    Timer(Arc<str>, GroupTimer),
     /// The expiry scan is due.
     Sweep,
 }
@@ -67,7 +67,7 @@ struct Sweep {
 /// The soft state of the groups of one partition.
 #[derive(Clone, Debug)]
 pub struct Sessions {
-    groups: BTreeMap<Arc<str>, (Live, Deadlines)>,
+    groups: BTreeMap<Arc<str>, (SoftState, Deadlines)>,
     bytes: u64,
     schedule: Schedule,
     sweep: Sweep,
@@ -87,12 +87,17 @@ impl Sessions {
     /// Stops at the first entry that is exact, or that lies beyond the next reading of the clock.
     fn reschedule(&mut self, now: Instant) {
         let soon = now.plus_millis(POLL_MS);
-        while let Some((row, (id, due))) = self.schedule.first().filter(|it| it.0 <= soon) {
-            let own = self.groups.get_mut(id).map(|(_, own)| (own.get(due), own));
+        while let Some((scheduled_at, (id, timer))) =
+            self.schedule.first().filter(|(at, _)| *at <= soon)
+        {
+            let own = self
+                .groups
+                .get_mut(id)
+                .map(|(_, own)| (own.get(timer), own));
             match own {
-                Some((Some(at), own)) if at > *row => {
-                    let due = due.clone();
-                    own.put(&mut self.schedule, due, at);
+                Some((Some(at), own)) if at > *scheduled_at => {
+                    let timer = timer.clone();
+                    own.put(&mut self.schedule, timer, at);
                 }
                 _ => return,
             }
@@ -105,7 +110,7 @@ impl Sessions {
 pub struct GroupCoordinator;
 
 /// One decision, which may be about several groups.
-struct Deciding<'a> {
+struct PendingDecision<'a> {
     hard: &'a Groups,
     soft: &'a mut Sessions,
     context: &'a Context<'a>,
@@ -114,10 +119,14 @@ struct Deciding<'a> {
     reads: Vec<Key>,
 }
 
-impl<'a> Deciding<'a> {
-    fn new(hard: &'a Groups, soft: &'a mut Sessions, context: &'a Context<'a>) -> Deciding<'a> {
+impl<'a> PendingDecision<'a> {
+    fn new(
+        hard: &'a Groups,
+        soft: &'a mut Sessions,
+        context: &'a Context<'a>,
+    ) -> PendingDecision<'a> {
         let (records, replies, reads) = Default::default();
-        Deciding {
+        PendingDecision {
             hard,
             soft,
             context,
@@ -134,21 +143,21 @@ impl<'a> Deciding<'a> {
         offsets: bool,
         act: impl FnOnce(&mut GroupView, &mut Step) -> T,
     ) -> T {
-        let (live, deadlines) = match self.soft.groups.get_mut(id) {
+        let (soft, deadlines) = match self.soft.groups.get_mut(id) {
             Some(known) => known,
             None => self
                 .soft
                 .groups
                 .entry(id.into())
-                .or_insert_with_key(|id| (Live::default(), Deadlines::new(id.clone()))),
+                .or_insert_with_key(|id| (SoftState::default(), Deadlines::new(id.clone()))),
         };
         let id = deadlines.group().clone();
         let hard = self.hard.get(&id);
-        let memory = |live: &Live| match live.memory() {
+        let memory = |soft: &SoftState| match soft.memory() {
             0 => 0,
             bytes => bytes + id.len() as u64,
         };
-        self.soft.bytes -= memory(live);
+        self.soft.bytes -= memory(soft);
         let mut step = Step {
             context: self.context,
             group: id.clone(),
@@ -161,21 +170,23 @@ impl<'a> Deciding<'a> {
             events: &mut self.soft.events,
             cause: None,
         };
-        let outcome = act(&mut GroupView { hard, live }, &mut step);
+        let outcome = act(&mut GroupView { hard, soft }, &mut step);
         self.reads.push(Key::Members(id.clone()));
         if offsets {
             self.reads.extend([Key::Offsets(id.clone()), Key::Markers]);
         }
-        match live.prune() {
-            true => self.soft.bytes += memory(live),
-            false if deadlines.is_empty() => drop(self.soft.groups.remove(&id)),
-            false => *live = Live::default(),
+        if soft.prune() {
+            self.soft.bytes += memory(soft);
+        } else if deadlines.is_empty() {
+            self.soft.groups.remove(&id);
+        } else {
+            *soft = SoftState::default();
         }
         outcome
     }
 
     /// Handles a request about one group.
-    fn of_one(&mut self, id: &str, request: &Request) {
+    fn handle_single(&mut self, id: &str, request: &Request) {
         self.with(
             id,
             matches!(request, Request::OffsetDelete(_)),
@@ -184,11 +195,11 @@ impl<'a> Deciding<'a> {
                     // Kafka has always accepted an empty group id for offset commits.
                     Request::OffsetCommit(it) => {
                         let response = group.commit(step, it);
-                        return step.answer(Response::OffsetCommit(response));
+                        return step.respond(Response::OffsetCommit(response));
                     }
                     Request::TxnOffsetCommit(it) => {
                         let response = group.commit_in_transaction(step, it);
-                        return step.answer(Response::TxnOffsetCommit(response));
+                        return step.respond(Response::TxnOffsetCommit(response));
                     }
                     Request::ConsumerGroupHeartbeat(it) => {
                         if let Err((error, why)) = group.consumer_heartbeat(step, it) {
@@ -197,7 +208,7 @@ impl<'a> Deciding<'a> {
                                 error_message: Some(why.into()),
                                 ..Default::default()
                             };
-                            step.answer(Response::ConsumerGroupHeartbeat(response));
+                            step.respond(Response::ConsumerGroupHeartbeat(response));
                         }
                         return;
                     }
@@ -210,7 +221,7 @@ impl<'a> Deciding<'a> {
                     _ => Err(ErrorCode::InvalidRequest),
                 };
                 if let Err(error) = outcome {
-                    step.answer(refusal(request, error));
+                    step.respond(refusal(request, error));
                 }
             },
         );
@@ -232,7 +243,7 @@ impl<'a> Deciding<'a> {
     }
 
     /// Handles a request about several groups, or about all.
-    fn of_many(&mut self, request: &Request) -> Response {
+    fn handle_multiple(&mut self, request: &Request) -> Response {
         match request {
             Request::OffsetFetch(it) => {
                 if it.require_stable {
@@ -248,7 +259,7 @@ impl<'a> Deciding<'a> {
                             topics,
                             error: ErrorCode::None,
                         },
-                        Err(error) => unfetched(query, error),
+                        Err(error) => fetch_error(query, error),
                     }
                 });
                 Response::OffsetFetch(OffsetFetchResponse {
@@ -279,7 +290,7 @@ impl<'a> Deciding<'a> {
                     .soft
                     .groups
                     .iter()
-                    .filter(|(id, (live, _))| live.is_used() && self.hard.get(id).is_none())
+                    .filter(|(id, (soft, _))| soft.is_used() && self.hard.get(id).is_none())
                     .map(|(id, _)| id);
                 let ids = Vec::from_iter(self.hard.all().keys().chain(unsaved).cloned());
                 let groups = ids
@@ -296,13 +307,13 @@ impl<'a> Deciding<'a> {
 
     /// Deletes groups. Those that no longer fit into one batch get a retriable error.
     fn delete(&mut self, ids: &[String]) -> DeleteGroupsResponse {
-        let mut room = self.context.turn.config.batch_bytes_max() / 2;
+        let mut bytes_left = self.context.turn.config.batch_bytes_max() / 2;
         let groups = ids.iter().map(|id| {
-            let outcome = self.with(id, true, |group, step| match room {
+            let outcome = self.with(id, true, |group, step| match bytes_left {
                 0 => Err(ErrorCode::CoordinatorLoadInProgress),
-                _ => group
-                    .delete(step)
-                    .map(|()| room = room.saturating_sub(group.hard.map_or(0, |it| it.bytes))),
+                _ => group.delete(step).map(|()| {
+                    bytes_left = bytes_left.saturating_sub(group.hard.map_or(0, |it| it.bytes))
+                }),
             });
             GroupDeleted {
                 group_id: id.clone(),
@@ -318,7 +329,7 @@ impl<'a> Deciding<'a> {
         let turn = self.context.turn;
         let last = self.soft.sweep.last;
         let now_ms = planted!(turn, OffsetsExpireOnClockJump => turn.now.wall_ms, else turn.now.wall_ms_believed_since(last));
-        let mut left = SWEPT_AT_ONCE.min(turn.config.batch_bytes_max() / 2);
+        let mut left = SWEEP_BYTES.min(turn.config.batch_bytes_max() / 2);
         let from = std::mem::replace(&mut self.soft.sweep.from, Unbounded);
         for (id, group) in self.hard.all().range((from, Unbounded)) {
             self.with(id, false, |group, step| group.expire(step, now_ms));
@@ -401,9 +412,9 @@ impl Ledger for GroupCoordinator {
             ticket: Ticket(0),
             bytes: 0,
         };
-        let mut deciding = Deciding::new(hard, &mut soft, &context);
+        let mut pending = PendingDecision::new(hard, &mut soft, &context);
         for id in hard.all().keys() {
-            deciding.with(id, false, |group, step| group.load(step));
+            pending.with(id, false, |group, step| group.load(step));
         }
         soft
     }
@@ -414,26 +425,26 @@ impl Ledger for GroupCoordinator {
         context: &Context,
         command: Command,
     ) -> Decision<Self> {
-        let mut deciding = Deciding::new(hard, soft, context);
+        let mut pending = PendingDecision::new(hard, soft, context);
         match &command {
             Command::Client(request) => match group_of(request) {
-                Some(id) => deciding.of_one(id, request),
+                Some(id) => pending.handle_single(id, request),
                 None => {
-                    let response = deciding.of_many(request);
-                    deciding.replies.push((context.ticket, response));
+                    let response = pending.handle_multiple(request);
+                    pending.replies.push((context.ticket, response));
                 }
             },
-            Command::Due(id, due) => {
-                deciding.with(id, false, |group, step| group.due(step, due.clone()))
+            Command::Timer(id, timer) => {
+                pending.with(id, false, |group, step| group.on_timer(step, timer.clone()))
             }
-            Command::Sweep => deciding.sweep(),
+            Command::Sweep => pending.sweep(),
         }
-        let Deciding {
+        let PendingDecision {
             records,
             replies,
             reads,
             ..
-        } = deciding;
+        } = pending;
         soft.reschedule(context.now);
         soft.has_groups = !hard.all().is_empty() || !records.is_empty();
         // ListGroups also depends on the groups that it does not list.
@@ -471,9 +482,9 @@ impl Ledger for GroupCoordinator {
         });
         let mut ids = Vec::from_iter(changed);
         ids.dedup();
-        let mut deciding = Deciding::new(hard, soft, context);
+        let mut pending = PendingDecision::new(hard, soft, context);
         ids.into_iter()
-            .flat_map(|id| deciding.with(&id, false, |group, step| group.load(step)))
+            .flat_map(|id| pending.with(&id, false, |group, step| group.load(step)))
             .collect()
     }
 
@@ -488,12 +499,12 @@ impl Ledger for GroupCoordinator {
     fn timer(soft: &mut Sessions, now: Instant) -> Option<Command> {
         soft.reschedule(now);
         let first = Self::deadline(soft).filter(|at| *at <= now)?;
-        let Some((id, due)) = soft.schedule.pop_due(first) else {
+        let Some((id, timer)) = soft.schedule.pop_due(first) else {
             return Some(Command::Sweep);
         };
         let (_, own) = soft.groups.get_mut(&id)?;
-        own.cancel(&mut soft.schedule, due.clone());
-        Some(Command::Due(id, due))
+        own.cancel(&mut soft.schedule, timer.clone());
+        Some(Command::Timer(id, timer))
     }
 
     fn has_sessions(soft: &Sessions) -> bool {

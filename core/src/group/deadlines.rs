@@ -12,7 +12,7 @@ use crate::timers::Timers;
 
 /// The purpose of a group's timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Due {
+pub enum GroupTimer {
     /// A classic rebalance stops waiting for members to join or to sync.
     Rebalance,
     /// The matching of regular expressions continues with more topics.
@@ -24,10 +24,10 @@ pub enum Due {
 }
 
 /// One entry for each timer of a partition's groups, at the timer's deadline or earlier.
-pub type Schedule = Timers<(Arc<str>, Due)>;
+pub type Schedule = Timers<(Arc<str>, GroupTimer)>;
 
 #[derive(Clone, Copy, Debug)]
-struct Timer {
+struct Deadline {
     at: Instant,
     /// The time of this timer's entry in the schedule.
     scheduled_at: Instant,
@@ -37,7 +37,7 @@ struct Timer {
 #[derive(Clone, Debug)]
 pub struct Deadlines {
     group: Arc<str>,
-    timers: BTreeMap<Due, Timer>,
+    timers: BTreeMap<GroupTimer, Deadline>,
 }
 
 impl Deadlines {
@@ -56,23 +56,23 @@ impl Deadlines {
     }
 
     /// Returns the deadline of this timer, if it is set.
-    pub fn get(&self, due: &Due) -> Option<Instant> {
-        self.timers.get(due).map(|it| it.at)
+    pub fn get(&self, timer: &GroupTimer) -> Option<Instant> {
+        self.timers.get(timer).map(|it| it.at)
     }
 
     /// Sets or replaces a timer. Postponing a timer leaves its schedule entry in place.
-    pub fn set(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
-        match self.timers.get_mut(&due) {
-            Some(timer) if timer.scheduled_at <= at => timer.at = at,
-            _ => self.put(schedule, due, at),
+    pub fn set(&mut self, schedule: &mut Schedule, timer: GroupTimer, at: Instant) {
+        match self.timers.get_mut(&timer) {
+            Some(deadline) if deadline.scheduled_at <= at => deadline.at = at,
+            _ => self.put(schedule, timer, at),
         }
     }
 
     /// Sets a timer, and moves its schedule entry to the same time.
-    pub fn put(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
+    pub fn put(&mut self, schedule: &mut Schedule, timer: GroupTimer, at: Instant) {
         let before = self.timers.insert(
-            due.clone(),
-            Timer {
+            timer.clone(),
+            Deadline {
                 at,
                 scheduled_at: at,
             },
@@ -80,19 +80,19 @@ impl Deadlines {
         schedule.shift(
             before.map(|it| it.scheduled_at),
             Some(at),
-            (self.group.clone(), due),
+            (self.group.clone(), timer),
         );
     }
 
-    pub fn cancel(&mut self, schedule: &mut Schedule, due: Due) {
-        if let Some(timer) = self.timers.remove(&due) {
-            schedule.cancel(timer.scheduled_at, (self.group.clone(), due));
+    pub fn cancel(&mut self, schedule: &mut Schedule, timer: GroupTimer) {
+        if let Some(deadline) = self.timers.remove(&timer) {
+            schedule.cancel(deadline.scheduled_at, (self.group.clone(), timer));
         }
     }
 
     pub fn cancel_all(&mut self, schedule: &mut Schedule) {
-        for (due, timer) in std::mem::take(&mut self.timers) {
-            schedule.cancel(timer.scheduled_at, (self.group.clone(), due));
+        for (timer, deadline) in std::mem::take(&mut self.timers) {
+            schedule.cancel(deadline.scheduled_at, (self.group.clone(), timer));
         }
     }
 }
@@ -102,20 +102,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timer_has_one_row_and_that_is_never_late() {
+    fn a_timer_has_one_entry_that_is_never_late() {
         let mut own = Deadlines::new("g".into());
         let mut schedule = Schedule::default();
         for (at, scheduled_at) in [(5, 5), (9, 5), (7, 5), (3, 3), (8, 3)] {
-            own.set(&mut schedule, Due::Rebalance, Instant(at));
-            assert_eq!(own.get(&Due::Rebalance), Some(Instant(at)));
+            own.set(&mut schedule, GroupTimer::Rebalance, Instant(at));
+            assert_eq!(own.get(&GroupTimer::Rebalance), Some(Instant(at)));
             assert_eq!(
                 (schedule.next(), schedule.len()),
                 (Some(Instant(scheduled_at)), 1)
             );
         }
-        own.set(&mut schedule, Due::Patterns, Instant(4));
-        own.set(&mut schedule, Due::Patterns, Instant(6));
-        own.cancel(&mut schedule, Due::Rebalance);
+        own.set(&mut schedule, GroupTimer::Patterns, Instant(4));
+        own.set(&mut schedule, GroupTimer::Patterns, Instant(6));
+        own.cancel(&mut schedule, GroupTimer::Rebalance);
         assert_eq!((schedule.next(), schedule.len()), (Some(Instant(4)), 1));
         own.cancel_all(&mut schedule);
         assert!(own.is_empty() && schedule.len() == 0);

@@ -3,10 +3,10 @@
 use super::assignment::{by_topic, Partition, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
-use super::deadlines::Due;
-use super::live::GroupView;
+use super::deadlines::GroupTimer;
 use super::state::ConsumerGroup;
 use super::step::{millis, Step};
+use super::view::GroupView;
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::image::Image;
@@ -15,8 +15,8 @@ use crate::image::Image;
 /// AlterConfigs (`AclEntry.supportedOperations`).
 const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
-fn operations(asked: bool) -> i32 {
-    if asked {
+fn operations(requested: bool) -> i32 {
+    if requested {
         GROUP_OPERATIONS
     } else {
         OPERATIONS_OMITTED
@@ -24,17 +24,20 @@ fn operations(asked: bool) -> i32 {
 }
 
 fn state_of(group: &ConsumerGroup) -> &'static str {
-    let is_there = |id| {
+    let is_reconciled = |id| {
         group
             .current
             .get(id)
             .is_some_and(|it| it.progress == Progress::Stable && it.epoch == group.target_epoch())
     };
-    match () {
-        () if group.members.is_empty() => "Empty",
-        () if group.epoch() > group.target_epoch() => "Assigning",
-        () if group.members.keys().all(is_there) => "Stable",
-        () => "Reconciling",
+    if group.members.is_empty() {
+        "Empty"
+    } else if group.epoch() > group.target_epoch() {
+        "Assigning"
+    } else if group.members.keys().all(is_reconciled) {
+        "Stable"
+    } else {
+        "Reconciling"
     }
 }
 
@@ -55,10 +58,10 @@ fn named<'a>(
 }
 
 /// Explains why this member delays its consumer group's rebalance. Returns an empty string if it does not.
-fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
+fn delay_reason(step: &Step, group: &ConsumerGroup, id: &str) -> String {
     let member = &group.members[id];
     let current = group.current_of(id);
-    let left_ms = step.left_ms(Due::Revocation(id.into()));
+    let left_ms = step.left_ms(GroupTimer::Revocation(id.into()));
     let waited_ms = left_ms.map(|left| millis(member.rebalance_ms).saturating_sub(left));
     let revoking = named(step.image(), current.revoking.keys())
         .topics
@@ -88,7 +91,7 @@ fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
 
 impl GroupView<'_> {
     fn phase(&self) -> Phase {
-        self.live
+        self.soft
             .classic
             .as_ref()
             .map_or(Phase::Empty, |it| it.phase)
@@ -115,30 +118,30 @@ impl GroupView<'_> {
 
     /// Handles DescribeGroups for this group.
     pub fn describe(&self, step: &Step, request: &DescribeGroupsRequest) -> DescribedGroup {
-        let mut told = DescribedGroup {
+        let mut response = DescribedGroup {
             group_id: step.group.to_string(),
             state: "Dead".into(),
             ..DescribedGroup::default()
         };
         if !self.exists() || self.consumer().is_some() {
             if request.tells_not_found {
-                (told.error, told.error_message) = (
+                (response.error, response.error_message) = (
                     ErrorCode::GroupIdNotFound,
                     Some("there is no such classic group".into()),
                 );
             }
-            return told;
+            return response;
         }
-        (told.state, told.protocol_type) =
+        (response.state, response.protocol_type) =
             (format!("{:?}", self.phase()), self.protocol_type().into());
-        told.operations = operations(request.operations);
-        if let Some(group) = &self.live.classic {
+        response.operations = operations(request.operations);
+        if let Some(group) = &self.soft.classic {
             let protocol = group
                 .protocol
                 .as_deref()
                 .filter(|_| group.phase == Phase::Stable);
-            told.protocol = protocol.unwrap_or_default().into();
-            told.members.extend(group.members.values().map(|it| {
+            response.protocol = protocol.unwrap_or_default().into();
+            response.members.extend(group.members.values().map(|it| {
                 DescribedMember {
                     member_id: it.saved.member_id.clone(),
                     group_instance_id: it.saved.instance_id.clone(),
@@ -149,14 +152,14 @@ impl GroupView<'_> {
                         .map(|_| it.saved.assignment.clone())
                         .unwrap_or_default(),
                     why: if request.why {
-                        group.why(it, step.context.now)
+                        group.delay_reason(it, step.context.now)
                     } else {
                         String::new()
                     },
                 }
             }));
         }
-        told
+        response
     }
 
     /// Handles ConsumerGroupDescribe for this group.
@@ -186,7 +189,7 @@ impl GroupView<'_> {
             target_assignment: named(step.image(), &*group.target_of(id)),
             member_type: member.classic.is_none().into(),
             why: if request.why {
-                why(step, group, id)
+                delay_reason(step, group, id)
             } else {
                 String::new()
             },

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::embedded::CONSUMER;
-use super::live::{GroupView, Reading};
 use super::record::{Change, ClassicValue, OffsetValue};
 use super::state::KEY_BYTES;
 use super::step::Step;
+use super::view::{GroupView, SubscribedTopics};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
 
 /// Whether the topic of this name still has the id that the offset was committed for.
-fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
+fn has_same_topic(step: &Step, name: &str, value: &OffsetValue) -> bool {
     step.image()
         .names()
         .get(name)
@@ -32,7 +32,7 @@ fn unstable(index: i32) -> PartitionCommitted {
     }
 }
 
-fn told(index: i32, value: &OffsetValue) -> PartitionCommitted {
+fn committed(index: i32, value: &OffsetValue) -> PartitionCommitted {
     PartitionCommitted {
         index,
         offset: value.offset,
@@ -62,7 +62,7 @@ impl<'a> GroupView<'a> {
         step: &mut Step,
         request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
-        match &self.live.classic {
+        match &self.soft.classic {
             Some(classic) => classic.check_commit(step, request),
             None if !self.exists() && request.epoch >= 0 && request.knows_epochs => {
                 Err(ErrorCode::GroupIdNotFound)
@@ -133,8 +133,8 @@ impl<'a> GroupView<'a> {
             kept_ms => step.wall_ms().saturating_add(kept_ms),
         };
         let mut topics = Vec::new();
-        for asked in &request.topics {
-            let known = step.image().resolve(&asked.topic, request.by_id);
+        for requested in &request.topics {
+            let known = step.image().resolve(&requested.topic, request.by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let mut commit = |part: &PartitionCommit| {
                 let (topic_id, topic) = known?;
@@ -178,12 +178,12 @@ impl<'a> GroupView<'a> {
                 step.write(Change::Offset(name.clone(), part.index, Some(value)));
                 Ok(())
             };
-            let outcomes = asked.partitions.iter().map(|it| PartitionOutcome {
+            let outcomes = requested.partitions.iter().map(|it| PartitionOutcome {
                 index: it.index,
                 error: commit(it).err().unwrap_or_default(),
             });
             topics.push(TopicOutcomes {
-                topic: asked.topic.clone(),
+                topic: requested.topic.clone(),
                 partitions: outcomes.collect(),
             });
         }
@@ -200,19 +200,19 @@ impl<'a> GroupView<'a> {
         if self.consumer().is_some() {
             self.draft().check_fetch(query)?;
         }
-        let Some(asked) = &query.topics else {
+        let Some(requested) = &query.topics else {
             return Ok(self.all_offsets(step, request.require_stable));
         };
         let mut seen = BTreeSet::new();
         let by_id = request.by_id;
-        let topics = asked.iter().map(|asked| {
-            let known = step.image().resolve(&asked.topic, by_id);
+        let topics = requested.iter().map(|requested| {
+            let known = step.image().resolve(&requested.topic, by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let error = known.err().filter(|_| by_id).unwrap_or_default();
-            let partitions = asked.partitions.iter().copied().filter_map(|index| {
+            let partitions = requested.partitions.iter().copied().filter_map(|index| {
                 match self
                     .offset(&name, index)
-                    .filter(|it| counts(step, &name, it))
+                    .filter(|it| has_same_topic(step, &name, it))
                 {
                     known
                         if request.require_stable
@@ -224,7 +224,7 @@ impl<'a> GroupView<'a> {
                     }
                     Some(value) => seen
                         .insert((value.topic_id, index))
-                        .then(|| told(index, value)),
+                        .then(|| committed(index, value)),
                     None => Some(PartitionCommitted {
                         index,
                         error,
@@ -233,7 +233,7 @@ impl<'a> GroupView<'a> {
                 }
             });
             TopicCommitted {
-                topic: asked.topic.clone(),
+                topic: requested.topic.clone(),
                 partitions: partitions.collect(),
             }
         });
@@ -244,12 +244,12 @@ impl<'a> GroupView<'a> {
         let mut topics: Vec<TopicCommitted> = Vec::new();
         for ((name, index), value) in self
             .offsets()
-            .filter(|((name, _), value)| counts(step, name, value))
+            .filter(|((name, _), value)| has_same_topic(step, name, value))
         {
             let partition = if require_stable && self.is_pending(name, *index) {
                 unstable(*index)
             } else {
-                told(*index, value)
+                committed(*index, value)
             };
             match topics.last_mut().filter(|it| it.topic.name == **name) {
                 Some(topic) => topic.partitions.push(partition),
@@ -277,33 +277,36 @@ impl<'a> GroupView<'a> {
         if self.has_members() && self.protocol_type() != CONSUMER {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        let reading = self.reading();
+        let subscribed_topics = self.subscribed_topics();
         let image = step.image();
         let mut deleted = BTreeSet::new();
-        let topics = request.topics.iter().map(|asked| {
-            let known = image.named(&asked.name);
-            let name: Arc<str> = asked.name[..].into();
-            let is_read =
-                reading.includes(image, &name) && !planted!(step, DeleteOffsetsOfSubscribedTopic);
-            let outcomes = asked.partitions.iter().map(|&PartitionIndex { index }| {
-                let error = match known {
-                    Some((_, topic)) if topic.has(index) && is_read => {
-                        ErrorCode::GroupSubscribedToTopic
-                    }
-                    Some((_, topic)) if topic.has(index) => {
-                        let exists =
-                            self.offset(&name, index).is_some() || self.is_pending(&name, index);
-                        deleted.extend(exists.then(|| (name.clone(), index)));
-                        ErrorCode::None
-                    }
-                    _ => ErrorCode::UnknownTopicOrPartition,
-                };
-                PartitionOutcome { index, error }
-            });
+        let topics = request.topics.iter().map(|requested| {
+            let known = image.named(&requested.name);
+            let name: Arc<str> = requested.name[..].into();
+            let is_read = subscribed_topics.includes(image, &name)
+                && !planted!(step, DeleteOffsetsOfSubscribedTopic);
+            let outcomes = requested
+                .partitions
+                .iter()
+                .map(|&PartitionIndex { index }| {
+                    let error = match known {
+                        Some((_, topic)) if topic.has(index) && is_read => {
+                            ErrorCode::GroupSubscribedToTopic
+                        }
+                        Some((_, topic)) if topic.has(index) => {
+                            let exists = self.offset(&name, index).is_some()
+                                || self.is_pending(&name, index);
+                            deleted.extend(exists.then(|| (name.clone(), index)));
+                            ErrorCode::None
+                        }
+                        _ => ErrorCode::UnknownTopicOrPartition,
+                    };
+                    PartitionOutcome { index, error }
+                });
             let partitions = outcomes.collect();
             TopicOutcomes {
                 topic: TopicRef {
-                    name: asked.name.clone(),
+                    name: requested.name.clone(),
                     id: Uuid::ZERO,
                 },
                 partitions,
@@ -314,7 +317,7 @@ impl<'a> GroupView<'a> {
             topics: topics.collect(),
         };
         // As in Kafka, a group that had only offsets stays until it is deleted, or until the next expiry scan.
-        let has_only_offsets = self.live.classic.is_none()
+        let has_only_offsets = self.soft.classic.is_none()
             && self.consumer().is_none()
             && self.hard.is_some_and(|it| it.classic.is_none());
         if has_only_offsets
@@ -330,7 +333,7 @@ impl<'a> GroupView<'a> {
         deleted
             .into_iter()
             .for_each(|(name, index)| step.write(Change::Offset(name, index, None)));
-        step.answer(Response::OffsetDelete(response));
+        step.respond(Response::OffsetDelete(response));
         Ok(())
     }
 
@@ -355,7 +358,7 @@ impl<'a> GroupView<'a> {
             step.write(Change::TargetEpoch(None));
             step.write(Change::Epoch(None));
         }
-        *self.live = Default::default();
+        *self.soft = Default::default();
         step.cancel_all();
         Ok(())
     }
@@ -386,31 +389,30 @@ impl<'a> GroupView<'a> {
         };
         let mut old = Vec::from_iter(
             self.offsets()
-                .filter(|((name, _), value)| is_old(value) && counts(step, name, value))
+                .filter(|((name, _), value)| is_old(value) && has_same_topic(step, name, value))
                 .map(|(key, _)| key),
         );
         if !old.is_empty() {
-            let reading = if self.is_rebalancing() {
-                Reading::Unknown
+            let subscribed_topics = if self.is_rebalancing() {
+                SubscribedTopics::Unknown
             } else {
-                self.reading()
+                self.subscribed_topics()
             };
-            let reading =
-                planted!(step, ExpireOffsetsOfSubscribedTopic => Reading::Nothing, else reading);
-            old.retain(|(name, _)| !reading.includes(step.image(), name));
+            let subscribed_topics = planted!(step, ExpireOffsetsOfSubscribedTopic => SubscribedTopics::Nothing, else subscribed_topics);
+            old.retain(|(name, _)| !subscribed_topics.includes(step.image(), name));
         }
         // These offsets' topics are deleted. The metadata image cannot be too old to know such a topic: the image of
         // the commit is no newer than this coordinator's image.
         let dead = self
             .offsets()
-            .filter(|((name, _), value)| !counts(step, name, value));
+            .filter(|((name, _), value)| !has_same_topic(step, name, value));
         old.extend(dead.map(|(key, _)| key));
         // A tombstone would discard the pending offset too.
         old.retain(|(name, index)| !self.is_pending(name, *index));
-        let is_over = old.len() == group.offsets.len()
+        let is_unused = old.len() == group.offsets.len()
             && group.pending.is_empty()
-            && self.live.classic.is_none();
-        if !is_over || self.delete(step).is_err() {
+            && self.soft.classic.is_none();
+        if !is_unused || self.delete(step).is_err() {
             old.into_iter()
                 .for_each(|(name, index)| step.write(Change::Offset(name.clone(), *index, None)));
         }

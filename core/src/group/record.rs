@@ -159,7 +159,7 @@ impl ClassicMember {
             client_host: request.client.host.clone(),
             rebalance_ms: match request.rebalance_timeout_ms {
                 ..0 => request.session_timeout_ms,
-                asked => asked,
+                requested => requested,
             },
             session_ms: request.session_timeout_ms,
             ..ClassicMember::default()

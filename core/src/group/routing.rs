@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::classic::{joined_with, synced_with};
+use super::classic::{join_error, sync_error};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
@@ -34,12 +34,12 @@ pub fn group_of(request: &Request) -> Option<&str> {
 }
 
 /// Builds one request per partition from these groups. Each group is included at most `repeats` times.
-fn each<T>(
+fn split_groups<T>(
     all: Vec<T>,
     partitions: u32,
     repeats: usize,
     id: fn(&T) -> &str,
-    ask: impl Fn(Vec<T>) -> Request,
+    build: impl Fn(Vec<T>) -> Request,
 ) -> BTreeMap<u32, Request> {
     let mut seen = BTreeMap::new();
     let mut parts = BTreeMap::<u32, Vec<T>>::new();
@@ -55,14 +55,14 @@ fn each<T>(
     }
     parts
         .into_iter()
-        .map(|(index, groups)| (index, ask(groups)))
+        .map(|(index, groups)| (index, build(groups)))
         .collect()
 }
 
 /// Splits a request into one request for each partition of `__consumer_offsets` that it concerns.
 pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
     match request {
-        Request::OffsetFetch(it) => each(
+        Request::OffsetFetch(it) => split_groups(
             it.groups,
             partitions,
             REPEATS_MAX,
@@ -75,21 +75,21 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
                 })
             },
         ),
-        Request::DescribeGroups(it) => each(
+        Request::DescribeGroups(it) => split_groups(
             it.groups,
             partitions,
             REPEATS_MAX,
             |it| it,
             |groups| Request::DescribeGroups(DescribeGroupsRequest { groups, ..it }),
         ),
-        Request::ConsumerGroupDescribe(it) => each(
+        Request::ConsumerGroupDescribe(it) => split_groups(
             it.groups,
             partitions,
             REPEATS_MAX,
             |it| it,
             |groups| Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups, ..it }),
         ),
-        Request::DeleteGroups(it) => each(
+        Request::DeleteGroups(it) => split_groups(
             it.groups,
             partitions,
             1,
@@ -163,7 +163,7 @@ pub fn join(whole: &mut Response, part: Response) {
 }
 
 /// Builds one group's OffsetFetch result with this error.
-pub(crate) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
+pub(crate) fn fetch_error(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
     let failed = |index: &i32| PartitionCommitted {
         index: *index,
         error,
@@ -180,7 +180,7 @@ pub(crate) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffs
     }
 }
 
-fn uncommitted(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
+fn commit_error(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
     let failed = |it: &PartitionCommit| PartitionOutcome {
         index: it.index,
         error,
@@ -197,8 +197,8 @@ fn uncommitted(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitR
 /// Builds the response that fails a whole request with this error.
 pub fn refusal(request: &Request, error: ErrorCode) -> Response {
     match request {
-        Request::JoinGroup(it) => joined_with(error, &it.member_id),
-        Request::SyncGroup(_) => synced_with(error),
+        Request::JoinGroup(it) => join_error(error, &it.member_id),
+        Request::SyncGroup(_) => sync_error(error),
         Request::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse { error }),
         Request::LeaveGroup(_) => Response::LeaveGroup(LeaveGroupResponse {
             error,
@@ -210,12 +210,12 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
                 ..Default::default()
             })
         }
-        Request::OffsetCommit(it) => Response::OffsetCommit(uncommitted(it, error)),
+        Request::OffsetCommit(it) => Response::OffsetCommit(commit_error(it, error)),
         Request::OffsetFetch(it) => {
             let groups = it
                 .groups
                 .iter()
-                .map(|query| unfetched(query, error))
+                .map(|query| fetch_error(query, error))
                 .collect();
             Response::OffsetFetch(OffsetFetchResponse {
                 groups,

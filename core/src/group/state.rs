@@ -62,7 +62,7 @@ pub struct ConsumerGroup {
 }
 
 /// Returns the heap bytes of a value, or `None` for a tombstone.
-fn weight(value: Option<&impl Wire>) -> Option<u64> {
+fn value_bytes(value: Option<&impl Wire>) -> Option<u64> {
     value.map(Wire::heap_bytes)
 }
 
@@ -186,9 +186,9 @@ impl Groups {
     /// Sets the value of a record's key.
     pub(super) fn store(&mut self, record: &Record) {
         let group = self.groups.entry(record.group.clone()).or_default();
-        let (name, weights) = group.apply(&record.change);
+        let (name, sizes) = group.apply(&record.change);
         let key = KEY_BYTES + (record.group.len() + name) as u64;
-        let [before, after] = weights.map(|value| value.map_or(0, |bytes| key + bytes));
+        let [before, after] = sizes.map(|value| value.map_or(0, |bytes| key + bytes));
         group.bytes = group.bytes + after - before;
         if matches!(record.change, Change::Offset(..)) {
             group.offset_bytes = group.offset_bytes + after - before;
@@ -206,11 +206,14 @@ impl Group {
         match change {
             Change::Offset(topic, index, value) => {
                 let before = put(&mut self.offsets, (topic.clone(), *index), value.clone());
-                (topic.len(), [before.as_ref(), value.as_ref()].map(weight))
+                (
+                    topic.len(),
+                    [before.as_ref(), value.as_ref()].map(value_bytes),
+                )
             }
             Change::Classic(value) => {
                 let before = std::mem::replace(&mut self.classic, value.clone());
-                (0, [before.as_deref(), value.as_deref()].map(weight))
+                (0, [before.as_deref(), value.as_deref()].map(value_bytes))
             }
             _ => self.consumer.apply(change),
         }
@@ -229,11 +232,11 @@ impl ConsumerGroup {
             Change::Offset(..) | Change::Classic(_) => (0, [None; 2]),
             Change::Epoch(value) => {
                 let before = std::mem::replace(&mut self.epoch, *value);
-                (0, [before.as_ref(), value.as_ref()].map(weight))
+                (0, [before.as_ref(), value.as_ref()].map(value_bytes))
             }
             Change::TargetEpoch(value) => {
                 let before = std::mem::replace(&mut self.target_epoch, *value);
-                (0, [before.as_ref(), value.as_ref()].map(weight))
+                (0, [before.as_ref(), value.as_ref()].map(value_bytes))
             }
             Change::Member(id, value) => {
                 let before = put(&mut self.members, id.clone(), value.clone());
@@ -241,7 +244,10 @@ impl ConsumerGroup {
                     .iter()
                     .for_each(|it| self.count_member(id, it, false));
                 value.iter().for_each(|it| self.count_member(id, it, true));
-                (id.len(), [before.as_deref(), value.as_deref()].map(weight))
+                (
+                    id.len(),
+                    [before.as_deref(), value.as_deref()].map(value_bytes),
+                )
             }
             Change::Target(id, value) => {
                 let value = value.as_ref().map(|it| Arc::new(partitions_of(&it.topics)));

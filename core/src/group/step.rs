@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::deadlines::{Deadlines, Due, Schedule};
+use super::deadlines::{Deadlines, GroupTimer, Schedule};
 use super::record::{Change, Record};
 use crate::api::Response;
 use crate::config::Settings;
@@ -77,7 +77,7 @@ impl<'a> Step<'a> {
     }
 
     /// Responds to the request that is being decided.
-    pub fn answer(&mut self, response: Response) {
+    pub fn respond(&mut self, response: Response) {
         self.reply(self.context.ticket, response);
     }
 
@@ -86,19 +86,19 @@ impl<'a> Step<'a> {
         self.replies.push((to, response));
     }
 
-    /// Sets a timer, and replaces an earlier one for the same `due`.
-    pub fn set(&mut self, due: Due, after_ms: u64) {
+    /// Sets a timer, and replaces an earlier one for the same `timer`.
+    pub fn set(&mut self, timer: GroupTimer, after_ms: u64) {
         let at = self.context.now.plus_millis(after_ms);
-        self.deadlines.set(self.schedule, due, at);
+        self.deadlines.set(self.schedule, timer, at);
     }
 
-    pub fn cancel(&mut self, due: Due) {
-        self.deadlines.cancel(self.schedule, due);
+    pub fn cancel(&mut self, timer: GroupTimer) {
+        self.deadlines.cancel(self.schedule, timer);
     }
 
     /// Returns the ms until a timer is due, if it is set.
-    pub fn left_ms(&self, due: Due) -> Option<u64> {
-        let at = self.deadlines.get(&due)?;
+    pub fn left_ms(&self, timer: GroupTimer) -> Option<u64> {
+        let at = self.deadlines.get(&timer)?;
         Some(at.millis_since(self.context.now))
     }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Write};
 
-use crate::codec::front;
+use crate::codec::truncated;
 
 /// The most bytes of a client's text that an error message repeats. The longest topic name fits.
 const QUOTED_MAX: usize = 256;
@@ -14,7 +14,7 @@ pub struct Quote<'a>(pub &'a str);
 
 impl fmt::Display for Quote<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quoted = front(self.0, QUOTED_MAX);
+        let quoted = truncated(self.0, QUOTED_MAX);
         for character in quoted.chars() {
             if character.is_control() {
                 write!(f, "{}", character.escape_debug())?

@@ -17,7 +17,7 @@ pub struct Clock {
     time: Instant,
     read_at: Instant,
     /// The time since which records have waited without any commit.
-    waits_since: Option<Instant>,
+    uncommitted_since: Option<Instant>,
 }
 
 impl Clock {
@@ -25,7 +25,7 @@ impl Clock {
         Clock {
             time: now,
             read_at: now,
-            waits_since: None,
+            uncommitted_since: None,
         }
     }
 
@@ -33,26 +33,28 @@ impl Clock {
         self.time
     }
 
-    fn stands(&self, now: Instant) -> bool {
-        self.waits_since
+    fn is_stopped(&self, now: Instant) -> bool {
+        self.uncommitted_since
             .is_some_and(|since| since.plus_millis(LATE_MS) <= now)
     }
 
     /// Advances the clock to `now`. Until `held_until`, a lack of journal space, memory or a lease blocked requests.
     pub fn read(&mut self, now: Instant, held_until: Instant, has_sessions: bool) {
         let before = std::mem::replace(&mut self.read_at, now);
-        let from = match has_sessions {
-            true if self.stands(now) => now,
-            true => before.max(held_until).max(now.minus_millis(LATE_MS)),
-            false => before,
+        let from = if !has_sessions {
+            before
+        } else if self.is_stopped(now) {
+            now
+        } else {
+            before.max(held_until).max(now.minus_millis(LATE_MS))
         };
         self.time.0 += now.0.saturating_sub(from.0);
     }
 
-    /// Records whether any records `wait` for a commit, and whether some have just been `committed`.
-    pub fn note(&mut self, wait: bool, committed: bool) {
-        let since = self.waits_since.filter(|_| !committed);
-        self.waits_since = wait.then(|| since.unwrap_or(self.read_at));
+    /// Records whether any records wait for a commit, and whether some have just been committed.
+    pub fn track_commits(&mut self, has_uncommitted: bool, has_committed: bool) {
+        let since = self.uncommitted_since.filter(|_| !has_committed);
+        self.uncommitted_since = has_uncommitted.then(|| since.unwrap_or(self.read_at));
     }
 
     /// Returns when the clock must next be read, for a timer that is due at `deadline`.
@@ -60,11 +62,13 @@ impl Clock {
         let left = deadline.0.saturating_sub(self.time.0);
         let due = Instant(self.read_at.0.saturating_add(left));
         let step = Instant(0).plus_millis(POLL_MS).0;
-        let look = Instant((self.read_at.0 / step + 1) * step);
-        match has_sessions {
-            true if left > 0 && self.stands(self.read_at) => look,
-            true => due.min(look),
-            false => due,
+        let next_poll = Instant((self.read_at.0 / step + 1) * step);
+        if !has_sessions {
+            due
+        } else if left > 0 && self.is_stopped(self.read_at) {
+            next_poll
+        } else {
+            due.min(next_poll)
         }
     }
 }
@@ -84,7 +88,7 @@ mod tests {
             now = clock.wake_at(ms(6_000), true);
             clock.read(now, Instant(0), true);
             if now >= commit_at {
-                clock.note(false, true);
+                clock.track_commits(false, true);
             }
         }
         now
@@ -100,7 +104,7 @@ mod tests {
         let mut held = clock;
         held.read(ms(400), ms(400), true);
         assert_eq!(fires_at(held, ms(0)), ms(6_400));
-        clock.note(true, false);
+        clock.track_commits(true, false);
         assert_eq!(fires_at(clock, ms(20_000)), ms(25_750));
     }
 

@@ -19,20 +19,20 @@ pub(crate) struct Following<L: Ledger> {
 impl<L: Ledger> Following<L> {
     pub fn new() -> Self {
         Following {
-            loading: Loading::of_committed(0),
+            loading: Loading::committed_from(0),
             read: None,
         }
     }
 
     pub fn hard(&self) -> &L::Hard {
-        self.loading.fold().hard()
+        self.loading.applied().hard()
     }
 
     /// Whether [`Following::step`] has records to apply.
     pub fn is_behind(&self, replica: &Replica) -> bool {
         self.read.is_none()
-            && !replica.log().is_in_doubt_from(self.loading.fold().end())
-            && self.loading.fold().end().max(replica.log().start()) < replica.log().stable_end()
+            && !replica.log().is_in_doubt_from(self.loading.applied().end())
+            && self.loading.applied().end().max(replica.log().start()) < replica.log().stable_end()
     }
 
     /// Whether this disk operation is the read in flight.
@@ -53,13 +53,13 @@ impl<L: Ledger> Following<L> {
         result: Option<DiskResult>,
     ) -> Result<(i64, Vec<L::Record>), String> {
         let mut done = result.and_then(|result| Some((self.read.take()?.1, result)));
-        if self.read.is_none() && self.loading.fold().end() < replica.log().start() {
-            (self.loading, done) = (Loading::of_committed(replica.log().start()), None);
+        if self.read.is_none() && self.loading.applied().end() < replica.log().start() {
+            (self.loading, done) = (Loading::committed_from(replica.log().start()), None);
         }
-        if planted!(turn, CheckpointedMetadataIsApplied) && self.loading.fold().end() == 0 {
-            self.loading = Loading::of_committed(replica.log().tail_start());
+        if planted!(turn, CheckpointedMetadataIsApplied) && self.loading.applied().end() == 0 {
+            self.loading = Loading::committed_from(replica.log().tail_start());
         }
-        let from = self.loading.fold().end();
+        let from = self.loading.applied().end();
         if let Some((read, result)) = done {
             self.loading
                 .read_done(replica, &read, result, turn.now.mono)?;
@@ -71,6 +71,6 @@ impl<L: Ledger> Following<L> {
                 self.read = Some((turn.disk(read.request()), read));
             }
         }
-        Ok((from, self.loading.take_news()))
+        Ok((from, self.loading.take_applied()))
     }
 }

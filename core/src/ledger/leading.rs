@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::clock::Clock;
-use super::loading::Fold;
+use super::loading::AppliedState;
 use super::rules::{Context, Decision, Ledger, Reads, Ticket};
 use crate::batch::{build_nullable, into_transactional, BatchSpec};
 use crate::ids::ProducerIdAndEpoch;
@@ -49,7 +49,7 @@ impl<L: Ledger> Proposal<L> {
     }
 
     /// Returns the ticket of the decided request, if the decision has no response for it.
-    pub(super) fn parks(&self) -> Option<Ticket> {
+    pub(super) fn parked_ticket(&self) -> Option<Ticket> {
         let replies = &self.decision.replies;
         self.ticket
             .filter(|own| replies.iter().all(|(to, _)| to != own))
@@ -71,7 +71,8 @@ fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<By
                 Some(producer) => into_transactional(&batch, producer.id, producer.epoch),
                 None => batch,
             });
-            (next, bytes) = (Vec::new(), 0);
+            next.clear();
+            bytes = 0;
         }
     }
     batches
@@ -80,7 +81,7 @@ fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<By
 /// A ledger while this broker leads its partition.
 #[derive(Clone, Debug)]
 pub struct Leading<L: Ledger> {
-    fold: Fold<L>,
+    applied: AppliedState<L>,
     soft: L::Soft,
     clock: Clock,
     /// The bytes of the log since its start or its last snapshot.
@@ -88,28 +89,28 @@ pub struct Leading<L: Ledger> {
     /// The expected bytes of a snapshot. The log needs more than twice as many before a snapshot is worth writing.
     snapshot_bytes: u64,
     /// See [`Ledger::needs_snapshot`].
-    owes_snapshot: bool,
+    needs_snapshot: bool,
     /// The start and end offsets of an uncommitted snapshot.
     snapshot: Option<(i64, i64)>,
 }
 
 impl<L: Ledger> Leading<L> {
-    pub fn new(fold: Fold<L>, soft: L::Soft, bytes: u64, now: Instant) -> Self {
+    pub fn new(applied: AppliedState<L>, soft: L::Soft, bytes: u64, now: Instant) -> Self {
         let mut clock = Clock::new(now);
-        clock.note(fold.awaited(&Reads::All).is_some(), false);
+        clock.track_commits(applied.awaited(&Reads::All).is_some(), false);
         Leading {
-            fold,
+            applied,
             soft,
             clock,
             bytes,
             snapshot_bytes: 0,
-            owes_snapshot: false,
+            needs_snapshot: false,
             snapshot: None,
         }
     }
 
-    pub fn fold(&self) -> &Fold<L> {
-        &self.fold
+    pub fn applied(&self) -> &AppliedState<L> {
+        &self.applied
     }
 
     pub fn soft_mut(&mut self) -> &mut L::Soft {
@@ -118,7 +119,7 @@ impl<L: Ledger> Leading<L> {
 
     /// See [`Ledger::bytes`].
     pub fn memory(&self) -> u64 {
-        L::bytes(self.fold.hard(), &self.soft)
+        L::bytes(self.applied.hard(), &self.soft)
     }
 
     /// Advances the clock (see [`Clock::read`]). Call this before anything else in a turn.
@@ -162,7 +163,7 @@ impl<L: Ledger> Leading<L> {
         request: L::Request,
     ) -> Proposal<L> {
         let context = self.context(turn, ticket, bytes);
-        let mut decision = L::decide(self.fold.hard(), &mut self.soft, &context, request);
+        let mut decision = L::decide(self.applied.hard(), &mut self.soft, &context, request);
         if !decision.records.is_empty() {
             decision.reads = Reads::All;
         }
@@ -176,12 +177,12 @@ impl<L: Ledger> Leading<L> {
     /// Proposes a snapshot if the log is large enough. If the caller drops it, the next one waits for the log to grow.
     pub fn snapshot(&mut self, turn: &Turn) -> Option<Proposal<L>> {
         let least = turn.config.journal_max_bytes / 256;
-        let is_worth =
-            |snapshot_bytes: u64| self.owes_snapshot || self.bytes > 2 * snapshot_bytes + least;
-        if self.snapshot.is_some() || !is_worth(self.snapshot_bytes) {
+        let is_worthwhile =
+            |snapshot_bytes: u64| self.needs_snapshot || self.bytes > 2 * snapshot_bytes + least;
+        if self.snapshot.is_some() || !is_worthwhile(self.snapshot_bytes) {
             return None;
         }
-        let records = L::snapshot(self.fold.hard(), turn);
+        let records = L::snapshot(self.applied.hard(), turn);
         let proposal = Proposal {
             batches: batches::<L>(&records, least / 4, turn),
             decision: Decision {
@@ -193,35 +194,35 @@ impl<L: Ledger> Leading<L> {
         };
         let bytes = proposal.bytes() as u64;
         self.snapshot_bytes = bytes.max(self.bytes / 2);
-        (bytes > 0 && is_worth(bytes)).then_some(proposal)
+        (bytes > 0 && is_worthwhile(bytes)).then_some(proposal)
     }
 
     /// Applies an appended proposal. Returns its responses, and the offset whose commit they wait for, if any.
     pub fn appended(&mut self, proposal: Proposal<L>) -> (Vec<(Ticket, L::Reply)>, Option<i64>) {
-        let from = self.fold.end();
+        let from = self.applied.end();
         let bytes = proposal.bytes() as u64;
-        let news = !proposal.is_snapshot();
+        let is_change = !proposal.is_snapshot();
         let decision = proposal.decision;
         let end = from + decision.records.len() as i64;
-        self.owes_snapshot =
-            news && (self.owes_snapshot || decision.records.iter().any(L::needs_snapshot));
+        self.needs_snapshot =
+            is_change && (self.needs_snapshot || decision.records.iter().any(L::needs_snapshot));
         if end > from {
-            self.fold
-                .apply((from..).zip(decision.records).collect(), end, news);
-            self.clock.note(true, false);
+            self.applied
+                .apply((from..).zip(decision.records).collect(), end, is_change);
+            self.clock.track_commits(true, false);
         }
-        if news {
+        if is_change {
             self.bytes += bytes
         } else {
             (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
         }
-        (decision.replies, self.fold.awaited(&decision.reads))
+        (decision.replies, self.applied.awaited(&decision.reads))
     }
 
     /// Applies a transaction marker that was appended at this offset.
     pub fn marker_appended(&mut self, offset: i64, marker: L::Record) {
-        self.fold.apply(vec![(offset, marker)], offset + 1, true);
-        self.clock.note(true, false);
+        self.applied.apply(vec![(offset, marker)], offset + 1, true);
+        self.clock.track_commits(true, false);
     }
 
     /// Drops a proposal that the log has refused. Returns the requests that fail with it.
@@ -232,7 +233,7 @@ impl<L: Ledger> Leading<L> {
         let context = self.context(turn, own, 0);
         let decision = proposal.decision;
         let mut ended = L::refused(
-            self.fold.hard(),
+            self.applied.hard(),
             &mut self.soft,
             &context,
             &decision.records,
@@ -241,11 +242,11 @@ impl<L: Ledger> Leading<L> {
         ended
     }
 
-    /// See [`Fold::commit`].
+    /// See [`AppliedState::commit`].
     pub fn commit(&mut self, high_watermark: i64) -> Option<(i64, Vec<L::Record>)> {
-        let committed = self.fold.commit(high_watermark);
-        self.clock.note(
-            self.fold.awaited(&Reads::All).is_some(),
+        let committed = self.applied.commit(high_watermark);
+        self.clock.track_commits(
+            self.applied.awaited(&Reads::All).is_some(),
             committed.is_some(),
         );
         committed

@@ -15,11 +15,11 @@ use crate::time::Instant;
 /// The bytes of the log that one turn applies.
 const PIECE_BYTES: usize = 1 << 20;
 /// The most attempts at one read: a disk may fail once and then succeed.
-const TRIES: u8 = 8;
+const READ_ATTEMPTS_MAX: u8 = 8;
 
 /// The hard state, and the applied records that are not committed yet.
 #[derive(Clone, Debug)]
-pub struct Fold<L: Ledger> {
+pub struct AppliedState<L: Ledger> {
     hard: L::Hard,
     /// The offset after the last applied batch.
     end: i64,
@@ -29,9 +29,9 @@ pub struct Fold<L: Ledger> {
     uncommitted: BTreeMap<L::Key, i64>,
 }
 
-impl<L: Ledger> Fold<L> {
+impl<L: Ledger> AppliedState<L> {
     fn from(start: i64) -> Self {
-        Fold {
+        AppliedState {
             hard: L::Hard::default(),
             end: start,
             pending: VecDeque::new(),
@@ -47,15 +47,15 @@ impl<L: Ledger> Fold<L> {
         self.end
     }
 
-    /// Applies a batch that ends at `end`. Without `news`, as for a snapshot, no key waits and no record is reported.
-    pub fn apply(&mut self, records: Vec<(i64, L::Record)>, end: i64, news: bool) {
+    /// Applies a batch that ends at `end`. Without `is_change`, as for a snapshot, no key waits and no record is reported.
+    pub fn apply(&mut self, records: Vec<(i64, L::Record)>, end: i64, is_change: bool) {
         for (offset, record) in &records {
             L::apply(&mut self.hard, *offset, record);
         }
         let records: Vec<L::Record> = records
             .into_iter()
-            .filter(|_| news)
-            .map(|it| it.1)
+            .filter(|_| is_change)
+            .map(|(_, record)| record)
             .collect();
         self.uncommitted
             .extend(records.iter().map(|record| (L::key(record), end)));
@@ -69,7 +69,7 @@ impl<L: Ledger> Fold<L> {
             .pending
             .partition_point(|(end, _)| *end <= high_watermark);
         let end = self.pending.get(count.checked_sub(1)?)?.0;
-        let records: Vec<L::Record> = self.pending.drain(..count).flat_map(|it| it.1).collect();
+        let records: Vec<L::Record> = self.pending.drain(..count).flat_map(|(_, it)| it).collect();
         for key in records.iter().map(L::key) {
             if self.uncommitted.get(&key).is_some_and(|last| *last <= end) {
                 self.uncommitted.remove(&key);
@@ -99,67 +99,67 @@ pub enum Progress {
     /// This disk read, whose result goes to [`Loading::read_done`].
     Read(ColdRead),
     /// Nothing: the load is complete.
-    Over,
+    Done,
 }
 
 /// A ledger that is being loaded. Errors name the file or directory and the reason.
 #[derive(Clone, Debug)]
 pub struct Loading<L: Ledger> {
-    fold: Fold<L>,
+    applied: AppliedState<L>,
     bytes: u64,
     failures: u8,
     /// The value of [`Log::swaps`] when the load began.
     swaps: Option<u64>,
-    /// Whether all applied records are kept for [`Loading::take_news`].
-    keeps_news: bool,
+    /// Whether all applied records are kept for [`Loading::take_applied`].
+    is_committed_only: bool,
 }
 
 impl<L: Ledger> Loading<L> {
     pub fn new(log: &Log) -> Self {
         Loading {
-            fold: Fold::from(log.start()),
+            applied: AppliedState::from(log.start()),
             bytes: 0,
             failures: 0,
             swaps: Some(log.swaps()),
-            keeps_news: false,
+            is_committed_only: false,
         }
     }
 
     /// Creates a load that begins at the log start offset as of its first step.
-    pub fn anew() -> Self {
+    pub fn unstarted() -> Self {
         Loading {
-            fold: Fold::from(0),
+            applied: AppliedState::from(0),
             bytes: 0,
             failures: 0,
             swaps: None,
-            keeps_news: false,
+            is_committed_only: false,
         }
     }
 
     /// Creates a load that begins at `start`, and that [`Loading::read_to`] feeds only committed records.
-    pub fn of_committed(start: i64) -> Self {
+    pub fn committed_from(start: i64) -> Self {
         Loading {
-            fold: Fold::from(start),
-            keeps_news: true,
-            ..Loading::anew()
+            applied: AppliedState::from(start),
+            is_committed_only: true,
+            ..Loading::unstarted()
         }
     }
 
-    pub fn fold(&self) -> &Fold<L> {
-        &self.fold
+    pub fn applied(&self) -> &AppliedState<L> {
+        &self.applied
     }
 
-    /// Takes the records that a load from [`Loading::of_committed`] has applied since the last call.
-    pub fn take_news(&mut self) -> Vec<L::Record> {
-        self.fold
+    /// Takes the records that a load from [`Loading::committed_from`] has applied since the last call.
+    pub fn take_applied(&mut self) -> Vec<L::Record> {
+        self.applied
             .commit(i64::MAX)
-            .map(|it| it.1)
+            .map(|(_, records)| records)
             .unwrap_or_default()
     }
 
     /// Returns the loaded state, and the bytes of the log that were read.
-    pub fn finish(self) -> (Fold<L>, u64) {
-        (self.fold, self.bytes)
+    pub fn finish(self) -> (AppliedState<L>, u64) {
+        (self.applied, self.bytes)
     }
 
     /// Continues the load up to the log end offset: this leader commits what an earlier leader has left uncommitted.
@@ -167,14 +167,14 @@ impl<L: Ledger> Loading<L> {
         let log = replica.log();
         // Start over if the log start has moved to a snapshot, or if compaction may have removed the tombstone of a
         // record that is already applied.
-        if self.fold.end < log.start() || self.swaps != Some(log.swaps()) {
+        if self.applied.end < log.start() || self.swaps != Some(log.swaps()) {
             *self = Loading::new(log);
         }
         let end =
             planted!(log, LedgerLoadsToHighWatermark => replica.high_watermark(), else log.end());
         let progress = self.read_to(replica, end)?;
-        if let Progress::Over = progress {
-            self.fold.end = log.end();
+        if let Progress::Done = progress {
+            self.applied.end = log.end();
         }
         Ok(progress)
     }
@@ -182,17 +182,17 @@ impl<L: Ledger> Loading<L> {
     /// Applies the next piece of the log below `end`, or returns the disk read that it needs.
     pub fn read_to(&mut self, replica: &Replica, end: i64) -> Result<Progress, String> {
         let log = replica.log();
-        match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
-            Ok(ReadPlan::Empty) => Ok(Progress::Over),
+        match log.below(end).read(self.applied.end, PIECE_BYTES, true) {
+            Ok(ReadPlan::Empty) => Ok(Progress::Done),
             Ok(ReadPlan::Records(_)) if planted!(log, ServeWhileLoading) && self.bytes > 0 => {
-                Ok(Progress::Over)
+                Ok(Progress::Done)
             }
             Ok(ReadPlan::Records(pieces)) => self.take(replica, &pieces).map(|()| Progress::More),
             Ok(ReadPlan::Cold(read)) => Ok(Progress::Read(read)),
             Err(code) => Err(format!(
                 "{}: offset {}: {}",
                 log.dir(),
-                self.fold.end,
+                self.applied.end,
                 code.name()
             )),
         }
@@ -215,23 +215,23 @@ impl<L: Ledger> Loading<L> {
                 return Ok(())
             }
             (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
-                let good = replica.log().verify_batches(rows, bytes);
-                if !good.is_empty() {
+                let verified = replica.log().verify_batches(rows, bytes);
+                if !verified.is_empty() {
                     self.failures = 0;
-                    return self.take(replica, &good);
+                    return self.take(replica, &verified);
                 }
             }
             _ => {}
         }
         replica.log_mut().suspect(read.range(usize::MAX));
         // A load of committed records never gives up: it waits for the repair, however long that takes.
-        self.failures += u8::from(!self.keeps_news);
+        self.failures += u8::from(!self.is_committed_only);
         match result {
-            _ if self.failures < TRIES => Ok(()),
+            _ if self.failures < READ_ATTEMPTS_MAX => Ok(()),
             Ok(_) => Err(format!(
                 "{}: it is damaged at offset {}",
                 read.file(),
-                self.fold.end
+                self.applied.end
             )),
             Err(error) => Err(format!("{}: cannot be read: {error:?}", read.file())),
         }
@@ -239,7 +239,7 @@ impl<L: Ledger> Loading<L> {
 
     fn take(&mut self, replica: &Replica, pieces: &[Bytes]) -> Result<(), String> {
         let bytes = pieces.concat();
-        let known = if self.keeps_news {
+        let committed = if self.is_committed_only {
             -1
         } else {
             replica.high_watermark()
@@ -249,39 +249,40 @@ impl<L: Ledger> Loading<L> {
         while !rest.is_empty() {
             let Some((records, end)) = Self::take_batch(&mut rest) else {
                 let dir = replica.log().dir();
-                let offset = self.fold.end;
+                let offset = self.applied.end;
                 return Err(format!(
                     "{dir}: the records at offset {offset} are unknown to this build"
                 ));
             };
             let records = records.into_iter();
-            let mut kept = Vec::from_iter(records.filter(|(offset, _)| *offset >= self.fold.end));
-            planted!(replica.log(), FollowerSkipsMetadataRecord => kept.retain(|it| !replica.is_follower() || it.0 % 64 != 63));
-            self.fold.apply(
+            let mut kept =
+                Vec::from_iter(records.filter(|(offset, _)| *offset >= self.applied.end));
+            planted!(replica.log(), FollowerSkipsMetadataRecord => kept.retain(|(offset, _)| !replica.is_follower() || offset % 64 != 63));
+            self.applied.apply(
                 kept,
                 end,
-                end > known && !planted!(replica.log(), LoadedLedgerIsCommitted),
+                end > committed && !planted!(replica.log(), LoadedLedgerIsCommitted),
             );
         }
-        self.fold.commit(known);
+        self.applied.commit(committed);
         Ok(())
     }
 
     fn take_batch(bytes: &mut &[u8]) -> Option<(Vec<(i64, L::Record)>, i64)> {
-        let head = parse_header(bytes).ok()?;
-        let (batch, rest) = bytes.split_at_checked(head.size)?;
-        let mut plain = batch.get(HEADER_LEN..)?;
+        let header = parse_header(bytes).ok()?;
+        let (batch, rest) = bytes.split_at_checked(header.size)?;
+        let mut encoded = batch.get(HEADER_LEN..)?;
         *bytes = rest;
-        let producer = ProducerIdAndEpoch::new(head.producer_id, head.producer_epoch);
-        let records = (0..head.record_count).map(|_| {
-            let raw = take_record(&mut plain).ok()?;
-            let record = match (head.is_control(), head.is_transactional()) {
+        let producer = ProducerIdAndEpoch::new(header.producer_id, header.producer_epoch);
+        let records = (0..header.record_count).map(|_| {
+            let raw = take_record(&mut encoded).ok()?;
+            let record = match (header.is_control(), header.is_transactional()) {
                 (true, _) => L::marker(Marker::parse(batch)?),
                 (false, true) => L::in_transaction(L::decode(raw.key, raw.value)?, producer),
                 (false, false) => L::decode(raw.key, raw.value),
             };
-            Some((head.base_offset + raw.offset_delta, record?))
+            Some((header.base_offset + raw.offset_delta, record?))
         });
-        Some((records.collect::<Option<_>>()?, head.next_offset()))
+        Some((records.collect::<Option<_>>()?, header.next_offset()))
     }
 }

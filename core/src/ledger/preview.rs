@@ -17,7 +17,7 @@ pub(crate) struct Preview<L: Ledger> {
 impl<L: Ledger> Preview<L> {
     pub fn new() -> Self {
         Preview {
-            loading: Loading::anew(),
+            loading: Loading::unstarted(),
             read: None,
         }
     }
@@ -48,7 +48,7 @@ impl<L: Ledger> Preview<L> {
                     self.read = Some((turn.disk(read.request()), read));
                     return Ok(None);
                 }
-                Progress::Over => return Ok(Some(self.loading.fold().hard())),
+                Progress::Done => return Ok(Some(self.loading.applied().hard())),
             }
         }
     }

@@ -67,7 +67,7 @@ struct Coordinator<L: Ledger, C> {
     /// The senders of the requests that have no decided response yet.
     callers: BTreeMap<Ticket, C>,
     failures: u32,
-    /// The wake time and the memory that [`Ledgers::index`] last recorded.
+    /// The wake time and the memory that [`Ledgers::update_summaries`] last recorded.
     wake_at: Option<Instant>,
     bytes: u64,
 }
@@ -81,7 +81,7 @@ pub struct Ledgers<L: Ledger, C> {
     loading: BTreeSet<PartitionId>,
     bytes: u64,
     /// The undecided requests, in arrival order.
-    asked: VecDeque<(PartitionId, L::Request, C)>,
+    undecided: VecDeque<(PartitionId, L::Request, C)>,
     /// A proposal that waits for journal space. All ledgers share the journal, so none decides meanwhile.
     held: Option<(PartitionId, Proposal<L>)>,
     /// The shards that cannot pass heartbeats on. No timer fires while there is one.
@@ -102,7 +102,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             wakes: Timers::default(),
             loading: BTreeSet::new(),
             bytes: 0,
-            asked: VecDeque::new(),
+            undecided: VecDeque::new(),
             held: None,
             congested: BTreeSet::new(),
             held_until: Instant(0),
@@ -124,7 +124,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     /// Records that a shard has stopped or resumed passing heartbeats on. No session expires while it is congested.
-    pub fn congested(&mut self, turn: &Turn, shard: ShardId, is_so: bool) {
+    pub fn congested(&mut self, turn: &Turn, shard: ShardId, is_congested: bool) {
         if self.congested.is_empty() && self.held.is_none() {
             // Count the time up to now. Otherwise repeated short congestions would keep dead sessions forever.
             for coordinator in self.coordinators.values_mut() {
@@ -133,11 +133,11 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 }
             }
         }
-        if is_so {
-            self.congested.insert(shard)
+        if is_congested {
+            self.congested.insert(shard);
         } else {
-            self.congested.remove(&shard)
-        };
+            self.congested.remove(&shard);
+        }
         self.held_until = if self.congested.is_empty() {
             turn.now.mono
         } else {
@@ -146,7 +146,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     /// Updates `wakes`, `loading` and `bytes` after a coordinator has changed.
-    fn index(&mut self, id: PartitionId) {
+    fn update_summaries(&mut self, id: PartitionId) {
         let Some(coordinator) = self.coordinators.get_mut(&id) else {
             return;
         };
@@ -172,12 +172,12 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         let now = replica.map_or(Watermark::NONE, Replica::watermark);
         match self.coordinators.get_mut(&id) {
             Some(coordinator) if coordinator.epoch == now.epoch => {
-                let is_whole = || {
+                let is_repaired = || {
                     replica.is_some_and(|it| !it.log().is_in_doubt_from(0))
                         && !planted!(turn, LedgerNotLoadedAfterRepair)
                 };
-                if matches!(coordinator.state, State::Failed(_)) && is_whole() {
-                    coordinator.state = State::Loading(Loading::anew(), None);
+                if matches!(coordinator.state, State::Failed(_)) && is_repaired() {
+                    coordinator.state = State::Loading(Loading::unstarted(), None);
                 }
                 if let State::Leading(coordinator) = &mut coordinator.state {
                     if self.held.is_none() {
@@ -209,7 +209,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                     .extend(coordinator.map(|coordinator| (id, coordinator)));
             }
         }
-        self.index(id);
+        self.update_summaries(id);
         while let Some(((caller, reply), outcome)) = self.waiters.release(id, now) {
             self.events.push_back(match outcome {
                 Outcome::Maybe if !planted!(turn, EndedEpochReportsCommit) => {
@@ -250,9 +250,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     pub fn to_load(&self) -> Option<PartitionId> {
         // Every turn calls this several times, and even an empty iterator is costly to set up.
         self.loading.first()?;
-        let goes_on =
+        let can_continue =
             |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, None));
-        self.loading.iter().copied().find(goes_on)
+        self.loading.iter().copied().find(can_continue)
     }
 
     /// Applies the next piece of the replica's log, or starts a disk read. Returns true if it applied a piece.
@@ -267,14 +267,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         match loading.step(replica) {
             Ok(Progress::More) => return true,
             Ok(Progress::Read(read)) => *out = Some((turn.disk(read.request()), read)),
-            Ok(Progress::Over) => {
+            Ok(Progress::Done) => {
                 let loaded = std::mem::replace(loading, Loading::new(replica.log()));
-                let (mut fold, bytes) = loaded.finish();
-                fold.commit(replica.high_watermark());
-                let soft = L::lead(fold.hard(), turn, self.draws.split());
-                coordinator.state = State::Leading(Leading::new(fold, soft, bytes, turn.now.mono));
+                let (mut applied, bytes) = loaded.finish();
+                applied.commit(replica.high_watermark());
+                let soft = L::lead(applied.hard(), turn, self.draws.split());
+                coordinator.state =
+                    State::Leading(Leading::new(applied, soft, bytes, turn.now.mono));
                 self.events.push_back((id, Event::Loaded));
-                self.index(id);
+                self.update_summaries(id);
             }
             Err(reason) => self.fail(turn, id, reason),
         }
@@ -292,13 +293,13 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 .extend((coordinator.failures == 0).then_some((id, Event::Failed(reason))));
             coordinator.failures += 1;
         }
-        self.index(id);
+        self.update_summaries(id);
     }
 
     /// Returns the partition whose load waits for this disk operation.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        let is_it = |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, Some((out, _))) if out == op);
-        self.loading.iter().copied().find(is_it)
+        let has_this_read = |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, Some((out, _))) if out == op);
+        self.loading.iter().copied().find(has_this_read)
     }
 
     /// Continues a load with the result of its disk read.
@@ -329,13 +330,13 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Returns the hard state of a loaded ledger, uncommitted records included.
     pub fn hard(&self, id: PartitionId) -> Option<&L::Hard> {
         self.leading(id)
-            .map(|coordinator| coordinator.fold().hard())
+            .map(|coordinator| coordinator.applied().hard())
     }
 
     /// Whether the ledger is loaded and all its records are committed.
     pub fn is_committed(&self, id: PartitionId) -> bool {
         self.leading(id)
-            .is_some_and(|coordinator| coordinator.fold().awaited(&Reads::All).is_none())
+            .is_some_and(|coordinator| coordinator.applied().awaited(&Reads::All).is_none())
     }
 
     /// Returns the soft state of a loaded ledger, so that its owner can collect the events that decisions left there.
@@ -348,7 +349,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// Queues a request. [`Ledgers::next_proposal`] decides the requests in order.
     pub fn submit(&mut self, id: PartitionId, request: L::Request, caller: C) {
-        self.asked.push_back((id, request, caller));
+        self.undecided.push_back((id, request, caller));
     }
 
     /// Returns the next proposal to append: the held one, else that of the next request, else that of a due timer if
@@ -362,7 +363,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             self.held_until = self.held_until.max(turn.now.mono);
             return self.held.take();
         }
-        while let Some((id, request, caller)) = self.asked.pop_front() {
+        while let Some((id, request, caller)) = self.undecided.pop_front() {
             match self.decide(turn, id, request, Some(caller.clone())) {
                 Ok(proposal) => return Some((id, proposal)),
                 Err(code) => self.events.push_back((id, Event::Refused(caller, code))),
@@ -387,11 +388,11 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 leading.timer()
             }
             State::Loading(..) | State::Failed(_) => {
-                coordinator.state = State::Loading(Loading::anew(), None);
+                coordinator.state = State::Loading(Loading::unstarted(), None);
                 None
             }
         };
-        self.index(id);
+        self.update_summaries(id);
         request
     }
 
@@ -443,7 +444,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         };
         let early = proposal.batches().is_empty() && planted!(turn, LedgerReadSkipsUncommittedKey)
             || planted!(turn, LedgerAnswersBeforeCommit);
-        let parked = proposal.parks().and_then(|ticket| callers.get(&ticket));
+        let parked = proposal
+            .parked_ticket()
+            .and_then(|ticket| callers.get(&ticket));
         self.events
             .extend(parked.map(|caller| (id, Event::Parked(caller.clone()))));
         let (replies, awaited) = coordinator.appended(proposal);
@@ -458,7 +461,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 (None, _) => {}
             }
         }
-        self.index(id);
+        self.update_summaries(id);
     }
 
     /// Applies a transaction marker that was appended at this offset. A loading ledger reads it from the log instead.
@@ -466,7 +469,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         let state = self.coordinators.get_mut(&id).map(|it| &mut it.state);
         if let (Some(State::Leading(leading)), Some(record)) = (state, L::marker(marker)) {
             leading.marker_appended(offset, record);
-            self.index(id);
+            self.update_summaries(id);
         }
     }
 
@@ -491,7 +494,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             self.events
                 .extend(ended.map(|caller| (id, Event::Refused(caller, code))));
         }
-        self.index(id);
+        self.update_summaries(id);
     }
 
     /// Holds a proposal until the journal has space for it.
@@ -509,7 +512,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         match self.held {
             _ if timers && self.to_load().is_some() => Some(Instant(0)),
             Some(_) => None,
-            None if !self.asked.is_empty() => Some(Instant(0)),
+            None if !self.undecided.is_empty() => Some(Instant(0)),
             None => self
                 .wakes
                 .next()
@@ -519,7 +522,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// Counts the requests that have no response yet, and the events that have not been taken.
     pub fn unfinished(&self) -> usize {
-        let undecided = self.asked.len() + usize::from(self.held.is_some());
+        let undecided = self.undecided.len() + usize::from(self.held.is_some());
         let parked = self
             .coordinators
             .values()

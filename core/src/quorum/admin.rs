@@ -52,7 +52,7 @@ fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
     } = *view;
     let now = view.turn.now;
     let replica = |node: NodeId| {
-        let (log_end_offset, at) = match election.statuses().find(|it| it.0 == node) {
+        let (log_end_offset, at) = match election.statuses().find(|(it, ..)| *it == node) {
             Some((_, status, at)) => (status.end, at),
             None if node == turn.config.node => (image.offset(), Some(now.mono)),
             None => (-1, None),
@@ -175,7 +175,7 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             node.0
         ));
     }
-    if let Some(why) = lacked_by(view, level, next_voters) {
+    if let Some(why) = unsupported_feature(view, level, next_voters) {
         return refuse(format!("level {level} has no {why}"));
     }
     let has_listeners = |it: &&MemberRecord| level < LISTENERS_SINCE && !it.listeners.is_empty();
@@ -206,7 +206,7 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
 }
 
 /// A feature that the cluster uses, and that this level lacks.
-fn lacked_by(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
+fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
     let image = view.image;
     let timeout = image
         .cluster_configs()

@@ -75,7 +75,7 @@ impl Balancing {
         let is_settled = view.election.are_voters_committed(view.turn, view.durable);
         let nodes = image.decommissioning();
         let mut nodes = nodes.filter(|_| may_change_voters && is_settled);
-        nodes.find_map(|it| next_of_removal(view, it))
+        nodes.find_map(|it| next_removal_step(view, it))
     }
 
     fn broker(&mut self, view: &View, member: &MemberRecord) -> Broker {
@@ -130,18 +130,18 @@ fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
         let mut added = it.added_replicas().iter();
         !it.target.is_empty() && added.all(|it| image.unfenced(*it).is_some())
     };
-    let moving = all.iter().filter(|it| can_finish(it.2)).count();
+    let moving = all.iter().filter(|(_, _, it)| can_finish(it)).count();
     let model = all.iter().map(|(topic, _, state)| Partition {
         topic: *topic,
         replicas: state.final_replicas().to_vec(),
         bytes: 0,
         is_settled: state.target.is_empty() && state.isr.len() == state.replicas.len(),
     });
-    let room = MOVES_MAX.saturating_sub(moving).min(most);
-    if room == 0 {
+    let moves_max = MOVES_MAX.saturating_sub(moving).min(most);
+    if moves_max == 0 {
         return Vec::new();
     }
-    let mut planner = Planner::new(brokers.to_vec(), model.collect(), room);
+    let mut planner = Planner::new(brokers.to_vec(), model.collect(), moves_max);
     for (index, (_, _, state)) in all.iter().enumerate() {
         if state.leader != NodeId::NONE {
             planner.place(index, state.final_replicas().len());
@@ -160,7 +160,7 @@ fn plan(view: &View, brokers: &[Broker], most: usize) -> Vec<Record> {
 }
 
 /// The next step that removes a decommissioning node, once it has no replica.
-fn next_of_removal(view: &View, node: NodeId) -> Option<Step> {
+fn next_removal_step(view: &View, node: NodeId) -> Option<Step> {
     let image = view.image;
     let voters = view.voters();
     if image.topic_with_replica_on(node).is_some() && !planted!(view.turn, RemovedBeforeDrained) {

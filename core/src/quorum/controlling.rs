@@ -30,7 +30,16 @@ struct Unconfirmed {
     /// The end of the metadata log before the decision.
     end: i64,
     /// The response, with the metadata offset on which it depends.
-    answer: Option<(i64, Response)>,
+    response: Option<(i64, Response)>,
+}
+
+/// A voter change in progress.
+#[derive(Clone, Debug)]
+struct VoterChange {
+    change: Change,
+    /// The number of its request, or 0 for the controller's own change.
+    number: u64,
+    on_success: Response,
 }
 
 /// The active controller's state, which it drops when it resigns.
@@ -42,8 +51,7 @@ pub struct Controlling {
     isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
     /// Whether all partitions were reconciled after the last broker was fenced or unfenced.
     is_reconciled: bool,
-    /// The pending voter change, its request's number (0 for the controller's own change), and its response on success.
-    change: Option<(Change, u64, Response)>,
+    change: Option<VoterChange>,
     balancing: Balancing,
 }
 
@@ -56,7 +64,7 @@ pub enum Plan {
 }
 
 /// Whether the request reassigns a partition that has a leader without removing a replica, and thus frees no disk.
-fn moves_in_vain(image: &Image, request: &Request) -> bool {
+fn only_adds_replicas(image: &Image, request: &Request) -> bool {
     let Request::AlterPartitionReassignments(request) = request else {
         return false;
     };
@@ -81,11 +89,11 @@ fn moves_in_vain(image: &Image, request: &Request) -> bool {
 }
 
 impl Controlling {
-    pub fn asked(&mut self, from: Address, request: Forwarded) {
+    pub fn receive_request(&mut self, from: Address, request: Forwarded) {
         self.incoming.receive(from, request);
     }
 
-    pub fn proposed(&mut self, leader: NodeId, proposal: &AlterIsr) {
+    pub fn receive_proposal(&mut self, leader: NodeId, proposal: &AlterIsr) {
         self.isr_changes
             .extend(proposal.changes.iter().map(|it| (it.id, (leader, *it))));
     }
@@ -98,7 +106,7 @@ impl Controlling {
         self.balancing = Balancing::default();
     }
 
-    /// See [`Incoming::answer`].
+    /// See [`Incoming::respond`].
     pub fn reply(
         &mut self,
         turn: &mut Turn,
@@ -112,8 +120,8 @@ impl Controlling {
             .get_mut(&number)
             .filter(|it| offset <= it.end)
         {
-            Some(it) => it.answer = Some((offset, response)),
-            None => self.incoming.answer(turn, me, number, offset, &response),
+            Some(it) => it.response = Some((offset, response)),
+            None => self.incoming.respond(turn, me, number, offset, &response),
         }
     }
 
@@ -125,8 +133,8 @@ impl Controlling {
         else {
             return;
         };
-        let answered_at = election.answered_at(turn);
-        let is_confirmed = |it: &Unconfirmed| it.end < committed || Some(it.at) <= answered_at;
+        let acknowledged_at = election.acknowledged_at(turn);
+        let is_confirmed = |it: &Unconfirmed| it.end < committed || Some(it.at) <= acknowledged_at;
         while let Some(first) = self
             .unconfirmed
             .first_entry()
@@ -135,12 +143,12 @@ impl Controlling {
             if let (
                 number,
                 Unconfirmed {
-                    answer: Some((offset, response)),
+                    response: Some((offset, response)),
                     ..
                 },
             ) = first.remove_entry()
             {
-                self.incoming.answer(turn, me, number, offset, &response);
+                self.incoming.respond(turn, me, number, offset, &response);
             }
         }
     }
@@ -154,17 +162,16 @@ impl Controlling {
         durable: &Vote,
         committed: i64,
     ) {
-        let (Some((change, number, done)), Some(me)) = (&mut self.change, election.leader()) else {
+        let (Some(pending), Some(me)) = (&mut self.change, election.leader()) else {
             return;
         };
-        if let Some(is_made) = change.advance(turn, election, durable, committed) {
-            self.incoming.answer(
-                turn,
-                me,
-                *number,
-                0,
-                if is_made { done } else { &Response::Nothing },
-            );
+        if let Some(is_committed) = pending.change.advance(turn, election, durable, committed) {
+            let response = if is_committed {
+                &pending.on_success
+            } else {
+                &Response::Nothing
+            };
+            self.incoming.respond(turn, me, pending.number, 0, response);
             self.change = None;
         }
     }
@@ -188,8 +195,11 @@ impl Controlling {
             let command = match self.plan(view, space, &identity, &request) {
                 Plan::Command(command) => command,
                 Plan::Voters(nodes) => {
-                    let done = request.outcome(ErrorCode::None, "");
-                    self.change = Some((Change::new(view.turn, nodes), number, done));
+                    self.change = Some(VoterChange {
+                        change: Change::new(view.turn, nodes),
+                        number,
+                        on_success: request.outcome(ErrorCode::None, ""),
+                    });
                     continue;
                 }
             };
@@ -201,7 +211,7 @@ impl Controlling {
                     Unconfirmed {
                         at,
                         end,
-                        answer: None,
+                        response: None,
                     },
                 );
             }
@@ -221,7 +231,11 @@ impl Controlling {
         match self.balancing.next_step(view, most, may_change_voters)? {
             Step::Append(records) => Some(Command::Append(records)),
             Step::Voters(nodes) => {
-                self.change = Some((Change::new(view.turn, nodes), 0, Response::Nothing));
+                self.change = Some(VoterChange {
+                    change: Change::new(view.turn, nodes),
+                    number: 0,
+                    on_success: Response::Nothing,
+                });
                 None
             }
         }
@@ -238,7 +252,7 @@ impl Controlling {
         }
         let refusal =
             |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
-        let next_voters = self.change.as_ref().map(|it| it.0.nodes());
+        let next_voters = self.change.as_ref().map(|it| it.change.nodes());
         Plan::Command(match voters::wanted(view, request) {
             // As Kafka's `AddVoterHandler`.
             Some(_) if self.change.is_some() => refusal(
@@ -248,7 +262,7 @@ impl Controlling {
             Some(Err((code, why))) => refusal(code, why),
             Some(Ok(nodes)) => return Plan::Voters(nodes),
             // The remaining journal space is needed for fencing, and for changes that free space.
-            None if view.is_unhealthy && moves_in_vain(view.image, request) => refusal(
+            None if view.is_unhealthy && only_adds_replicas(view.image, request) => refusal(
                 ErrorCode::KafkaStorageError,
                 "the controller's disk is full or damaged",
             ),
@@ -262,7 +276,7 @@ impl Controlling {
     /// Returns the records that the controller appends by itself. They change up to `most` partitions.
     fn next_records(&mut self, view: &View, most: usize) -> Vec<Record> {
         let View { turn, image, .. } = *view;
-        let mut records = view.next_of_brokers(most);
+        let mut records = view.next_broker_records(most);
         self.is_reconciled &= records.is_empty();
         if records.is_empty() && !self.is_reconciled {
             records = brokers::reconcile(turn, image, most);
@@ -279,7 +293,7 @@ impl Controlling {
         if self
             .change
             .as_mut()
-            .is_some_and(|it| it.0.needs_record(image.offset()))
+            .is_some_and(|it| it.change.needs_record(image.offset()))
         {
             records.extend(image.controller().cloned().map(Record::Controller));
         }

@@ -57,7 +57,7 @@ pub struct Vote {
 impl Vote {
     /// Whether this vote may be sent, given that `durable` is on disk. A status names the durable voters, so it does
     /// not wait for a newer set.
-    pub fn rests_on(&self, durable: &Vote) -> bool {
+    pub fn is_covered_by(&self, durable: &Vote) -> bool {
         (self.epoch, self.voted_for, self.is_voter)
             == (durable.epoch, durable.voted_for, durable.is_voter)
     }
@@ -72,9 +72,22 @@ pub enum Role {
     Leader { since: Instant },
 }
 
+/// The last epoch and the end offset of a metadata log. A greater value is more up to date (Raft, 5.4.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    pub epoch: i32,
+    pub offset: i64,
+}
+
+impl LogEnd {
+    pub fn new(epoch: i32, offset: i64) -> LogEnd {
+        LogEnd { epoch, offset }
+    }
+}
+
 /// The fields of a [`Status`] that an election decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stance {
+pub struct ElectionStatus {
     pub epoch: i32,
     pub leader: NodeId,
     pub voted_for: NodeId,
@@ -83,8 +96,8 @@ pub struct Stance {
     pub would_vote: bool,
 }
 
-impl From<Stance> for Status {
-    fn from(it: Stance) -> Status {
+impl From<ElectionStatus> for Status {
+    fn from(it: ElectionStatus) -> Status {
         Status {
             epoch: it.epoch,
             leader: it.leader,
@@ -129,7 +142,7 @@ pub struct Election {
     peers: BTreeMap<NodeId, Peer>,
     /// When the election last ran, and since when it has run without a pause.
     checked_at: Instant,
-    awake_since: Instant,
+    running_since: Instant,
     /// See [`Election::set_unhealthy`].
     unhealthy_since: Option<Instant>,
     draws: Stream,
@@ -145,7 +158,7 @@ impl Election {
             role: Role::Waiting { until: now },
             peers: BTreeMap::new(),
             checked_at: now,
-            awake_since: now,
+            running_since: now,
             unhealthy_since: None,
             draws,
         };
@@ -188,7 +201,7 @@ impl Election {
     }
 
     /// Takes this node's vote away, because its data directory is an older copy that has forgotten promises.
-    pub fn expel(&mut self) {
+    pub fn revoke_vote(&mut self) {
         self.vote.is_voter = false;
     }
 
@@ -201,7 +214,7 @@ impl Election {
     /// On the leader: whether a majority has the current set durably and in this epoch, so that no older set can elect.
     pub fn are_voters_committed(&self, turn: &Turn, durable: &Vote) -> bool {
         *durable == self.vote
-            && self.most(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
+            && self.has_majority(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
     }
 
     /// Records whether the metadata log is damaged or its disk is full. An unhealthy node still votes, because it holds
@@ -215,7 +228,7 @@ impl Election {
 
     /// On the leader: whether it should resign for a healthy voter. It waits first, because most repairs are quicker
     /// than an election.
-    fn has_fit_successor(&self, turn: &Turn, leads_since: Instant) -> bool {
+    fn has_healthy_successor(&self, turn: &Turn, leads_since: Instant) -> bool {
         let can_lead = |it: &Peer| {
             it.status.is_voter
                 && !it.status.is_unfit
@@ -313,7 +326,7 @@ impl Election {
     }
 
     /// Whether this node and the peers that satisfy `agrees` are a majority of the voters.
-    fn most(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
+    fn has_majority(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
         let voters = &self.vote.voters.nodes;
         let counts = |it: &Peer| {
             it.status.is_voter
@@ -330,26 +343,26 @@ impl Election {
 
     /// The pre-vote: whether a majority would vote for this node.
     fn would_win(&self, turn: &Turn) -> bool {
-        self.most(turn, FRESH_MS, |it| it.status.would_vote) || planted!(turn, NoPreVote)
+        self.has_majority(turn, FRESH_MS, |it| it.status.would_vote) || planted!(turn, NoPreVote)
     }
 
     /// Whether this node may vote for the sender, whose log must be at least as up to date (Raft, 5.4.1).
-    fn may_lead(&self, turn: &Turn, status: &Status, log: (i32, i64)) -> bool {
-        let is_as_far = (status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog);
-        let is_as_far =
-            planted!(turn, VoteComparesOffsetsOnly => status.end >= log.1, else is_as_far);
-        self.vote.is_voter && is_as_far
+    fn may_lead(&self, turn: &Turn, status: &Status, log: LogEnd) -> bool {
+        let is_up_to_date =
+            LogEnd::new(status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog);
+        let is_up_to_date =
+            planted!(turn, VoteComparesOffsetsOnly => status.end >= log.offset, else is_up_to_date);
+        self.vote.is_voter && is_up_to_date
     }
 
-    /// Acts on the received statuses and on the time. `log` is this node's last epoch and log end, and `durable` is the
-    /// vote on disk.
-    pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: &Vote) {
+    /// Acts on the received statuses and on the time. `durable` is the vote on disk.
+    pub fn advance(&mut self, turn: &Turn, log: LogEnd, durable: &Vote) {
         if !within(
             Some(std::mem::replace(&mut self.checked_at, turn.now.mono)),
             FRESH_MS,
             turn,
         ) {
-            self.awake_since = turn.now.mono;
+            self.running_since = turn.now.mono;
         }
         let highest = self.peers.values().map(|it| it.status.epoch).max();
         if let Some(epoch) = highest.filter(|it| *it > self.vote.epoch) {
@@ -382,7 +395,7 @@ impl Election {
             self.role = self.prospective(turn);
         }
         self.role = self.next_role(turn, durable);
-        self.found(turn, durable);
+        self.record_bootstrap(turn, durable);
     }
 
     /// Adopts the newest voter set that a peer reports. At bootstrap, this node gains its vote once all initial voters
@@ -397,8 +410,10 @@ impl Election {
             // here.
             .filter(|it| it.epoch > 0)
             .max_by_key(|it| age(it));
-        let is_deaf = planted!(turn, LeaderlessVoterIgnoresNewVoters) && self.leader().is_none();
-        if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
+        let ignores_newer =
+            planted!(turn, LeaderlessVoterIgnoresNewVoters) && self.leader().is_none();
+        if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !ignores_newer)
+        {
             self.vote.voters = newest.clone();
         }
         // A build of feature level 1 names no initial voters, and connects only to nodes with the same list.
@@ -414,7 +429,7 @@ impl Election {
     }
 
     /// The first leader records itself as the node that bootstrapped the cluster, and marks that once it is committed.
-    fn found(&mut self, turn: &Turn, durable: &Vote) {
+    fn record_bootstrap(&mut self, turn: &Turn, durable: &Vote) {
         if !self.vote.voters.is_founded && matches!(self.role, Role::Leader { .. }) {
             if self.vote.voters.founder.is_zero() {
                 self.vote.voters.founder = turn.config.directory_id;
@@ -442,7 +457,7 @@ impl Election {
                 if self.counts_itself()
                     && (self.vote.voters.epoch < self.vote.epoch
                         || planted!(turn, WinByVotersOfRival))
-                    && self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
+                    && self.has_majority(turn, SESSION_MS, |it| it.status.voted_for == me) =>
             {
                 // This outdates any voter change that an earlier leader began and this one does not know.
                 if !planted!(turn, NewLeaderSkipsVoterRecord) || self.vote.voters.epoch == 0 {
@@ -473,7 +488,7 @@ impl Election {
             Role::Leader { since }
                 if !within(Some(since), SESSION_MS, turn)
                     && !planted!(turn, NoCheckQuorum)
-                    && !self.most(turn, SESSION_MS, |it| {
+                    && !self.has_majority(turn, SESSION_MS, |it| {
                         within(it.followed_at, SESSION_MS, turn)
                     }) =>
             {
@@ -485,7 +500,9 @@ impl Election {
             {
                 self.prospective(turn)
             }
-            Role::Leader { since } if self.has_fit_successor(turn, since) => self.prospective(turn),
+            Role::Leader { since } if self.has_healthy_successor(turn, since) => {
+                self.prospective(turn)
+            }
             same => same,
         }
     }
@@ -500,9 +517,9 @@ impl Election {
     }
 
     /// The election's part of the status for this peer.
-    pub fn stance(&self, turn: &Turn, to: NodeId, log: (i32, i64)) -> Stance {
+    pub fn election_status(&self, turn: &Turn, to: NodeId, log: LogEnd) -> ElectionStatus {
         let may_lead = |it: &Peer| self.may_lead(turn, &it.status, log);
-        Stance {
+        ElectionStatus {
             epoch: self.vote.epoch,
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
@@ -514,7 +531,7 @@ impl Election {
     }
 
     /// Whether this node and `node` follow the same leader, and `node` knows this incarnation.
-    pub fn follows_beside(&self, node: NodeId) -> bool {
+    pub fn shares_leader_with(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|it| {
             let Status { epoch, leader, .. } = it.status;
             it.knows_us
@@ -545,7 +562,7 @@ impl Election {
     }
 
     /// When this node sent the last status that its leader has answered. On the leader, that a majority has answered.
-    pub fn answered_at(&self, turn: &Turn) -> Option<Instant> {
+    pub fn acknowledged_at(&self, turn: &Turn) -> Option<Instant> {
         let of = |it: &Peer| match (it.status.sent_at, it.status.answers) {
             (0, _) => it.heard_at,
             (_, answers) => (answers > 0).then_some(Instant(answers).min(turn.now.mono)),
@@ -557,7 +574,7 @@ impl Election {
         let times = self.peers.values().filter_map(of).chain([turn.now.mono]);
         times
             .filter(|at| {
-                self.most(turn, SESSION_MS, |it| {
+                self.has_majority(turn, SESSION_MS, |it| {
                     it.status.leader == leader && of(it) >= Some(*at)
                 })
             })
@@ -570,9 +587,9 @@ impl Election {
         let is_new =
             matches!(self.role, Role::Leader { since } if within(Some(since), session_ms, turn));
         let Some(peer) = self.peers.get(&node) else {
-            return !within(Some(self.awake_since), session_ms, turn);
+            return !within(Some(self.running_since), session_ms, turn);
         };
-        let has_woken = peer.heard_at.is_some() && within(Some(self.awake_since), FRESH_MS, turn);
+        let has_woken = peer.heard_at.is_some() && within(Some(self.running_since), FRESH_MS, turn);
         !has_woken
             && !within(
                 if is_new {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use super::election::{Election, Role, Vote};
+use super::election::{Election, LogEnd, Role, Vote};
 use super::voters::Change;
 use crate::config::Config;
 use crate::contract::peer::{Address, Status, VoterSet, QUORUM_SHARD};
@@ -41,8 +41,8 @@ struct Node {
 }
 
 impl Node {
-    fn last(&self) -> (i32, i64) {
-        (self.log.last().map_or(-1, |it| *it), self.log.len() as i64)
+    fn last(&self) -> LogEnd {
+        LogEnd::new(self.log.last().map_or(-1, |it| *it), self.log.len() as i64)
     }
 }
 
@@ -94,8 +94,8 @@ impl Quorum {
     /// Builds one node's status for another, whose log it knows. A waiting sender is old enough to grant a pre-vote.
     fn status(&self, turn: &Turn, all: &[Node], from: usize, to: usize) -> Status {
         let with_log = |it: &Node, status| Status {
-            last_epoch: it.last().0,
-            end: it.last().1,
+            last_epoch: it.last().epoch,
+            end: it.last().offset,
             voters: it.vote.voters.clone(),
             ..status
         };
@@ -117,7 +117,7 @@ impl Quorum {
         );
         with_log(
             &all[from],
-            Status::from(election.stance(turn, address(to).node, all[from].last())),
+            Status::from(election.election_status(turn, address(to).node, all[from].last())),
         )
     }
 
@@ -405,11 +405,11 @@ impl Story {
 }
 
 /// Asserts that the history breaks a rule with this bug, and none without it.
-fn needs(bug: u16, (nodes, voters): (usize, i32), tell: impl Fn(&mut Story)) {
+fn needs(bug: u16, (nodes, voters): (usize, i32), send_statuses: impl Fn(&mut Story)) {
     for bug in [0, bug] {
         let (quorum, first) = founded(nodes, voters, bug);
         let mut story = Story(quorum, first);
-        tell(&mut story);
+        send_statuses(&mut story);
         assert_eq!(Quorum::broken(&story.1).is_some(), bug != 0, "bug {bug}");
     }
 }

@@ -55,8 +55,8 @@ fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
     let api = request.api();
     let forwards = VERSIONS
         .iter()
-        .filter(|it| it.0 == api.key && it.1 <= level);
-    let version = forwards.map(|it| it.2).max()?;
+        .filter(|&&(key, since, _)| key == api.key && since <= level);
+    let version = forwards.map(|&(_, _, version)| version).max()?;
     let message = body(api, version, |writer| match request {
         // The controller only hands out a block of ids, so it is not told the client's timeout.
         Request::InitProducerId(it) => InitProducerIdRequest {
@@ -68,7 +68,7 @@ fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
     });
     match request {
         _ if message.body.len() <= REQUEST_BYTES => Some(message),
-        // `kafka-topics --describe` names every partition. [`narrow`] drops what was not asked for.
+        // `kafka-topics --describe` names every partition. [`filter_reassignments`] drops what was not asked for.
         Request::ListPartitionReassignments(it) => {
             let all = ListPartitionReassignmentsRequest {
                 topics: None,
@@ -81,10 +81,10 @@ fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
 }
 
 /// Keeps only the reassignments that the client asked for.
-fn narrow(request: &Request, response: &mut Response) {
+fn filter_reassignments(request: &Request, response: &mut Response) {
     let (
         Request::ListPartitionReassignments(ListPartitionReassignmentsRequest {
-            topics: Some(asked),
+            topics: Some(requested),
             ..
         }),
         Response::ListPartitionReassignments(sent),
@@ -92,14 +92,14 @@ fn narrow(request: &Request, response: &mut Response) {
     else {
         return;
     };
-    let each = asked
+    let partitions = requested
         .iter()
         .flat_map(|it| it.partitions.iter().map(|index| (&it.name, *index)));
-    let asked = BTreeSet::from_iter(each.take_while(|_| !sent.topics.is_empty()));
+    let requested = BTreeSet::from_iter(partitions.take_while(|_| !sent.topics.is_empty()));
     sent.topics.retain_mut(|topic| {
         topic
             .partitions
-            .retain(|it| asked.contains(&(&topic.name, it.index)));
+            .retain(|it| requested.contains(&(&topic.name, it.index)));
         !topic.partitions.is_empty()
     });
 }
@@ -136,7 +136,7 @@ enum Stage {
         may_be_applied: bool,
     },
     /// The response leaves once this broker has published the metadata up to this offset.
-    Answered(i64, Response),
+    Responded(i64, Response),
 }
 
 #[derive(Clone, Debug)]
@@ -156,7 +156,7 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn ask(&mut self, turn: &Turn, caller: Caller, identity: &Identity, request: &Request) {
+    pub fn submit(&mut self, turn: &Turn, caller: Caller, identity: &Identity, request: &Request) {
         let wait_ms = u64::try_from(request.admin_timeout_ms()).unwrap_or(0);
         self.insert(Forward {
             caller,
@@ -176,13 +176,13 @@ impl Outgoing {
         self.forwards.insert(self.tokens, forward);
     }
 
-    pub fn answered(&mut self, message: &Forwarded) {
+    pub fn receive_response(&mut self, message: &Forwarded) {
         if let Some(forward) = self.forwards.get_mut(&message.token) {
             let response =
                 reader(message).and_then(|mut it| Response::read(message.key, &mut it).ok());
             let mut response = response.unwrap_or(Response::Nothing);
-            narrow(&forward.request, &mut response);
-            forward.stage = Stage::Answered(message.offset, response);
+            filter_reassignments(&forward.request, &mut response);
+            forward.stage = Stage::Responded(message.offset, response);
         }
     }
 
@@ -194,7 +194,7 @@ impl Outgoing {
                 continue;
             }
             let Some(message) = encoded(&forward.request, turn.image.level()) else {
-                forward.stage = Stage::Answered(0, Response::Nothing);
+                forward.stage = Stage::Responded(0, Response::Nothing);
                 continue;
             };
             let (principal, address) = forward.identity.to_texts();
@@ -263,8 +263,8 @@ impl Outgoing {
                     again.push(*token);
                     Stage::Unsent
                 }
-                Fate::Applied(response) => Stage::Answered(turn.image.offset(), response),
-                Fate::Unknown => Stage::Answered(0, Response::Nothing),
+                Fate::Applied(response) => Stage::Responded(turn.image.offset(), response),
+                Fate::Unknown => Stage::Responded(0, Response::Nothing),
             };
         }
         for token in again {
@@ -281,10 +281,10 @@ impl Outgoing {
         current: i32,
         published: i64,
     ) -> Vec<(Caller, Response)> {
-        let mut over = Vec::new();
+        let mut finished = Vec::new();
         self.forwards.retain(|_, forward| {
             let response = match &mut forward.stage {
-                Stage::Answered(offset, response) if *offset <= published => {
+                Stage::Responded(offset, response) if *offset <= published => {
                     std::mem::replace(response, Response::Nothing)
                 }
                 Stage::Sent {
@@ -300,10 +300,10 @@ impl Outgoing {
                 _ if forward.until <= now => Response::Nothing,
                 _ => return true,
             };
-            over.push((forward.caller, response));
+            finished.push((forward.caller, response));
             false
         });
-        over
+        finished
     }
 
     pub fn unfinished(&self) -> usize {
@@ -358,7 +358,7 @@ impl Incoming {
     }
 
     /// Sends the response to the request of this number. It depends on the metadata up to `offset`.
-    pub fn answer(
+    pub fn respond(
         &mut self,
         turn: &mut Turn,
         me: Address,
@@ -440,14 +440,14 @@ mod tests {
 
     #[test]
     fn a_long_list_of_partitions_is_asked_for_as_all_and_its_answer_is_narrowed() {
-        let mut asked = ListPartitionReassignmentsRequest {
+        let mut requested = ListPartitionReassignmentsRequest {
             topics: Some(vec![Default::default()]),
             timeout_ms: 0,
         };
-        for topic in asked.topics.iter_mut().flatten() {
+        for topic in requested.topics.iter_mut().flatten() {
             topic.partitions = (1..REQUEST_BYTES as i32 / 3).collect();
         }
-        let request = Request::ListPartitionReassignments(asked);
+        let request = Request::ListPartitionReassignments(requested);
         assert!(encoded(&request, LEVEL).is_some_and(|it| it.body.len() < 10));
         let moving = |indexes: &[i32]| {
             let mut sent = ListPartitionReassignmentsResponse {
@@ -465,7 +465,7 @@ mod tests {
             Response::ListPartitionReassignments(sent)
         };
         let mut response = moving(&[0, 1]);
-        narrow(&request, &mut response);
+        filter_reassignments(&request, &mut response);
         assert_eq!(response, moving(&[1]));
     }
 }

@@ -23,11 +23,11 @@ const ROUND_MS: u64 = 500;
 /// counted instead of the time, because a pause of the whole process is no shard's fault.
 const STALLED_ROUNDS: u32 = 10;
 /// The most lease messages that may wait for one shard.
-const UNANSWERED_MAX: u32 = 32;
+const IN_FLIGHT_MAX: u32 = 32;
 
 #[derive(Clone, Debug, Default)]
-struct Attestation {
-    unanswered: u32,
+struct ShardProgress {
+    in_flight: u32,
     writing: Option<u64>,
     /// The rounds since the shard last made progress.
     rounds: u32,
@@ -41,7 +41,7 @@ pub struct Lease {
     until: Instant,
     sent: Instant,
     round_at: Instant,
-    shards: BTreeMap<ShardId, Attestation>,
+    shards: BTreeMap<ShardId, ShardProgress>,
     stalled: Option<ShardId>,
 }
 
@@ -54,7 +54,7 @@ impl Lease {
 
     pub fn attested(&mut self, shard: ShardId, writing: Option<u64>) {
         let it = self.shards.entry(shard).or_default();
-        it.unanswered = it.unanswered.saturating_sub(1);
+        it.in_flight = it.in_flight.saturating_sub(1);
         if std::mem::replace(&mut it.writing, writing) != writing || writing.is_none() {
             it.rounds = 0;
         }
@@ -69,7 +69,7 @@ impl Lease {
         let now = turn.now.mono;
         if let Some((_, until)) = self
             .granted
-            .take_if(|it| it.0 <= published || planted!(turn, LeaseBeforeMetadata))
+            .take_if(|(offset, _)| *offset <= published || planted!(turn, LeaseBeforeMetadata))
         {
             self.until = self.until.max(until);
         }
@@ -84,8 +84,8 @@ impl Lease {
         for shard in (0..=turn.config.running).map(ShardId) {
             let it = self.shards.entry(shard).or_default();
             it.rounds = it.rounds.saturating_add(is_round.into());
-            if it.unanswered < UNANSWERED_MAX {
-                it.unanswered += 1;
+            if it.in_flight < IN_FLIGHT_MAX {
+                it.in_flight += 1;
                 turn.send_to_shard(shard, ShardMessage::Lease(self.until));
             }
         }
@@ -95,7 +95,7 @@ impl Lease {
             .shards
             .iter()
             .find(|(_, it)| it.rounds > rounds_max && !planted!(turn, StalledBrokerNotFenced));
-        if std::mem::replace(&mut self.stalled, stalled.map(|it| *it.0)) != self.stalled {
+        if std::mem::replace(&mut self.stalled, stalled.map(|(it, _)| *it)) != self.stalled {
             turn.out.notes.push(ShardEvent::Stalled(self.stalled));
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::election::{within, SESSION_MS};
+use super::election::{within, LogEnd, SESSION_MS};
 use crate::broker::NodeState;
 use crate::contract::peer::{Address, FormerProcess, Recovery, Registration, Status};
 use crate::contract::{HaltCause, ShardEvent};
@@ -22,7 +22,7 @@ pub struct Lineage {
     /// The nodes that do not know that recovery, and when they were last heard.
     outdated: BTreeMap<NodeId, Instant>,
     /// The last epoch and the end of the metadata log, once it is open.
-    log: Option<(i32, i64)>,
+    log: Option<LogEnd>,
     /// The progress that this node found in its directory at its start.
     at_start: FormerProcess,
     /// The progress of each peer's previous incarnation.
@@ -57,10 +57,10 @@ impl Lineage {
     }
 
     /// Records the metadata log's last epoch and end, and what the local store holds unless it is being written.
-    pub fn advance(&mut self, turn: &mut Turn, log: (i32, i64), stored: Option<&NodeState>) {
+    pub fn advance(&mut self, turn: &mut Turn, log: LogEnd, stored: Option<&NodeState>) {
         if self.log.replace(log).is_none() {
-            self.at_start.applied = log.1;
-            let is_unfinished = log.0 < self.recovery.epoch && self.recovery.epoch > 0;
+            self.at_start.applied = log.offset;
+            let is_unfinished = log.epoch < self.recovery.epoch && self.recovery.epoch > 0;
             turn.out
                 .notes
                 .extend(is_unfinished.then(|| event_of(&self.recovery)));
@@ -90,11 +90,11 @@ impl Lineage {
             return Ok(false);
         }
         if age(theirs) > age(&self.recovery) {
-            let is_new = log.1 == 0;
+            let is_new = log.offset == 0;
             if !is_new && theirs.lost.contains(&turn.config.node) {
                 return Err(HaltCause::LostInRecovery(theirs.survivor));
             }
-            if log > (theirs.last_epoch, theirs.end) {
+            if log > LogEnd::new(theirs.last_epoch, theirs.end) {
                 return Err(HaltCause::AheadOfRecovery(theirs.survivor));
             }
             // This node has missed a recovery, and its log may have been ahead of that one's survivor.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::controlling::{Controlling, Plan};
-use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
+use super::election::{within, Election, ElectionStatus, LogEnd, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::lineage::{has_later_start, progress_of, Lineage};
@@ -30,7 +30,7 @@ const HAND_OVER_MS: u64 = 2_000;
 /// still knows who is alive. Only these pairs of nodes grow quadratically with the cluster.
 const QUIET_ROUNDS: u64 = 5;
 
-fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
+fn vote_of(turn: &Turn, stored: &NodeState) -> Vote {
     let config = turn.config;
     let is_sole = config.initial_voters() == [config.node];
     let founders = || VoterSet {
@@ -44,13 +44,13 @@ fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
         ..VoterSet::default()
     };
     Vote {
-        epoch: facts.vote_epoch,
-        voted_for: facts.voted_for,
-        is_voter: facts.is_voter,
-        voters: if facts.voter_set.epoch == 0 {
+        epoch: stored.vote_epoch,
+        voted_for: stored.voted_for,
+        is_voter: stored.is_voter,
+        voters: if stored.voter_set.epoch == 0 {
             founders()
         } else {
-            facts.voter_set.clone()
+            stored.voter_set.clone()
         },
     }
 }
@@ -68,7 +68,7 @@ enum Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SentStatus {
     to: Address,
-    stance: Stance,
+    election_status: ElectionStatus,
     answers: bool,
     voters_version: i32,
 }
@@ -91,7 +91,7 @@ pub struct Member {
     /// The peer addresses that were reported to the driver.
     addresses: BTreeMap<NodeId, String>,
     /// The nodes that were already reported as members of another cluster.
-    foreigners: BTreeSet<NodeId>,
+    foreign_nodes: BTreeSet<NodeId>,
     stage: Stage,
     /// Whether the metadata log's disk is full, or that log has a damaged range.
     is_unhealthy: bool,
@@ -114,7 +114,7 @@ impl Member {
     /// Creates the member at a start, from the state in the local store.
     pub fn new(
         turn: &Turn,
-        facts: NodeState,
+        stored: NodeState,
         listeners: Vec<Listener>,
         mut draws: Stream,
     ) -> Member {
@@ -125,11 +125,11 @@ impl Member {
             shard: QUORUM_SHARD,
         };
         let (host, port) = config.advertised.clone().unwrap_or_default();
-        let mut vote = vote_of(turn, &facts);
+        let mut vote = vote_of(turn, &stored);
         planted!(turn, StartForgetsVote => vote.voted_for = NodeId::NONE);
         Member {
             election: Election::new(turn, me, vote, draws),
-            durable: vote_of(turn, &facts),
+            durable: vote_of(turn, &stored),
             state: QuorumState {
                 me,
                 epoch: -1,
@@ -139,7 +139,7 @@ impl Member {
             },
             registration: Registration {
                 directory: config.directory_id,
-                starts: facts.incarnation,
+                starts: stored.incarnation,
                 replaces: 0,
                 shards: config.shards,
                 host,
@@ -151,17 +151,17 @@ impl Member {
                 wants_fence: false,
                 listeners,
                 // Further starts must not hide a restored copy that has not been admitted yet.
-                restored_start: match facts.restored_start {
-                    1.. if !facts.is_voter => facts.incarnation,
+                restored_start: match stored.restored_start {
+                    1.. if !stored.is_voter => stored.incarnation,
                     start => start,
                 },
             },
             applied: 0,
             committed: 0,
-            registered_at: facts.registered_at,
+            registered_at: stored.registered_at,
             registered: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            foreigners: BTreeSet::new(),
+            foreign_nodes: BTreeSet::new(),
             stage: Stage::Serving,
             is_unhealthy: false,
             lacks: None,
@@ -171,7 +171,7 @@ impl Member {
             rounds: 0,
             sequence: 0,
             lease: Lease::default(),
-            lineage: Lineage::new(turn, &facts),
+            lineage: Lineage::new(turn, &stored),
             outgoing: Outgoing::default(),
             controlling: Controlling::default(),
         }
@@ -215,7 +215,7 @@ impl Member {
     }
 
     fn is_only_node(&self, turn: &Turn) -> bool {
-        turn.is_only_node() && self.audience(turn).is_empty()
+        turn.is_only_node() && self.status_recipients(turn).is_empty()
     }
 
     fn leads(&self) -> bool {
@@ -240,10 +240,12 @@ impl Member {
             }
             PeerMessage::Leaving(it) => self.election.lose(from, it.sequence),
             PeerMessage::Request(it) if self.leads() && it.epoch == self.state.epoch => {
-                self.controlling.asked(from, it)
+                self.controlling.receive_request(from, it)
             }
-            PeerMessage::Response(it) if to == self.state.me => self.outgoing.answered(&it),
-            PeerMessage::AlterIsr(it) if self.leads() => self.controlling.proposed(from.node, &it),
+            PeerMessage::Response(it) if to == self.state.me => self.outgoing.receive_response(&it),
+            PeerMessage::AlterIsr(it) if self.leads() => {
+                self.controlling.receive_proposal(from.node, &it)
+            }
             PeerMessage::Status(_)
             | PeerMessage::Request(_)
             | PeerMessage::Response(_)
@@ -276,7 +278,7 @@ impl Member {
         let known = status.receiver;
         if vote.voters.is_foreign(&status.voters) {
             turn.out.notes.extend(
-                self.foreigners
+                self.foreign_nodes
                     .insert(from.node)
                     .then_some(ShardEvent::Foreign(from.node)),
             );
@@ -296,11 +298,11 @@ impl Member {
             && !self.is_registered()
             && !planted!(turn, RestoredDirectoryKeepsVote)
         {
-            self.election.expel();
+            self.election.revoke_vote();
             self.registration.restored_start = self.registration.starts;
             turn.out.notes.push(ShardEvent::Restored);
         }
-        self.locate(turn, status.leader, &status.leader_address);
+        self.report_address(turn, status.leader, &status.leader_address);
         let known = self.election.address_of(from.node);
         let last = self.election.status_of(from.node).map(progress_of);
         self.election.receive(turn, from, to, status);
@@ -312,7 +314,7 @@ impl Member {
     }
 
     /// Reports a node's peer address to the driver, if it is new.
-    fn locate(&mut self, turn: &mut Turn, node: NodeId, address: &String) {
+    fn report_address(&mut self, turn: &mut Turn, node: NodeId, address: &String) {
         if !address.is_empty()
             && node != turn.config.node
             && self.addresses.get(&node) != Some(address)
@@ -345,7 +347,7 @@ impl Member {
             return;
         };
         let mut ranges = turn.image.topics().values().flat_map(|it| it.ranges());
-        let is_decided = self.election.answered_at(turn).is_some();
+        let is_decided = self.election.acknowledged_at(turn).is_some();
         if until <= turn.now.mono
             || !is_decided
             || ranges.all(|it| !it.state.isr.contains(&turn.config.node))
@@ -370,11 +372,11 @@ impl Member {
         self.lacks = marks
             .into_iter()
             .flatten()
-            .find(|it| is_unhealthy && self.applied < it.0);
+            .find(|(offset, _)| is_unhealthy && self.applied < *offset);
     }
 
     /// Whether the broker has long failed to apply metadata. Its leaders then lack the partition epochs to resign with.
-    fn is_left_behind(&self, turn: &Turn) -> bool {
+    fn is_lagging(&self, turn: &Turn) -> bool {
         self.lacks
             .is_some_and(|(_, since)| since.plus_millis(SESSION_MS) <= turn.now.mono)
             && !planted!(turn, MetadataLaggardNotFenced)
@@ -422,7 +424,7 @@ impl Member {
         let before = self.state;
         let mut may_act = false;
         if self.stage != Stage::Left {
-            let log = (replica.log().last_epoch(), replica.log().end());
+            let log = LogEnd::new(replica.log().last_epoch(), replica.log().end());
             self.lineage.advance(turn, log, stored.as_ref());
             self.committed = replica.high_watermark();
             self.controlling
@@ -431,9 +433,8 @@ impl Member {
             self.controlling
                 .confirm(turn, &self.election, self.committed);
             let grants = self.renew_lease(turn, replica);
-            let wants_fence = self.stage != Stage::Serving
-                || self.lease.is_stalled()
-                || self.is_left_behind(turn);
+            let wants_fence =
+                self.stage != Stage::Serving || self.lease.is_stalled() || self.is_lagging(turn);
             let is_due = std::mem::replace(&mut self.registration.wants_fence, wants_fence)
                 != wants_fence
                 || self.send_at <= turn.now.mono;
@@ -442,12 +443,12 @@ impl Member {
                 self.rounds += 1;
             }
             may_act =
-                self.election.vote().rests_on(&self.durable) || planted!(turn, VoteBeforeSync);
+                self.election.vote().is_covered_by(&self.durable) || planted!(turn, VoteBeforeSync);
             if may_act {
-                self.tell(turn, log, is_due, grants);
+                self.send_statuses(turn, log, is_due, grants);
             }
         }
-        self.stand(turn, may_act);
+        self.update_role(turn, may_act);
         let wanted = stored.and_then(|it| self.to_store(it));
         (wanted, Some(self.state).filter(|it| *it != before))
     }
@@ -472,7 +473,7 @@ impl Member {
     }
 
     /// Updates the role in the metadata log. The node takes a new role only once its vote is durable.
-    fn stand(&mut self, turn: &mut Turn, may_act: bool) {
+    fn update_role(&mut self, turn: &mut Turn, may_act: bool) {
         let before = self.state;
         let vote = self.election.vote();
         let has_left = self.stage == Stage::Left;
@@ -502,7 +503,8 @@ impl Member {
 
     /// Renews the lease. Returns true if this controller may grant leases: it knows all commits, and has a lease.
     fn renew_lease(&mut self, turn: &Turn, replica: &Replica) -> bool {
-        let (Some(leader), Some(at)) = (self.election.leader(), self.election.answered_at(turn))
+        let (Some(leader), Some(at)) =
+            (self.election.leader(), self.election.acknowledged_at(turn))
         else {
             return false;
         };
@@ -510,23 +512,23 @@ impl Member {
         let until = at.plus_millis(
             planted!(turn, LeaseAsLongAsSession => turn.image.broker_session_ms(), else SESSION_MS),
         );
-        let is_informed = replica.leader_epoch() == self.election.vote().epoch
+        let knows_all_commits = replica.leader_epoch() == self.election.vote().epoch
             && self.committed > replica.epoch_start();
         match self.election.status_of(leader.node) {
             Some(status) => self.lease.granted(status.committed, until),
-            None if is_informed => self.lease.granted(self.committed, until),
+            None if knows_all_commits => self.lease.granted(self.committed, until),
             None => {}
         }
-        is_informed && turn.now.mono < until
+        knows_all_commits && turn.now.mono < until
     }
 
     /// The nodes that get statuses: voters, registered nodes, recent senders and, without a leader, configured voters.
-    fn audience(&self, turn: &Turn) -> Vec<NodeId> {
+    fn status_recipients(&self, turn: &Turn) -> Vec<NodeId> {
         let heard = self
             .election
             .statuses()
-            .filter(|it| within(it.2, SESSION_MS, turn))
-            .map(|it| it.0);
+            .filter(|(_, _, heard_at)| within(*heard_at, SESSION_MS, turn))
+            .map(|(node, ..)| node);
         let first = turn
             .config
             .voters
@@ -548,34 +550,34 @@ impl Member {
     }
 
     /// Sends a status to each node for which it has changed. A round also repeats the unchanged ones.
-    fn tell(&mut self, turn: &mut Turn, log: (i32, i64), is_round: bool, grants: bool) {
-        for node in self.audience(turn) {
+    fn send_statuses(&mut self, turn: &mut Turn, log: LogEnd, is_round: bool, grants: bool) {
+        for node in self.status_recipients(turn) {
             let to = self.election.address_of(node);
-            let stance = self.election.stance(turn, node, log);
-            let answers =
-                stance.leader == node || (grants && self.election.follower(turn, node).is_some());
+            let election_status = self.election.election_status(turn, node, log);
+            let answers = election_status.leader == node
+                || (grants && self.election.follower(turn, node).is_some());
             let sent = SentStatus {
                 to,
-                stance,
+                election_status,
                 answers,
                 voters_version: self.durable.voters.version,
             };
             let repeats = is_round
                 && (self.rounds.is_multiple_of(QUIET_ROUNDS)
-                    || !self.election.follows_beside(node));
+                    || !self.election.shares_leader_with(node));
             if self.sent.insert(node, sent) == Some(sent) && !repeats {
                 continue;
             }
             let theirs = self.election.status_of(node);
             let leader = self
                 .election
-                .status_of(stance.leader)
+                .status_of(election_status.leader)
                 .filter(|_| theirs.is_some_and(|it| it.leader == NodeId::NONE));
             self.sequence += 1;
             let status = Status {
                 sequence: self.sequence,
-                last_epoch: log.0,
-                end: log.1,
+                last_epoch: log.epoch,
+                end: log.offset,
                 applied: self.applied,
                 registration: self.registration.clone(),
                 voters: self.durable.voters.clone(),
@@ -588,7 +590,7 @@ impl Member {
                     .unwrap_or_default(),
                 recovery: self.lineage.durable().clone(),
                 receiver_before: self.lineage.former(node),
-                ..stance.into()
+                ..election_status.into()
             };
             turn.send(self.state.me, to, PeerMessage::Status(status));
         }
@@ -621,7 +623,7 @@ impl Member {
     /// The cause of a halt, if the metadata is invalid or has removed or replaced this broker.
     pub fn applied(&mut self, turn: &mut Turn, image: &Image) -> Result<bool, HaltCause> {
         for member in image.members().values() {
-            self.locate(turn, member.node, &member.peer_address);
+            self.report_address(turn, member.node, &member.peer_address);
         }
         if image.controller().is_none() && !planted!(turn, PublishPartialSnapshot) {
             return Ok(false);
@@ -672,7 +674,7 @@ impl Member {
 
     /// Queues a client's request for the controller.
     pub fn forward(&mut self, turn: &Turn, caller: Caller, client: &Identity, request: &Request) {
-        self.outgoing.ask(turn, caller, client, request);
+        self.outgoing.submit(turn, caller, client, request);
     }
 
     /// Ends a turn in which the shards got the metadata up to this offset. Returns the responses of the forwarded

@@ -60,7 +60,7 @@ impl View<'_> {
 
     /// The nodes that are registered, vote, or ask to register. A build of feature level 1 talks only to voters.
     pub fn nodes(&self) -> BTreeSet<NodeId> {
-        let heard = self.election.statuses().map(|it| it.0);
+        let heard = self.election.statuses().map(|(node, ..)| node);
         let new = heard.filter(|it| self.image.level() > 1 && self.process(*it).is_some());
         self.image
             .members()
@@ -99,14 +99,14 @@ impl View<'_> {
                 || self.process(*other).is_some()
                 || election.has_expired(turn, *other, image.broker_session_ms())
         };
-        let has_other_folder = || {
+        let has_other_directory = || {
             image
                 .brokers()
                 .get(&node)
                 .is_some_and(|it| it.directory != process.registration.directory)
         };
         self.is_restarted(node, process)
-            && (has_other_folder() || image.members().keys().all(is_known))
+            && (has_other_directory() || image.members().keys().all(is_known))
     }
 
     /// Whether the controller is the whole cluster, and no other node asks to join.
@@ -157,7 +157,7 @@ impl View<'_> {
 
     /// Returns the next records that begin the epoch, continue a recovery, or fence or register a broker. They change
     /// up to `most` partitions. All fencing comes before any ISR shrinks.
-    pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
+    pub fn next_broker_records(&self, most: usize) -> Vec<Record> {
         let View { turn, image, .. } = *self;
         let gone = image.members().keys().filter(|node| self.is_gone(**node));
         let fences = gone.map(|node| brokers::fence(image, *node));

@@ -22,7 +22,7 @@ const CHANGE_MS: u64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Stage {
-    Asked,
+    Requested,
     /// The first condition holds.
     Ready,
     /// The second condition holds once the record at this offset is committed.
@@ -44,7 +44,7 @@ impl Change {
     pub fn new(turn: &Turn, nodes: Vec<NodeId>) -> Change {
         Change {
             nodes,
-            stage: Stage::Asked,
+            stage: Stage::Requested,
             until: turn.now.mono.plus_millis(CHANGE_MS),
         }
     }
@@ -75,14 +75,14 @@ impl Change {
         match self.stage {
             Stage::Changed if is_settled => return Some(true),
             _ if self.until <= turn.now.mono => return Some(false),
-            Stage::Asked if is_settled => self.stage = Stage::Ready,
+            Stage::Requested if is_settled => self.stage = Stage::Ready,
             Stage::Appended(offset)
                 if offset < committed || planted!(turn, VoterChangeBeforeCommit) =>
             {
                 election.change_voters(self.nodes.clone());
                 self.stage = Stage::Changed;
             }
-            Stage::Asked | Stage::Ready | Stage::Appended(_) | Stage::Changed => {}
+            Stage::Requested | Stage::Ready | Stage::Appended(_) | Stage::Changed => {}
         }
         None
     }
@@ -119,7 +119,7 @@ pub fn wanted(
             || view
                 .election
                 .follower(view.turn, **it)
-                .is_some_and(|it| it.1.is_voter)
+                .is_some_and(|(_, status)| status.is_voter)
     };
     Some(Err(
         if cluster

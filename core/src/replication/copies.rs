@@ -17,27 +17,27 @@ use crate::storage::{piece_bytes, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// How long a repair waits for a peer before it tries the next one. It tries each peer `TRIES` times.
+/// How long a repair waits for a peer before it tries the next one. It tries each peer `ATTEMPTS` times.
 const RESPONSE_MS: u64 = 400;
-const TRIES: usize = 4;
+const ATTEMPTS: usize = 4;
 
 /// Requests copies of batches for this shard's repairs.
 #[derive(Clone, Debug, Default)]
-pub struct Borrower {
+pub struct CopyFetcher {
     wanted: Option<CopyWanted>,
-    /// The peers that are left to try. The first gets its request at `ask_at`.
+    /// The peers that are left to try. The first gets its request at `request_at`.
     peers: VecDeque<Address>,
-    ask_at: Instant,
+    request_at: Instant,
     /// The peer that got the last request.
     awaited: Option<NodeId>,
     /// The peer that last sent batches. It is tried first.
-    helpful: Option<NodeId>,
-    answers: Vec<Copied>,
-    heard: BTreeSet<NodeId>,
+    last_source: Option<NodeId>,
+    responses: Vec<Copied>,
+    quorum_nodes: BTreeSet<NodeId>,
 }
 
-/// The shards of other brokers that may have this log. A broker that cannot read its metadata relies on `heard`.
-fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address> {
+/// The shards of other brokers that may have this log. A broker that cannot read its metadata relies on `quorum_nodes`.
+fn peers(turn: &Turn, id: PartitionId, quorum_nodes: &BTreeSet<NodeId>) -> Vec<Address> {
     let members = turn.image.members();
     let nodes: BTreeSet<NodeId> = match id {
         // An older build closes the connection when it gets an unknown message.
@@ -46,7 +46,7 @@ fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address>
             .keys()
             .chain(&turn.config.voters)
             .copied()
-            .chain(heard.iter().copied())
+            .chain(quorum_nodes.iter().copied())
             .collect(),
         _ => turn
             .image
@@ -71,73 +71,73 @@ fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address>
     nodes.into_iter().filter_map(address).collect()
 }
 
-impl Borrower {
+impl CopyFetcher {
     /// Records that this node takes part in the metadata quorum.
-    pub fn meet(&mut self, node: NodeId) {
-        self.heard.insert(node);
+    pub fn add_quorum_node(&mut self, node: NodeId) {
+        self.quorum_nodes.insert(node);
     }
 
     pub fn receive(&mut self, turn: &Turn, from: NodeId, copy: Copied) {
         if self.wanted == Some(copy.asked) {
             self.peers.retain(|it| it.node != from);
-            self.helpful = (!copy.batches.is_empty()).then_some(from);
-            self.answers.push(copy);
+            self.last_source = (!copy.batches.is_empty()).then_some(from);
+            self.responses.push(copy);
             if self.awaited == Some(from) {
-                self.ask_at = turn.now.mono;
+                self.request_at = turn.now.mono;
             }
         }
     }
 
     pub fn take_responses(&mut self) -> Vec<Copied> {
-        std::mem::take(&mut self.answers)
+        std::mem::take(&mut self.responses)
     }
 
     /// Requests `wanted` from the next peer, if that is due. Returns false if no peer is left.
-    pub fn ask(&mut self, turn: &mut Turn, me: Address, wanted: Option<CopyWanted>) -> bool {
+    pub fn request(&mut self, turn: &mut Turn, me: Address, wanted: Option<CopyWanted>) -> bool {
         let is_new = std::mem::replace(&mut self.wanted, wanted) != wanted;
-        let Some(wanted) = wanted.filter(|_| is_new || self.ask_at <= turn.now.mono) else {
+        let Some(wanted) = wanted.filter(|_| is_new || self.request_at <= turn.now.mono) else {
             return true;
         };
         if is_new {
-            let mut peers = peers(turn, wanted.id, &self.heard);
+            let mut peers = peers(turn, wanted.id, &self.quorum_nodes);
             peers.sort_by_key(|it| {
                 (
                     turn.image.unfenced(it.node).is_none(),
-                    Some(it.node) != self.helpful,
+                    Some(it.node) != self.last_source,
                 )
             });
             planted!(turn, RepairAsksOnePeer => peers.truncate(1));
-            self.peers = peers.repeat(TRIES).into();
+            self.peers = peers.repeat(ATTEMPTS).into();
         }
         let Some(peer) = self.peers.pop_front() else {
             self.wanted = None;
             return false;
         };
-        (self.awaited, self.ask_at) = (Some(peer.node), turn.now.mono.plus_millis(RESPONSE_MS));
+        (self.awaited, self.request_at) = (Some(peer.node), turn.now.mono.plus_millis(RESPONSE_MS));
         turn.send(me, peer, PeerMessage::CopyWanted(wanted));
         true
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.wanted.and(Some(self.ask_at))
+        self.wanted.and(Some(self.request_at))
     }
 }
 
 /// A peer's request for a copy, with the state of its read.
 #[derive(Clone, Debug)]
-struct Loan {
+struct CopyRequest {
     to: Address,
-    asked: CopyWanted,
-    walk: SegmentVerifier,
+    wanted: CopyWanted,
+    verifier: SegmentVerifier,
     read: Option<(OpId, ColdRead)>,
     found: Verified,
 }
 
-impl Loan {
+impl CopyRequest {
     /// Returns the response, or starts the disk read that it needs first.
-    fn answer(&mut self, turn: &mut Turn, replica: Option<&Replica>) -> Option<Copied> {
+    fn response(&mut self, turn: &mut Turn, replica: Option<&Replica>) -> Option<Copied> {
         let mut copy = Copied {
-            asked: self.asked,
+            asked: self.wanted,
             ..Copied::default()
         };
         let Some(replica) = replica.filter(|it| !it.is_quarantined()) else {
@@ -146,19 +146,19 @@ impl Loan {
         let log = replica.log();
         (copy.start, copy.high_watermark) = (log.start(), replica.high_watermark());
         // A staged log start counts too: the batch that leads a follower over a gap lies below it.
-        let lacks = self.asked.offset < log.start().max(log.pending_start());
+        let lacks = self.wanted.offset < log.start().max(log.pending_start());
         match std::mem::replace(&mut self.found, Verified::Nothing) {
             _ if lacks
                 || (planted!(turn, DamagedReplicaServesNoCopy) && !log.faulty().is_empty()) => {}
             Verified::Faulty(_) => {}
             Verified::Whole(_, batches) => copy.batches = batches,
             Verified::Nothing => {
-                if let Some(read) = self.walk.next_read(log) {
+                if let Some(read) = self.verifier.next_read(log) {
                     self.read = Some((turn.disk(read.request()), read));
                     return None;
                 }
                 let tail = log.below(log.end()).read(
-                    self.walk.offset(),
+                    self.verifier.offset(),
                     piece_bytes(turn.config) as usize,
                     true,
                 );
@@ -173,55 +173,59 @@ impl Loan {
 
 /// Serves peers' requests for copies, one at a time for each shard of a peer.
 #[derive(Clone, Debug, Default)]
-pub struct Lender(BTreeMap<(NodeId, u16), Loan>);
+pub struct CopyServer {
+    requests: BTreeMap<(NodeId, u16), CopyRequest>,
+}
 
-impl Lender {
-    pub fn receive(&mut self, turn: &Turn, to: Address, asked: CopyWanted) {
-        let walk = SegmentVerifier::new(asked.offset, piece_bytes(turn.config));
-        self.0.entry((to.node, to.shard)).or_insert(Loan {
-            to,
-            asked,
-            walk,
-            read: None,
-            found: Verified::Nothing,
-        });
+impl CopyServer {
+    pub fn receive(&mut self, turn: &Turn, to: Address, wanted: CopyWanted) {
+        let verifier = SegmentVerifier::new(wanted.offset, piece_bytes(turn.config));
+        self.requests
+            .entry((to.node, to.shard))
+            .or_insert(CopyRequest {
+                to,
+                wanted,
+                verifier,
+                read: None,
+                found: Verified::Nothing,
+            });
     }
 
     /// Starts the next disk reads, and sends the responses that are complete.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
-        self.0.retain(|_, loan| {
-            let copy = loan
+        self.requests.retain(|_, request| {
+            let copy = request
                 .read
                 .is_none()
-                .then(|| loan.answer(turn, storage.replica(loan.asked.id)))
+                .then(|| request.response(turn, storage.replica(request.wanted.id)))
                 .flatten();
-            copy.map(|it| turn.send(me, loan.to, PeerMessage::Copied(it)))
+            copy.map(|it| turn.send(me, request.to, PeerMessage::Copied(it)))
                 .is_none()
         });
     }
 
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        let loan = self
-            .0
+        let request = self
+            .requests
             .values()
             .find(|it| it.read.as_ref().is_some_and(|(own, _)| *own == op));
-        loan.map(|it| it.asked.id)
+        request.map(|it| it.wanted.id)
     }
 
     pub fn read_done(&mut self, replica: Option<&mut Replica>, op: OpId, result: DiskResult) {
         let done = self
-            .0
+            .requests
             .values_mut()
             .find_map(|it| Some((it.read.take_if(|(own, _)| *own == op)?.1, it)));
-        let (Some((read, loan)), Some(log)) = (done, replica.map(Replica::log_mut)) else {
+        let (Some((read, request)), Some(log)) = (done, replica.map(Replica::log_mut)) else {
             return;
         };
-        loan.found = loan.walk.read_done(log, &read, result);
-        if let Verified::Faulty(range) = loan.found {
+        request.found = request.verifier.read_done(log, &read, result);
+        if let Verified::Faulty(range) = request.found {
             log.suspect(range);
             if planted!(log, CopySkipsUnreadableBatch) {
-                loan.walk.skip_to(range.to);
-                loan.found = Verified::Nothing;
+                request.verifier.skip_to(range.to);
+                request.found = Verified::Nothing;
             }
         }
     }

@@ -44,7 +44,7 @@ struct Followed {
     /// When the position is sent again. There is one such timer, or each new session would add a chain of retries.
     retry_at: Option<Instant>,
     /// Whether the event that replication is stuck has been reported.
-    has_complained: bool,
+    has_reported_stall: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,18 +56,18 @@ struct Session {
     sent_at: Instant,
     heard_at: Instant,
     /// When the follower last sent more than a keepalive.
-    news_at: Instant,
+    changed_at: Instant,
     /// Whether the leader may send batches now.
-    has_asked: bool,
+    awaits_batches: bool,
     partitions: BTreeSet<PartitionId>,
-    /// The partitions whose position is to be sent. `to_report` has those whose progress may have changed.
-    to_ask: BTreeSet<PartitionId>,
-    to_report: BTreeSet<PartitionId>,
+    /// The partitions whose position is to be sent. `unsent_progress` has those whose progress may have changed.
+    unsent_positions: BTreeSet<PartitionId>,
+    unsent_progress: BTreeSet<PartitionId>,
     /// The fetched batches that are not yet appended. They come from at most one response.
-    answers: VecDeque<FetchedBatches>,
-    answered_at: Instant,
+    responses: VecDeque<FetchedBatches>,
+    response_at: Instant,
     watermarks: Vec<LeaderWatermark>,
-    /// Whether the first of `answers` has found no journal space in this turn.
+    /// Whether the first of `responses` has found no journal space in this turn.
     lacks_space: bool,
     /// Whether the last response with batches [`is_small`].
     has_small_response: bool,
@@ -79,7 +79,7 @@ impl Session {
         Session {
             number: *numbers,
             heard_at: turn.now.mono,
-            to_ask: partitions.clone(),
+            unsent_positions: partitions.clone(),
             partitions,
             ..Session::default()
         }
@@ -87,7 +87,7 @@ impl Session {
 
     fn keepalive_at(&self) -> Instant {
         let is_quiet =
-            self.news_at.plus_millis(QUIET_MS) <= self.sent_at && self.sent_at <= self.heard_at;
+            self.changed_at.plus_millis(QUIET_MS) <= self.sent_at && self.sent_at <= self.heard_at;
         self.sent_at
             .plus_millis(if is_quiet { QUIET_MS } else { KEEPALIVE_MS })
     }
@@ -107,13 +107,13 @@ impl Session {
         };
         self.has_small_response
             && !storage.has_queued_block()
-            && !self.to_ask.is_empty()
-            && self.to_ask.iter().all(is_unsynced)
-            && self.to_report.iter().all(is_reported)
+            && !self.unsent_positions.is_empty()
+            && self.unsent_positions.iter().all(is_unsynced)
+            && self.unsent_progress.iter().all(is_reported)
     }
 
     /// Adds the positions that are due, and the progress that has changed.
-    fn add_news(
+    fn add_changes(
         &mut self,
         pull: &mut Pull,
         storage: &Storage,
@@ -121,8 +121,8 @@ impl Session {
         followed: &mut BTreeMap<PartitionId, Followed>,
         counts: bool,
     ) {
-        let to_ask = std::mem::take(&mut self.to_ask);
-        for &id in to_ask.union(&std::mem::take(&mut self.to_report)) {
+        let unsent_positions = std::mem::take(&mut self.unsent_positions);
+        for &id in unsent_positions.union(&std::mem::take(&mut self.unsent_progress)) {
             let followed = followed.get_mut(&id).filter(|it| it.leader == leader);
             let (Some(followed), Some(log)) = (followed, storage.replica(id).map(Replica::log))
             else {
@@ -137,11 +137,11 @@ impl Session {
             if !counts {
                 progress.end = 0;
             }
-            let asks = to_ask.contains(&id);
+            let sends_position = unsent_positions.contains(&id);
             pull.positions
-                .extend(asks.then(|| position_of(log, followed.epoch)));
+                .extend(sends_position.then(|| position_of(log, followed.epoch)));
             pull.progress.extend(
-                (std::mem::replace(&mut followed.reported, progress) != progress || asks)
+                (std::mem::replace(&mut followed.reported, progress) != progress || sends_position)
                     .then_some(progress),
             );
         }
@@ -183,7 +183,7 @@ pub struct Fetcher {
     numbers: u64,
     retries: Timers<Retry>,
     /// The partitions whose new log start waits for journal space.
-    unstarted: BTreeSet<PartitionId>,
+    pending_starts: BTreeSet<PartitionId>,
     /// The partitions that have learned their leader's log start from a response, which may itself wait for space.
     restarted: BTreeSet<PartitionId>,
     throttle: Throttle,
@@ -207,7 +207,7 @@ impl Fetcher {
                 .shift(followed.retry_at, None, Retry::Position(id));
             if let Some(session) = self.sessions.get_mut(&followed.leader) {
                 session.partitions.remove(&id);
-                session.to_ask.insert(id);
+                session.unsent_positions.insert(id);
             }
         }
         if let Some((leader, epoch)) = wanted {
@@ -224,7 +224,7 @@ impl Fetcher {
                 .entry(leader)
                 .or_insert_with(|| Session::new(turn, &mut self.numbers, BTreeSet::new()));
             session.partitions.insert(id);
-            session.to_ask.insert(id);
+            session.unsent_positions.insert(id);
         }
     }
 
@@ -246,7 +246,7 @@ impl Fetcher {
         (session.expected, session.heard_at) =
             (session.expected.max(pulled.sequence + 1), turn.now.mono);
         if !pulled.continuations.is_empty() {
-            (session.has_asked, session.answered_at) = (false, turn.now.mono);
+            (session.awaits_batches, session.response_at) = (false, turn.now.mono);
             session.has_small_response = is_small(&pulled.continuations);
         }
         self.throttle
@@ -265,7 +265,7 @@ impl Fetcher {
             }
         }
         let is_alone = pulled.continuations.len() == 1;
-        session.answers.extend(
+        session.responses.extend(
             pulled
                 .continuations
                 .into_iter()
@@ -276,7 +276,7 @@ impl Fetcher {
 
     /// Takes the high watermarks that leaders have sent, as updates of their replicas.
     pub fn take_watermarks(&mut self) -> Vec<(PartitionId, ReplicaUpdate)> {
-        let mut learned = Vec::new();
+        let mut updates = Vec::new();
         for (leader, session) in &mut self.sessions {
             for reported in std::mem::take(&mut session.watermarks) {
                 let epoch = reported.leader_epoch;
@@ -287,18 +287,18 @@ impl Fetcher {
                     .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
                 {
                     followed.start = reported.start;
-                    learned.extend((reported.cleaned_by_all > 0).then_some((
+                    updates.extend((reported.cleaned_by_all > 0).then_some((
                         reported.id,
                         ReplicaUpdate::CleanedByAll(reported.cleaned_by_all),
                     )));
-                    learned.push((
+                    updates.push((
                         reported.id,
                         ReplicaUpdate::Watermark(leader.node, Watermark { epoch, offset }),
                     ));
                 }
             }
         }
-        learned
+        updates
     }
 
     /// The next response to apply to a log. The caller then calls [`Fetcher::response_applied`].
@@ -307,10 +307,10 @@ impl Fetcher {
             .iter_mut()
             .filter(|(_, it)| !it.lacks_space)
             .find_map(|(leader, session)| {
-                std::iter::from_fn(|| session.answers.pop_front()).find(|answer| {
+                std::iter::from_fn(|| session.responses.pop_front()).find(|response| {
                     let LogPosition {
                         id, leader_epoch, ..
-                    } = answer.position();
+                    } = response.position();
                     self.partitions
                         .get(&id)
                         .is_some_and(|it| (it.leader, it.epoch) == (*leader, leader_epoch))
@@ -327,12 +327,12 @@ impl Fetcher {
         match (stop, self.sessions.get_mut(&followed.leader)) {
             (_, None) => {}
             (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
-            (None, Some(session)) => drop(session.to_ask.insert(id)),
+            (None, Some(session)) => drop(session.unsent_positions.insert(id)),
             (Some(Stall::NoSpace), Some(session))
-                if turn.now.mono < session.answered_at.plus_millis(SPACE_RETRY_MS) =>
+                if turn.now.mono < session.response_at.plus_millis(SPACE_RETRY_MS) =>
             {
                 session.lacks_space = true;
-                session.answers.push_front(rest);
+                session.responses.push_front(rest);
             }
             (Some(Stall::NoSpace), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
@@ -342,8 +342,8 @@ impl Fetcher {
                     at.filter(|_| !planted!(turn, FollowerRetriesPileUp)),
                 );
                 self.retries.shift(before, at, Retry::Position(id));
-                if let (Stall::Refused(why), false) = (stop, followed.has_complained) {
-                    followed.has_complained = true;
+                if let (Stall::Refused(why), false) = (stop, followed.has_reported_stall) {
+                    followed.has_reported_stall = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
                     let why = format!("{name}-{}: {why}", id.index);
                     turn.out.notes.push(ShardEvent::CannotReplicate { why });
@@ -366,8 +366,8 @@ impl Fetcher {
                 Retry::Position(id) => self
                     .session_of(id)
                     .into_iter()
-                    .for_each(|it| it.to_ask.extend([id])),
-                Retry::Starts => due.append(&mut self.unstarted),
+                    .for_each(|it| it.unsent_positions.extend([id])),
+                Retry::Starts => due.append(&mut self.pending_starts),
             }
         }
         due
@@ -388,7 +388,7 @@ impl Fetcher {
         let followed = self.partitions.get(&id)?;
         self.sessions
             .get_mut(&followed.leader)?
-            .to_report
+            .unsent_progress
             .insert(id);
         let replica = replica?;
         let own = replica.log().start().max(replica.log().pending_start());
@@ -405,7 +405,7 @@ impl Fetcher {
             if storage.admin_space(true).is_some() {
                 return Some(ReplicaUpdate::LogStart(start));
             }
-            if self.unstarted.insert(id) && self.unstarted.len() == 1 {
+            if self.pending_starts.insert(id) && self.pending_starts.len() == 1 {
                 self.retries
                     .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Starts);
             }
@@ -430,18 +430,18 @@ impl Fetcher {
             let mut pull = Pull {
                 session: session.number,
                 sequence: session.sent,
-                wants_batches: !session.has_asked && session.answers.is_empty(),
+                wants_batches: !session.awaits_batches && session.responses.is_empty(),
                 may_delay_watermarks: session.has_small_response && may_delay_watermarks,
                 ..Pull::default()
             };
-            session.add_news(&mut pull, storage, *leader, &mut self.partitions, counts);
-            let has_news =
+            session.add_changes(&mut pull, storage, *leader, &mut self.partitions, counts);
+            let has_changes =
                 pull.wants_batches || !pull.positions.is_empty() || !pull.progress.is_empty();
-            if has_news {
-                session.news_at = now;
+            if has_changes {
+                session.changed_at = now;
             }
-            if has_news || session.keepalive_at() <= now {
-                session.has_asked |= pull.wants_batches;
+            if has_changes || session.keepalive_at() <= now {
+                session.awaits_batches |= pull.wants_batches;
                 (session.sent, session.sent_at) = (session.sent + 1, now);
                 turn.send(me, *leader, PeerMessage::Pull(pull));
             }
@@ -459,11 +459,11 @@ impl Fetcher {
 
     /// The number of responses and log starts that wait for journal space.
     pub fn unfinished(&self) -> usize {
-        self.unstarted.len()
+        self.pending_starts.len()
             + self
                 .sessions
                 .values()
-                .map(|it| it.answers.len())
+                .map(|it| it.responses.len())
                 .sum::<usize>()
     }
 }

@@ -18,44 +18,44 @@ pub fn needs_unhealthy(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
         || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
 }
 
-/// Returns the ISR change that a leader proposes. `would` is the replica and incarnation that it would propose if all
+/// Returns the ISR change that a leader proposes. `proposal` is the replica and incarnation that it would propose if all
 /// replicas were healthy. `can_write` says whether the leader's own disk takes writes.
 pub fn propose(
     turn: &Turn,
     id: PartitionId,
-    would: Option<(NodeId, u64)>,
+    proposal: Option<(NodeId, u64)>,
     can_write: bool,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<IsrChange> {
     let state = turn.image.partition(id)?;
     let me = turn.config.node;
     let is_unfit = |node| progress(node).map(|it| it.is_unfit);
-    let first = |is_meant: fn(Progress) -> bool| {
+    let first = |predicate: fn(Progress) -> bool| {
         state
             .isr
             .iter()
             .copied()
-            .find(|it| progress(*it).is_some_and(is_meant))
+            .find(|it| progress(*it).is_some_and(predicate))
     };
-    let nothing = IsrChange {
+    let unchanged = IsrChange {
         id,
         partition_epoch: state.partition_epoch,
         node: NodeId::NONE,
         ..IsrChange::default()
     };
-    let would = would.map(|(node, incarnation)| IsrChange {
+    let proposal = proposal.map(|(node, incarnation)| IsrChange {
         node,
         incarnation,
-        ..nothing
+        ..unchanged
     });
-    match would {
-        _ if turn.image.level() < 2 => would,
+    match proposal {
+        _ if turn.image.level() < 2 => proposal,
         // Otherwise the unhealthy replica would lead as soon as it joins, if it is the preferred one.
         Some(it) if it.incarnation != 0 && is_unfit(it.node) == Some(true) => Some(IsrChange {
             successor: me,
             ..it
         }),
-        Some(_) => would,
+        Some(_) => proposal,
         None if is_unfit(me) == Some(true) => {
             let is_faulty =
                 progress(me)?.is_faulty && !planted!(turn, DamagedLeaderStaysOnFullDisks);
@@ -65,11 +65,11 @@ pub fn propose(
             let successor = first(|it| !it.is_unfit).or_else(readable)?;
             Some(IsrChange {
                 successor,
-                ..nothing
+                ..unchanged
             })
         }
         None => first(|it| it.is_unfit)
             .filter(|_| !needs_unhealthy(turn, id, state.isr.len() - 1))
-            .map(|node| IsrChange { node, ..nothing }),
+            .map(|node| IsrChange { node, ..unchanged }),
     }
 }

@@ -35,9 +35,9 @@ struct Watch {
     /// A sweep, and the leader's log start and end at that time. Kept until every counted replica has reached both.
     awaited: Option<(u64, Progress)>,
     /// A sweep, and the offset that a follower needed then to join the ISR. Kept while a follower tries to join.
-    chased: Option<(u64, i64)>,
-    /// The sweep since which the leader cannot commit, although another replica could. See [`is_in_the_way`].
-    in_the_way_since: Option<u64>,
+    catch_up_target: Option<(u64, i64)>,
+    /// The sweep since which the leader cannot commit, although another replica could. See [`blocks_commits`].
+    blocking_since: Option<u64>,
     /// Whether the leader's own disk takes writes.
     can_write: bool,
     /// The waiting DeleteRecords requests, each with its log start.
@@ -67,21 +67,17 @@ impl Watch {
         let change = joins.or(leaves.map(|node| (node, 0)));
         self.proposal = health::propose(turn, replica.log().id(), change, self.can_write, progress);
         let unthrottled = |node| timely(node).filter(|it| !is_throttled(turn, it.id, node));
-        let holds = |end| joiner(turn, replica, state, end, unthrottled);
-        let chased = self.chased.filter(|it| it.0 == sweep);
-        self.chased = holds(0).map(|_| chased.unwrap_or((sweep, needed(turn, replica))));
+        let holds = |end| joining_replica(turn, replica, state, end, unthrottled);
+        let catch_up_target = self.catch_up_target.filter(|(since, _)| *since == sweep);
+        self.catch_up_target =
+            holds(0).map(|_| catch_up_target.unwrap_or((sweep, needed(turn, replica))));
         let (node, _) = joins.or_else(|| {
-            holds(
-                self.chased
-                    .filter(|_| !planted!(turn, ChasingFollowerNeverJoins))?
-                    .1,
-            )
+            let target = self.catch_up_target;
+            let (_, end) = target.filter(|_| !planted!(turn, ChasingFollowerNeverJoins))?;
+            holds(end)
         })?;
-        replica
-            .counted()
-            .iter()
-            .all(|it| it.0 != node)
-            .then_some(node)
+        let is_counted = replica.counted().iter().any(|(it, _)| *it == node);
+        (!is_counted).then_some(node)
     }
 }
 
@@ -93,11 +89,11 @@ pub struct InSync {
     /// change an idle partition, and the same incarnation sends no new progress.
     fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
     /// The incarnation of a preferred replica that may have resigned. This leader stays when that one joins the ISR.
-    gave_way: BTreeMap<PartitionId, u64>,
+    resigned: BTreeMap<PartitionId, u64>,
     sweeps: u64,
     sweep_at: Option<Instant>,
     to_send: Vec<IsrChange>,
-    answers: Vec<(PartId, PartitionResult)>,
+    responses: Vec<(PartId, PartitionResult)>,
 }
 
 fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
@@ -114,7 +110,7 @@ impl InSync {
         &mut self,
         turn: &Turn,
         id: PartitionId,
-        ask: PartId,
+        request: PartId,
         start: Option<i64>,
         is_only: bool,
     ) -> Option<PartitionResult> {
@@ -124,7 +120,7 @@ impl InSync {
                 .entry(id)
                 .or_default()
                 .deletes
-                .push((ask, start)),
+                .push((request, start)),
             _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
         }
         None
@@ -191,13 +187,15 @@ impl InSync {
         let mut watch = self.watch(storage, id);
         let led = replica.filter(|it| it.leader_epoch() >= 0);
         let (Some(replica), Some(state)) = (led, state) else {
-            let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));
-            self.answers.extend(watch.deletes.into_iter().map(unknown));
-            self.gave_way.remove(&id);
+            for (request, _) in watch.deletes {
+                let result = deleted(id, Err(ErrorCode::NotLeaderOrFollower));
+                self.responses.push((request, result));
+            }
+            self.resigned.remove(&id);
             return None;
         };
-        self.gave_way
-            .extend(may_have_given_way(turn, id, state).map(|it| (id, it)));
+        self.resigned
+            .extend(may_have_resigned(turn, id, state).map(|it| (id, it)));
         let log = replica.log();
         let me = turn.config.node;
         let durable = progress_of(storage, log);
@@ -206,29 +204,26 @@ impl InSync {
         let followers = state.isr.iter().filter(|it| **it != me);
         let in_sync =
             Vec::from_iter(followers.map(|it| (*it, server.progress(turn, replica, *it))));
-        let progress = |node| match in_sync.iter().find(|it| it.0 == node) {
+        let progress = |node| match in_sync.iter().find(|(it, _)| *it == node) {
             Some((_, progress)) => *progress,
             None if node == me => Some(own(log.counted_end())),
             None => server.progress(turn, replica, node),
         };
         let lacks = |wanted: Progress| {
-            let mut counted = [me]
-                .into_iter()
-                .chain(replica.counted().iter().map(|it| it.0));
-            counted.find(|node| {
+            let others = replica.counted().iter().map(|(node, _)| *node);
+            [me].into_iter().chain(others).find(|node| {
                 progress(*node).is_none_or(|it| it.start < wanted.start || it.end < wanted.end)
             })
         };
-        watch.deletes.retain(|&(ask, start)| {
+        watch.deletes.retain(|&(request, start)| {
             let waits = lacks(Progress { start, ..own(0) }).is_some()
                 || (replica.is_under_min_isr() && awaits_eligible(turn, state, start, progress));
-            self.answers
-                .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
+            self.responses
+                .extend((!waits).then(|| (request, deleted(id, Ok(start)))));
             waits
         });
-        watch
-            .proposal
-            .take_if(|it| it.partition_epoch != state.partition_epoch);
+        let epoch = state.partition_epoch;
+        watch.proposal.take_if(|it| it.partition_epoch != epoch);
         let newest = (self.sweeps, own(log.end()));
         let mut marks = watch.awaited.into_iter().chain([newest]);
         watch.awaited = marks.find(|(_, it)| !replica.counted().is_empty() && lacks(*it).is_some());
@@ -239,7 +234,7 @@ impl InSync {
                 .filter(|(since, _)| self.has_lag_passed(turn, *since))
                 .and_then(|(_, it)| lacks(it));
             counts = watch.propose(turn, replica, state, self.sweeps, late, progress);
-            let returns = |it: &&mut IsrChange| self.gave_way.get(&id) == Some(&it.incarnation);
+            let returns = |it: &&mut IsrChange| self.resigned.get(&id) == Some(&it.incarnation);
             if let Some(it) = watch.proposal.as_mut().filter(returns) {
                 it.successor = me;
             }
@@ -252,9 +247,9 @@ impl InSync {
     /// Stores the `Watch` if it waits for something. A leader that has blocked commits for the lag time leaves the ISR.
     fn keep(&mut self, turn: &Turn, replica: &Replica, state: &PartitionState, mut watch: Watch) {
         let id = replica.log().id();
-        let state = Some(state).filter(|it| is_in_the_way(turn, replica, it));
-        let since = watch.in_the_way_since.unwrap_or(self.sweeps);
-        watch.in_the_way_since = state.map(|_| since);
+        let state = Some(state).filter(|it| blocks_commits(turn, replica, it));
+        let since = watch.blocking_since.unwrap_or(self.sweeps);
+        watch.blocking_since = state.map(|_| since);
         if watch.proposal.is_none() && self.has_lag_passed(turn, since) {
             watch.proposal = state.map(|it| IsrChange {
                 id,
@@ -267,7 +262,7 @@ impl InSync {
         if state.is_some()
             || watch.proposal.is_some()
             || watch.awaited.is_some()
-            || watch.chased.is_some()
+            || watch.catch_up_target.is_some()
             || !watch.deletes.is_empty()
         {
             self.watched.insert(id, watch);
@@ -287,7 +282,7 @@ impl InSync {
             };
             turn.send(me, to, PeerMessage::AlterIsr(AlterIsr { changes }));
         }
-        std::mem::take(&mut self.answers)
+        std::mem::take(&mut self.responses)
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -317,15 +312,15 @@ fn awaits_eligible(
 /// Whether the leader blocks commits that another replica could make. The ISR is too small, although enough other
 /// replicas are unfenced and one of them is in the ELR. If that lasts, the leader may be the unreachable one. A leader
 /// with a damaged uncommitted tail blocks too: nobody can copy or repair that tail, and only a follower truncates it.
-fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
+fn blocks_commits(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
     let id = replica.log().id();
     let last = replica.log().faulty().last();
     let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark())
         && !planted!(turn, DamagedTailKeepsLeading);
-    let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
-    let others = || state.replicas.iter().filter(lives).count();
+    let is_live = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
+    let others = || state.replicas.iter().filter(is_live).count();
     let is_between = |least| state.isr.len() < least && (is_stuck || least <= others());
-    state.elr.iter().any(|it| lives(&it))
+    state.elr.iter().any(|it| is_live(&it))
         && turn
             .image
             .topic_of(id)
@@ -333,9 +328,9 @@ fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool
         && !planted!(turn, UnreachableLeaderStays)
 }
 
-/// The incarnation of the preferred replica, if it may have resigned for [`is_in_the_way`] and could block again.
+/// The incarnation of the preferred replica, if it may have resigned for [`blocks_commits`] and could block again.
 /// Joining the ISR proves only that it reaches one other replica, which is too few for a min ISR above 2.
-fn may_have_given_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> Option<u64> {
+fn may_have_resigned(turn: &Turn, id: PartitionId, state: &PartitionState) -> Option<u64> {
     let preferred = state
         .replicas
         .first()
@@ -353,7 +348,7 @@ pub(super) fn caught_up(
     state: &PartitionState,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<(NodeId, u64)> {
-    joiner(turn, replica, state, needed(turn, replica), progress)
+    joining_replica(turn, replica, state, needed(turn, replica), progress)
 }
 
 /// Whether commits wait for a proposal that leaves the ISR as it is. Such a proposal empties an ELR that is no longer
@@ -369,10 +364,10 @@ fn is_outdated(
             .topic_of(replica.log().id())
             .is_some_and(|it| state.isr.len() >= it.min_isr(state))
     };
-    let is_gone = |it: &(NodeId, i64)| {
-        !state.isr.contains(&it.0)
-            && (turn.image.unfenced(it.0).is_none()
-                || progress(it.0).is_some_and(|it| is_left_out(turn, state, it)))
+    let is_gone = |&(node, _): &(NodeId, i64)| {
+        !state.isr.contains(&node)
+            && (turn.image.unfenced(node).is_none()
+                || progress(node).is_some_and(|it| is_left_out(turn, state, it)))
     };
     (!state.elr.is_empty() && has_enough()) || replica.counted().iter().any(is_gone)
 }
@@ -384,15 +379,17 @@ fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
 /// The durable end that a follower needs to join the ISR.
 fn needed(turn: &Turn, replica: &Replica) -> i64 {
     // Below the min ISR the high watermark stands still, so even a stuck follower would reach it.
-    match replica.is_under_min_isr() {
-        _ if planted!(turn, JoinIsrAtHighWatermark) => replica.high_watermark(),
-        true => replica.log().end(),
-        false => replica.high_watermark().max(replica.epoch_start()),
+    if planted!(turn, JoinIsrAtHighWatermark) {
+        replica.high_watermark()
+    } else if replica.is_under_min_isr() {
+        replica.log().end()
+    } else {
+        replica.high_watermark().max(replica.epoch_start())
     }
 }
 
 /// An unfenced replica outside the ISR that may join, if it `needed` this durable end.
-fn joiner(
+fn joining_replica(
     turn: &Turn,
     replica: &Replica,
     state: &PartitionState,

@@ -24,7 +24,7 @@ mod server;
 pub mod small_logs;
 mod throttle;
 
-use copies::{Borrower, Lender};
+use copies::{CopyFetcher, CopyServer};
 use fetcher::Fetcher;
 use isr::InSync;
 use server::Server;
@@ -59,8 +59,8 @@ pub(crate) struct Replication {
     fetcher: Fetcher,
     server: Server,
     in_sync: InSync,
-    borrower: Borrower,
-    lender: Lender,
+    copy_fetcher: CopyFetcher,
+    copy_server: CopyServer,
     is_stopped: bool,
 }
 
@@ -128,10 +128,10 @@ impl Replication {
             PeerMessage::Pull(_) | PeerMessage::Pulled(_) if !is_for_us => {}
             PeerMessage::Pull(pull) => self.server.receive(turn, datagram.from, datagram.to, pull),
             PeerMessage::Pulled(pulled) => self.fetcher.receive(turn, datagram.from, pulled),
-            PeerMessage::CopyWanted(it) => self.lender.receive(turn, datagram.from, it),
-            PeerMessage::Copied(it) => self.borrower.receive(turn, datagram.from.node, it),
+            PeerMessage::CopyWanted(it) => self.copy_server.receive(turn, datagram.from, it),
+            PeerMessage::Copied(it) => self.copy_fetcher.receive(turn, datagram.from.node, it),
             _ => {
-                self.borrower.meet(datagram.from.node);
+                self.copy_fetcher.add_quorum_node(datagram.from.node);
                 return Some(datagram);
             }
         }
@@ -145,7 +145,7 @@ impl Replication {
 
     /// The partition that this disk operation reads, if replication has started it.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        self.server.reads(op).or_else(|| self.lender.reads(op))
+        self.server.reads(op).or_else(|| self.copy_server.reads(op))
     }
 
     /// Completes a disk read for a follower, or for a peer's repair.
@@ -156,21 +156,21 @@ impl Replication {
         op: OpId,
         result: DiskResult,
     ) {
-        match self.lender.reads(op) {
-            Some(_) => self.lender.read_done(replica, op, result),
+        match self.copy_server.reads(op) {
+            Some(_) => self.copy_server.read_done(replica, op, result),
             None => self.server.read_done(turn, replica, op, result),
         }
     }
 
     /// Takes the copies that peers have sent for a repair.
     pub fn take_copies(&mut self) -> Vec<Copied> {
-        self.borrower.take_responses()
+        self.copy_fetcher.take_responses()
     }
 
     /// Requests the batches that a repair needs. Returns false if no peer has sent them and none is left to try.
     pub fn request_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
         self.me(turn)
-            .is_none_or(|me| self.borrower.ask(turn, me, storage.wanted_copy()))
+            .is_none_or(|me| self.copy_fetcher.request(turn, me, storage.wanted_copy()))
     }
 
     /// Continues a DeleteRecords whose log start is durable here. `start` is `None` if the partition is gone.
@@ -179,11 +179,11 @@ impl Replication {
         &mut self,
         turn: &Turn,
         id: PartitionId,
-        ask: PartId,
+        request: PartId,
         start: Option<i64>,
         is_only: bool,
     ) -> Option<PartitionResult> {
-        self.in_sync.started(turn, id, ask, start, is_only)
+        self.in_sync.started(turn, id, request, start, is_only)
     }
 
     /// Begins the end of a turn. Updates the leaders of the `changed` partitions first, so that no message of a past
@@ -220,13 +220,13 @@ impl Replication {
     /// Returns this replica's updates in order: a proposed ISR member must count before the high watermark passes it.
     pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
         let replica = storage.replica(id);
-        let mut learned = replica.map_or(Vec::new(), |it| self.server.poll(turn, it));
+        let mut updates = replica.map_or(Vec::new(), |it| self.server.poll(turn, it));
         if id != METADATA {
             let proposed = self.in_sync.poll(turn, storage, &self.server, id, replica);
-            learned.splice(..0, proposed.map(ReplicaUpdate::Proposed));
+            updates.splice(..0, proposed.map(ReplicaUpdate::Proposed));
         }
-        learned.extend(self.fetcher.poll(turn, storage, id, replica));
-        learned
+        updates.extend(self.fetcher.poll(turn, storage, id, replica));
+        updates
     }
 
     /// Sends the turn's datagrams to other brokers. Returns the results of the DeleteRecords that have ended.
@@ -237,7 +237,7 @@ impl Replication {
         self.fetcher
             .send(turn, storage, me, self.quorum.is_none_or(|it| it.counts));
         self.server.send(turn, storage, me);
-        self.lender.send(turn, storage, me);
+        self.copy_server.send(turn, storage, me);
         self.in_sync.send(turn, me)
     }
 
@@ -251,7 +251,7 @@ impl Replication {
         [
             self.fetcher.next_deadline(),
             self.in_sync.next_deadline(),
-            self.borrower.next_deadline(),
+            self.copy_fetcher.next_deadline(),
         ]
         .into_iter()
         .flatten()

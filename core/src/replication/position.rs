@@ -21,18 +21,19 @@ pub fn position_of(log: &Log, leader_epoch: i32) -> LogPosition {
 
 /// Builds the leader's response to a position, without batches. With `has_matched`, an earlier position of this epoch
 /// was in the leader's log, and the follower has since appended only that leader's batches.
-pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuation {
+pub fn compare_position(log: &Log, position: LogPosition, has_matched: bool) -> Continuation {
     let LogPosition {
         end,
         last_epoch,
         leader_epoch,
         ..
     } = position;
-    let (epoch, epoch_end) = match has_matched || last_epoch < 0 || planted!(log, NoDivergenceCheck)
-    {
-        true => (last_epoch, log.end()),
-        false if planted!(log, EpochStartsAtHighWatermark) => (last_epoch, 0),
-        false => log.epoch_end(last_epoch, leader_epoch),
+    let (epoch, epoch_end) = if has_matched || last_epoch < 0 || planted!(log, NoDivergenceCheck) {
+        (last_epoch, log.end())
+    } else if planted!(log, EpochStartsAtHighWatermark) {
+        (last_epoch, 0)
+    } else {
+        log.epoch_end(last_epoch, leader_epoch)
     };
     // An epoch that ends where the log starts may have ended earlier.
     let is_forgotten =
@@ -58,6 +59,6 @@ pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuatio
 }
 
 /// Whether the response says that the follower's log is a prefix of the leader's.
-pub fn is_match(answer: &Continuation) -> bool {
-    answer.restart_at < 0 && answer.diverging_end < 0
+pub fn is_match(response: &Continuation) -> bool {
+    response.restart_at < 0 && response.diverging_end < 0
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::fetcher::KEEPALIVE_MS;
-use super::position::{is_match, judge};
+use super::position::{compare_position, is_match};
 use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::ShardEvent;
@@ -23,7 +23,7 @@ use crate::turn::Turn;
 /// The approximate limit of the batches in one response. A small journal lowers it.
 const RESPONSE_BYTES: u64 = 2 << 20;
 /// A leader drops the session of a follower that is silent for this long.
-const FORGOTTEN_MS: u64 = 10_000;
+const SESSION_TIMEOUT_MS: u64 = 10_000;
 /// The number of consecutive failed reads at which the leader reports an event.
 const FAILURES_REPORTED: u8 = 8;
 
@@ -38,7 +38,7 @@ struct FollowerState {
     /// Whether the position was found in the leader's log.
     has_matched: bool,
     /// Whether the position still needs a response. `is_queued` says whether it is in `ready` or `cold`.
-    is_open: bool,
+    awaits_response: bool,
     is_queued: bool,
     reported: LeaderWatermark,
     failures: u8,
@@ -58,11 +58,12 @@ impl FollowerState {
 
     /// Notes whether the follower's position is in the leader's log.
     fn match_position(&mut self, log: &Log) {
-        self.has_matched = self.has_matched || is_match(&judge(log, self.position, false));
+        self.has_matched =
+            self.has_matched || is_match(&compare_position(log, self.position, false));
     }
 
     /// Whether the response may truncate the follower's log. That can free a full journal, so it is never delayed.
-    fn is_to_be_cut(&self) -> bool {
+    fn may_truncate(&self) -> bool {
         !self.has_matched && self.position.last_epoch >= 0
     }
 
@@ -76,24 +77,24 @@ impl FollowerState {
     }
 
     /// Builds the response, and returns it with the disk read that it needs first. `None` if there is nothing to send.
-    fn answer(&self, log: &Log, max_bytes: usize) -> Option<(Continuation, Option<ColdRead>)> {
-        let mut answer = judge(log, self.position, self.has_matched);
-        let from = if answer.restart_at < 0 {
+    fn response(&self, log: &Log, max_bytes: usize) -> Option<(Continuation, Option<ColdRead>)> {
+        let mut response = compare_position(log, self.position, self.has_matched);
+        let from = if response.restart_at < 0 {
             self.position.end
         } else {
-            answer.restart_at
+            response.restart_at
         };
         // After a failed read, send one batch at a time, so that damage does not withhold the batches before it.
         let max_bytes = if self.failures > 0 { 1 } else { max_bytes };
         match log.below(log.end()).read(from, max_bytes, true) {
-            _ if answer.diverging_end >= 0 => {}
-            Ok(ReadPlan::Empty) if is_match(&answer) => return None,
+            _ if response.diverging_end >= 0 => {}
+            Ok(ReadPlan::Empty) if is_match(&response) => return None,
             Ok(ReadPlan::Empty) => {}
-            Ok(ReadPlan::Records(batches)) => answer.batches = batches,
-            Ok(ReadPlan::Cold(read)) => return Some((answer, Some(read))),
-            Err(_) => answer.restart_at = -1,
+            Ok(ReadPlan::Records(batches)) => response.batches = batches,
+            Ok(ReadPlan::Cold(read)) => return Some((response, Some(read))),
+            Err(_) => response.restart_at = -1,
         }
-        Some((answer, None))
+        Some((response, None))
     }
 }
 
@@ -114,7 +115,7 @@ struct Session {
     cold: VecDeque<PartitionId>,
     is_reading: bool,
     /// The contents of the next datagram.
-    answers: Vec<Continuation>,
+    responses: Vec<Continuation>,
     response_bytes: usize,
     watermarks: Vec<LeaderWatermark>,
     /// The follower needs some of `watermarks` now.
@@ -125,36 +126,36 @@ struct Session {
 
 impl Session {
     /// Whether the watermarks need a datagram of their own. A follower that wants no batches may lack journal space.
-    fn owes_watermarks(&self, is_handing_over: bool) -> bool {
+    fn must_send_watermarks(&self, is_handing_over: bool) -> bool {
         let may_wait =
             self.may_delay_watermarks && self.wants_batches && !self.has_urgent_watermark;
         !self.watermarks.is_empty() && (is_handing_over || !may_wait)
     }
 
-    fn push(&mut self, answer: Continuation) {
+    fn push(&mut self, response: Continuation) {
         self.response_bytes +=
-            size_of::<Continuation>() + answer.batches.iter().map(|it| it.len()).sum::<usize>();
-        self.answers.push(answer);
+            size_of::<Continuation>() + response.batches.iter().map(|it| it.len()).sum::<usize>();
+        self.responses.push(response);
     }
 
-    /// Serves this partition from memory. If that needs a disk read, queues the partition in `cold`. With `is_its_turn`
+    /// Serves this partition from memory. If that needs a disk read, queues the partition in `cold`. With `may_read_disk`
     /// it returns the read instead.
     fn serve(
         &mut self,
         turn: &Turn,
         replica: Option<&Replica>,
         id: PartitionId,
-        is_its_turn: bool,
+        may_read_disk: bool,
     ) -> Option<(Continuation, ColdRead)> {
         let state = self.partitions.get_mut(&id)?;
         state.is_queued = false;
-        let log = state.log(replica).filter(|_| state.is_open)?;
-        let (answer, read) = state.answer(log, response_bytes(turn) / 2)?;
-        state.is_open = read.is_some() && !is_its_turn;
-        state.is_queued = state.is_open;
+        let log = state.log(replica).filter(|_| state.awaits_response)?;
+        let (response, read) = state.response(log, response_bytes(turn) / 2)?;
+        state.awaits_response = read.is_some() && !may_read_disk;
+        state.is_queued = state.awaits_response;
         match read {
-            None => self.push(answer),
-            Some(read) if is_its_turn => return Some((answer, read)),
+            None => self.push(response),
+            Some(read) if may_read_disk => return Some((response, read)),
             Some(_) => self.cold.push_back(id),
         }
         None
@@ -163,10 +164,10 @@ impl Session {
 
 /// A read for a follower's session.
 #[derive(Clone, Debug)]
-struct Reading {
+struct PendingRead {
     follower: Address,
     session: u64,
-    answer: Continuation,
+    response: Continuation,
     read: ColdRead,
 }
 
@@ -174,8 +175,8 @@ struct Reading {
 #[derive(Clone, Debug, Default)]
 pub struct Server {
     sessions: BTreeMap<Address, Session>,
-    reads: BTreeMap<OpId, Reading>,
-    heard: Vec<PartitionId>,
+    reads: BTreeMap<OpId, PendingRead>,
+    to_poll: Vec<PartitionId>,
     throttle: Throttle,
     is_handing_over: bool,
 }
@@ -201,7 +202,7 @@ fn is_urgent(
     // A successor below the min ISR commits nothing, so consumers would see only what it has heard from this leader.
     let is_at_min_isr = others.len() < leader.log().config().min_isr as usize;
     // A follower that stops leaves the ISR first, and should keep no uncommitted tail.
-    let is_in_sync = others.iter().any(|it| it.0 == follower);
+    let is_in_sync = others.iter().any(|(node, _)| *node == follower);
     let offset = new.offset;
     let differs_in_offset_only = LeaderWatermark { offset, ..old } == new;
     is_at_min_isr || !is_in_sync || !differs_in_offset_only
@@ -243,7 +244,7 @@ impl Server {
             {
                 *state = FollowerState::default();
             }
-            (state.position, state.is_open) = (position, true);
+            (state.position, state.awaits_response) = (position, true);
             if position.leader_epoch < 0 {
                 session.partitions.remove(&position.id);
             }
@@ -254,15 +255,15 @@ impl Server {
                 .partitions
                 .entry(progress.id)
                 .and_modify(|it| it.progress = progress);
-            self.heard.push(progress.id);
+            self.to_poll.push(progress.id);
         }
     }
 
     /// Takes the partitions with new progress of a follower, and those that the throttle releases.
     pub fn take_received(&mut self, turn: &Turn) -> Vec<PartitionId> {
-        self.heard
+        self.to_poll
             .extend(self.throttle.release(turn, ThrottleKeys::LEADER));
-        std::mem::take(&mut self.heard)
+        std::mem::take(&mut self.to_poll)
     }
 
     /// The durable progress of a follower's registered incarnation, in a topic's partition that this shard leads.
@@ -314,9 +315,9 @@ impl Server {
             self.match_followers(replica);
         }
         let cleaned = self.cleaned_by_all(turn, replica);
-        let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
+        let mut updates = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
         if replica.leader_epoch() < 0 {
-            return learned;
+            return updates;
         }
         for (follower, session) in &mut self.sessions {
             let Some(state) = session.partitions.get_mut(&id) else {
@@ -326,15 +327,13 @@ impl Server {
                 continue;
             };
             state.match_position(log);
-            if state.is_open
-                && !state.is_queued
-                && (!state.has_matched || state.position.end < log.end())
-            {
+            let is_behind = !state.has_matched || state.position.end < log.end();
+            if state.awaits_response && !state.is_queued && is_behind {
                 state.is_queued = true;
-                if state.is_to_be_cut() {
-                    session.ready.push_front(id)
+                if state.may_truncate() {
+                    session.ready.push_front(id);
                 } else {
-                    session.ready.push_back(id)
+                    session.ready.push_back(id);
                 }
             }
             let Some(progress) = state
@@ -363,25 +362,25 @@ impl Server {
                 .watermarks
                 .extend((reported != watermark).then_some(watermark));
             session.has_urgent_watermark |= is_urgent(replica, follower.node, reported, watermark);
-            let counted = replica.counted().iter().find(|it| it.0 == follower.node);
+            let mut counted = replica.counted().iter();
             // An earlier incarnation may have reported on a directory that is gone.
             let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
             let offset = progress.end.min(log.end());
-            if counts && counted.is_some_and(|(_, end)| *end < offset) {
-                learned.push(ReplicaUpdate::Watermark(
+            if counts && counted.any(|&(node, end)| node == follower.node && end < offset) {
+                updates.push(ReplicaUpdate::Watermark(
                     follower.node,
                     Watermark { epoch, offset },
                 ));
             }
         }
-        learned
+        updates
     }
 
     /// Sends each follower its new batches and high watermarks.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         let now = turn.now.mono;
         self.sessions
-            .retain(|_, it| now < it.heard_at.plus_millis(FORGOTTEN_MS));
+            .retain(|_, it| now < it.heard_at.plus_millis(SESSION_TIMEOUT_MS));
         for (follower, session) in self.sessions.iter_mut() {
             while session.wants_batches
                 && !session.is_broken
@@ -398,7 +397,7 @@ impl Server {
                 if !session
                     .partitions
                     .get(&id)
-                    .is_some_and(FollowerState::is_to_be_cut)
+                    .is_some_and(FollowerState::may_truncate)
                     && self.throttle.holds(turn, id, follower.node)
                 {
                     session
@@ -407,16 +406,16 @@ impl Server {
                         .and_modify(|it| it.is_queued = false);
                     continue;
                 }
-                if let Some((answer, read)) =
+                if let Some((response, read)) =
                     session.serve(turn, storage.replica(id), id, cold.is_some())
                 {
                     session.is_reading = true;
                     self.reads.insert(
                         turn.disk(read.request()),
-                        Reading {
+                        PendingRead {
                             follower: *follower,
                             session: session.number,
-                            answer,
+                            response,
                             read,
                         },
                     );
@@ -427,17 +426,18 @@ impl Server {
                 sequence: session.sent,
                 ..Pulled::default()
             };
-            if session.wants_batches && !session.answers.is_empty() {
-                self.throttle.charge(turn, follower.node, &session.answers);
-                pulled.continuations = std::mem::take(&mut session.answers);
-                for answer in &mut pulled.continuations {
-                    answer.ages = storage.append_ages(turn, answer);
+            if session.wants_batches && !session.responses.is_empty() {
+                self.throttle
+                    .charge(turn, follower.node, &session.responses);
+                pulled.continuations = std::mem::take(&mut session.responses);
+                for response in &mut pulled.continuations {
+                    response.ages = storage.append_ages(turn, response);
                 }
                 (session.wants_batches, session.response_bytes) = (false, 0);
             }
-            let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at
-                || session.owes_watermarks(self.is_handing_over);
-            if !session.is_broken && (is_owed || !pulled.continuations.is_empty()) {
+            let must_send = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at
+                || session.must_send_watermarks(self.is_handing_over);
+            if !session.is_broken && (must_send || !pulled.continuations.is_empty()) {
                 pulled.watermarks = std::mem::take(&mut session.watermarks);
                 session.has_urgent_watermark = false;
                 (session.sent, session.sent_at) = (session.sent + 1, now);
@@ -447,7 +447,7 @@ impl Server {
     }
 
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        self.reads.get(&op).map(|it| it.answer.position.id)
+        self.reads.get(&op).map(|it| it.response.position.id)
     }
 
     /// Completes a disk read. After a failure the follower gets an empty response, and retries after its back-off.
@@ -458,10 +458,10 @@ impl Server {
         op: OpId,
         result: DiskResult,
     ) {
-        let Some(Reading {
+        let Some(PendingRead {
             follower,
             session: number,
-            mut answer,
+            mut response,
             read,
         }) = self.reads.remove(&op)
         else {
@@ -475,35 +475,35 @@ impl Server {
             return;
         };
         session.is_reading = false;
-        let id = answer.position.id;
+        let id = response.position.id;
         let state = session
             .partitions
             .get_mut(&id)
-            .filter(|it| it.position == answer.position && !it.is_open);
+            .filter(|it| it.position == response.position && !it.awaits_response);
         let (Some(state), Some(log)) = (state, replica.as_mut().map(|it| it.log_mut())) else {
             return;
         };
-        state.is_open = match (&read, result) {
+        state.awaits_response = match (&read, result) {
             _ if !log.is_live_file(read.file()) => true,
             (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes))) => {
                 log.cache_index_page(page, *wanted, &bytes, turn.now.mono)
             }
             (ColdRead::Data { rows: entries, .. }, Ok(DiskDone::Data(bytes))) => {
-                answer.batches = log.verify_batches(entries, &bytes);
+                response.batches = log.verify_batches(entries, &bytes);
                 false
             }
             _ => false,
         };
-        if state.is_open {
+        if state.awaits_response {
             // Serve at once, because the cache may not keep these index entries beyond this turn.
-            if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {
+            if let Some((response, read)) = session.serve(turn, replica.as_deref(), id, true) {
                 session.is_reading = true;
                 self.reads.insert(
                     turn.disk(read.request()),
-                    Reading {
+                    PendingRead {
                         follower,
                         session: number,
-                        answer,
+                        response,
                         read,
                     },
                 );
@@ -511,8 +511,8 @@ impl Server {
             return;
         }
         let failures = std::mem::take(&mut state.failures);
-        if answer.batches.is_empty() {
-            (state.failures, answer.restart_at) = (failures.saturating_add(1), -1);
+        if response.batches.is_empty() {
+            (state.failures, response.restart_at) = (failures.saturating_add(1), -1);
             log.suspect(read.range(usize::MAX));
         }
         if state.failures == FAILURES_REPORTED {
@@ -520,6 +520,6 @@ impl Server {
                 why: format!("{}: it cannot be read", read.file()),
             });
         }
-        session.push(answer);
+        session.push(response);
     }
 }

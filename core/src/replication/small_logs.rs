@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::position::{is_match, judge, position_of};
+use super::position::{compare_position, is_match, position_of};
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::config::Knobs;
 use crate::ids::{NodeId, Uuid};
@@ -31,14 +31,14 @@ impl SmallLogs {
             let mut log = Log::empty(METADATA, Uuid::ZERO, String::new());
             log.configure(TopicConfig::default(), self.knobs);
             for (offset, epoch) in (0..).zip(epochs) {
-                let (_, head, records) = place(
+                let (_, header, records) = place(
                     &build_batch(BatchSpec::plain(0), &[(None, &[])]),
                     offset,
                     *epoch,
                     None,
                 );
                 assert!(log
-                    .append_replicated(offset, &[head, records].concat().into(), 0)
+                    .append_replicated(offset, &[header, records].concat().into(), 0)
                     .is_ok());
             }
             log.made_durable(log.position());
@@ -49,8 +49,8 @@ impl SmallLogs {
     /// Returns a follower's log after one response of its leader, which carries at most one record.
     pub fn pulled(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Vec<i32> {
         let position = position_of(self.real(follower), epoch);
-        let answer = judge(self.real(leader), position, false);
-        if is_match(&answer) {
+        let response = compare_position(self.real(leader), position, false);
+        if is_match(&response) {
             follower
                 .iter()
                 .chain(
@@ -63,7 +63,7 @@ impl SmallLogs {
         } else {
             follower[..self
                 .real(follower)
-                .shared_end(answer.diverging_epoch, answer.diverging_end)
+                .shared_end(response.diverging_epoch, response.diverging_end)
                 as usize]
                 .into()
         }
@@ -72,7 +72,7 @@ impl SmallLogs {
     /// The end of a follower's log, if its leader finds that log to be a prefix of its own.
     pub fn verified(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Option<i64> {
         let position = position_of(self.real(follower), epoch);
-        is_match(&judge(self.real(leader), position, false)).then_some(position.end)
+        is_match(&compare_position(self.real(leader), position, false)).then_some(position.end)
     }
 
     /// Builds a leader with this log and the high watermark `committed`, and reports the followers' ends to it.

@@ -76,7 +76,7 @@ impl Throttle {
         if is_new {
             let [rate, rebalance_rate] = [rate_at(turn, keys, config.node), rebalance_rate(turn)]
                 .map(|rate| rate.map(|it| it.div_ceil(config.shards.max(1).into())));
-            if (rate, rebalance_rate) != (self.rate.map(|it| it.0), self.rebalance_rate) {
+            if (rate, rebalance_rate) != (self.rate.map(|(it, _)| it), self.rebalance_rate) {
                 self.rebalance_rate = rebalance_rate;
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
             }
@@ -99,7 +99,7 @@ impl Throttle {
             topic.is_some_and(|it| keys.names(it.configs(), id.index, turn.config.node))
         });
         let added = self.rebalance_rate.filter(|_| is_added(turn, id, follower));
-        let rate = named.map(|it| it.0).or(added)?;
+        let rate = named.map(|(rate, _)| rate).or(added)?;
         (!turn.image.partition(id)?.isr.contains(&follower)).then_some(rate)
     }
 
@@ -111,10 +111,10 @@ impl Throttle {
     }
 
     /// Charges the batches that this follower receives.
-    pub fn charge(&mut self, turn: &Turn, follower: NodeId, answers: &[Continuation]) {
-        for answer in answers {
-            if let Some(rate) = self.rate_of(turn, answer.position.id, follower) {
-                let bytes: u64 = answer.batches.iter().map(|it| it.len() as u64).sum();
+    pub fn charge(&mut self, turn: &Turn, follower: NodeId, responses: &[Continuation]) {
+        for response in responses {
+            if let Some(rate) = self.rate_of(turn, response.position.id, follower) {
+                let bytes: u64 = response.batches.iter().map(|it| it.len() as u64).sum();
                 let owed = self.rest.saturating_add(bytes * 1_000);
                 (self.paid_at, self.rest) = (
                     self.paid_at.max(turn.now.mono).plus_millis(owed / rate),

@@ -10,7 +10,7 @@ use crate::codec::Wire;
 use crate::config::Settings;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
-use crate::group::deadlines::Due;
+use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, ClassicMember, ClassicValue};
 use crate::group::state::KEY_BYTES;
 use crate::group::step::{millis, Step};
@@ -85,7 +85,7 @@ pub struct ClassicGroup {
     /// The members that have not synced in this generation.
     pub(super) unsynced: BTreeSet<String>,
     /// `Some` during the initial rebalance delay: whether a member has joined since the delay last began.
-    pub(super) gathers: Option<bool>,
+    pub(super) joined_in_delay: Option<bool>,
     /// Whether the record may list a static member under a removed id. If that member has returned, it has a new id.
     pub(super) has_unsaved_id: bool,
     pub(super) bytes: u64,
@@ -112,7 +112,7 @@ impl ClassicGroup {
             };
             if !planted!(step, LoadedMembersHaveNoSession) {
                 step.set(
-                    Due::Session(saved.member_id.clone()),
+                    GroupTimer::Session(saved.member_id.clone()),
                     millis(saved.session_ms),
                 );
             }
@@ -158,7 +158,7 @@ impl ClassicGroup {
     /// Enters a phase that waits for members to join or to sync, for the longest of their rebalance timeouts.
     pub(super) fn begin_waiting(&mut self, step: &mut Step, phase: Phase) {
         (self.phase, self.since) = (phase, step.context.now);
-        step.set(Due::Rebalance, self.rebalance_ms());
+        step.set(GroupTimer::Rebalance, self.rebalance_ms());
     }
 
     pub(super) fn rebalance_ms(&self) -> u64 {
@@ -205,7 +205,7 @@ impl ClassicGroup {
     }
 
     /// Selects the protocol that most members prefer, among those that all members offer.
-    pub(super) fn vote(&self) -> Option<String> {
+    pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let first = member.protocols.iter().find(|it| self.all_offer(&it.name));
@@ -231,12 +231,15 @@ impl ClassicGroup {
     /// Restarts the member's session timeout, after a request from the member or a response to it.
     pub fn refresh(&self, step: &mut Step, id: &str) {
         if let Some(member) = self.members.get(id) {
-            step.set(Due::Session(id.into()), millis(member.saved.session_ms));
+            step.set(
+                GroupTimer::Session(id.into()),
+                millis(member.saved.session_ms),
+            );
         }
     }
 
     /// Whether the soft state can be dropped, because it holds nothing that the record lacks.
-    pub fn is_over(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.phase == Phase::Empty && self.pending.is_empty()
     }
 
@@ -256,7 +259,7 @@ impl ClassicGroup {
     }
 
     /// Explains why this member delays the rebalance. Returns an empty string if it does not.
-    pub fn why(&self, member: &Member, now: Instant) -> String {
+    pub fn delay_reason(&self, member: &Member, now: Instant) -> String {
         let what = match self.phase {
             Phase::PreparingRebalance if member.joining.is_none() => "joined",
             _ if self.unsynced.contains(&member.saved.member_id) => "synced",
@@ -281,7 +284,7 @@ pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(),
 }
 
 /// Builds a JoinGroup response with this error.
-pub fn joined_with(error: ErrorCode, member_id: &str) -> Response {
+pub fn join_error(error: ErrorCode, member_id: &str) -> Response {
     let member_id = member_id.into();
     Response::JoinGroup(JoinGroupResponse {
         error,
@@ -291,7 +294,7 @@ pub fn joined_with(error: ErrorCode, member_id: &str) -> Response {
 }
 
 /// Builds a SyncGroup response with this error.
-pub fn synced_with(error: ErrorCode) -> Response {
+pub fn sync_error(error: ErrorCode) -> Response {
     Response::SyncGroup(SyncGroupResponse {
         error,
         ..SyncGroupResponse::default()

@@ -1,10 +1,10 @@
 //! The phase transitions of a classic group, and the timers that drive them.
 
-use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
+use super::members::{join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
-use crate::group::deadlines::Due;
+use crate::group::deadlines::GroupTimer;
 use crate::group::step::Step;
 
 impl ClassicGroup {
@@ -16,13 +16,13 @@ impl ClassicGroup {
                 self.prepare_rebalance(step);
                 let delay_ms = step.settings().initial_rebalance_delay_ms;
                 if delay_ms > 0 {
-                    self.gathers = Some(false);
-                    step.set(Due::Rebalance, delay_ms);
+                    self.joined_in_delay = Some(false);
+                    step.set(GroupTimer::Rebalance, delay_ms);
                 }
             }
             Phase::PreparingRebalance => {}
             Phase::CompletingRebalance | Phase::Stable => {
-                self.answer_syncs(step, |_, _| synced_with(ErrorCode::RebalanceInProgress));
+                self.respond_to_syncs(step, |_, _| sync_error(ErrorCode::RebalanceInProgress));
                 self.unsynced.clear();
                 self.prepare_rebalance(step);
             }
@@ -33,7 +33,7 @@ impl ClassicGroup {
     pub(super) fn complete_if_joined(&mut self, step: &mut Step) {
         let all = self.joined == self.members.len()
             || (planted!(step, RebalanceEndsAtTwoMembers) && self.joined > 1);
-        let waits = !self.pending.is_empty() || self.gathers.is_some();
+        let waits = !self.pending.is_empty() || self.joined_in_delay.is_some();
         if self.phase == Phase::PreparingRebalance && all && !waits {
             self.complete_join(step);
         }
@@ -41,7 +41,7 @@ impl ClassicGroup {
 
     /// Starts a generation with the members that have joined. Absent static members stay until their sessions expire.
     fn complete_join(&mut self, step: &mut Step) {
-        self.gathers = None;
+        self.joined_in_delay = None;
         let is_late = |it: &&Member| it.joining.is_none() && it.saved.instance_id.is_none();
         for id in Vec::from_iter(
             self.members
@@ -58,13 +58,13 @@ impl ClassicGroup {
         self.leader = leader.map(|it| it.saved.member_id.clone());
         if self.leader.is_none() && !self.members.is_empty() {
             // No member has joined, so there is no leader. Keep waiting; a later join ends the wait as usual.
-            return step.set(Due::Rebalance, self.rebalance_ms().max(1_000));
+            return step.set(GroupTimer::Rebalance, self.rebalance_ms().max(1_000));
         }
         self.generation = self.generation.checked_add(1).unwrap_or(1);
-        self.protocol = self.vote();
+        self.protocol = self.select_protocol();
         if self.members.is_empty() {
             self.phase = Phase::Empty;
-            step.cancel(Due::Rebalance);
+            step.cancel(GroupTimer::Rebalance);
             return self.save(step);
         }
         self.begin_waiting(step, Phase::CompletingRebalance);
@@ -108,17 +108,17 @@ impl ClassicGroup {
         }
     }
 
-    pub(super) fn answer_syncs(
+    pub(super) fn respond_to_syncs(
         &mut self,
         step: &mut Step,
-        answer: impl Fn(&ClassicGroup, &str) -> Response,
+        response: impl Fn(&ClassicGroup, &str) -> Response,
     ) {
         let syncing = self
             .members
             .iter_mut()
             .filter_map(|(id, it)| Some((id.clone(), it.syncing.take()?)));
         for (id, ticket) in Vec::from_iter(syncing) {
-            step.reply(ticket, answer(self, &id));
+            step.reply(ticket, response(self, &id));
             self.refresh(step, &id);
         }
     }
@@ -127,14 +127,14 @@ impl ClassicGroup {
     pub(super) fn remove(&mut self, step: &mut Step, id: &str, error: ErrorCode) -> Option<Member> {
         let mut member = self.take(id)?;
         if let Some(ticket) = member.joining.take() {
-            step.reply(ticket, joined_with(error, id));
+            step.reply(ticket, join_error(error, id));
         }
         if let Some(ticket) = member.syncing.take() {
-            step.reply(ticket, synced_with(error));
+            step.reply(ticket, sync_error(error));
         }
         self.has_unsaved_id |= member.saved.instance_id.is_some();
         self.unsynced.remove(id);
-        step.cancel(Due::Session(id.into()));
+        step.cancel(GroupTimer::Session(id.into()));
         Some(member)
     }
 
@@ -143,16 +143,18 @@ impl ClassicGroup {
         let was = self.pending.remove(id);
         if was {
             self.bytes -= pending_bytes(id);
-            step.cancel(Due::Session(id.into()));
+            step.cancel(GroupTimer::Session(id.into()));
         }
         was
     }
 
     /// Handles a timer that is due.
-    pub fn due(&mut self, step: &mut Step, due: Due) {
-        match due {
-            Due::Session(id) if self.forget_pending(step, &id) => self.complete_if_joined(step),
-            Due::Session(id) => {
+    pub fn on_timer(&mut self, step: &mut Step, timer: GroupTimer) {
+        match timer {
+            GroupTimer::Session(id) if self.forget_pending(step, &id) => {
+                self.complete_if_joined(step)
+            }
+            GroupTimer::Session(id) => {
                 // A member cannot send heartbeats while its JoinGroup or SyncGroup is parked.
                 let waits = |it: &Member| {
                     it.joining.or(it.syncing).is_some() && !planted!(step, SessionExpiresDuringJoin)
@@ -164,15 +166,19 @@ impl ClassicGroup {
                     self.rebalance(step);
                 }
             }
-            Due::Rebalance if self.phase == Phase::PreparingRebalance => self.stop_waiting(step),
-            Due::Rebalance if !self.unsynced.is_empty() && !planted!(step, NoSyncGroupTimeout) => {
+            GroupTimer::Rebalance if self.phase == Phase::PreparingRebalance => {
+                self.stop_waiting(step)
+            }
+            GroupTimer::Rebalance
+                if !self.unsynced.is_empty() && !planted!(step, NoSyncGroupTimeout) =>
+            {
                 for id in std::mem::take(&mut self.unsynced) {
                     step.note_cause(RebalanceCause::RebalanceTimeout, &id);
                     self.remove(step, &id, ErrorCode::UnknownMemberId);
                 }
                 self.rebalance(step);
             }
-            Due::Rebalance | Due::Revocation(_) | Due::Patterns => {}
+            GroupTimer::Rebalance | GroupTimer::Revocation(_) | GroupTimer::Patterns => {}
         }
     }
 
@@ -181,12 +187,12 @@ impl ClassicGroup {
         let left_ms = self
             .rebalance_ms()
             .saturating_sub(step.context.now.millis_since(self.since));
-        if self.gathers != Some(true) || left_ms == 0 {
+        if self.joined_in_delay != Some(true) || left_ms == 0 {
             return self.complete_join(step);
         }
-        self.gathers = Some(false);
+        self.joined_in_delay = Some(false);
         step.set(
-            Due::Rebalance,
+            GroupTimer::Rebalance,
             left_ms.min(step.settings().initial_rebalance_delay_ms),
         );
     }

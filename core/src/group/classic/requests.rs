@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
+use super::members::{join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
-use crate::group::deadlines::Due;
+use crate::group::deadlines::GroupTimer;
 use crate::group::record::ClassicMember;
 use crate::group::step::{millis, Step};
 
 /// Builds a member from its JoinGroup. The metadata is copied, because a slice would keep the whole frame in memory.
-fn stated(request: &JoinGroupRequest, member_id: String) -> Member {
+fn member_of(request: &JoinGroupRequest, member_id: String) -> Member {
     let mut names = BTreeSet::new();
     let protocols = request.protocols.iter().filter(|it| names.insert(&it.name));
     let protocols = protocols.map(|it| Protocol {
@@ -47,7 +47,7 @@ impl ClassicGroup {
         } else {
             Some(self.check_member(id, instance)?)
         };
-        let member = stated(
+        let member = member_of(
             request,
             if id.is_empty() {
                 step.new_member_id(instance.unwrap_or(&request.client.id))
@@ -68,12 +68,12 @@ impl ClassicGroup {
             }
             (true, _) => self.rejoin(step, member),
             _ if id.is_empty() && instance.is_none() && request.takes_member_id => {
-                self.give_id(step, member)
+                self.require_member_id(step, member)
             }
             _ => {
                 self.forget_pending(step, id);
                 self.protocol_type.clone_from(&request.protocol_type);
-                self.gathers = self.gathers.map(|_| true);
+                self.joined_in_delay = self.joined_in_delay.map(|_| true);
                 self.park_join(step, member);
             }
         }
@@ -81,10 +81,10 @@ impl ClassicGroup {
     }
 
     /// Responds with MEMBER_ID_REQUIRED, so that a client's retries do not each create a member (KIP-394).
-    fn give_id(&mut self, step: &mut Step, Member { saved, .. }: Member) {
-        step.answer(joined_with(ErrorCode::MemberIdRequired, &saved.member_id));
+    fn require_member_id(&mut self, step: &mut Step, Member { saved, .. }: Member) {
+        step.respond(join_error(ErrorCode::MemberIdRequired, &saved.member_id));
         step.set(
-            Due::Session(saved.member_id.clone()),
+            GroupTimer::Session(saved.member_id.clone()),
             millis(saved.session_ms),
         );
         self.bytes += pending_bytes(&saved.member_id);
@@ -94,7 +94,7 @@ impl ClassicGroup {
     fn park_join(&mut self, step: &mut Step, mut member: Member) {
         let id = member.saved.member_id.clone();
         if let Some(earlier) = member.joining.replace(step.context.ticket) {
-            step.reply(earlier, joined_with(ErrorCode::RebalanceInProgress, &id));
+            step.reply(earlier, join_error(ErrorCode::RebalanceInProgress, &id));
         }
         self.insert(member);
         self.refresh(step, &id);
@@ -110,14 +110,14 @@ impl ClassicGroup {
             .members
             .get(&id)
             .is_some_and(|it| it.protocols == member.protocols);
-        let goes_on = match self.phase {
+        let keeps_generation = match self.phase {
             Phase::CompletingRebalance => is_same,
             Phase::Stable => is_same && self.leader.as_ref() != Some(&id),
             Phase::Empty | Phase::PreparingRebalance => false,
         };
-        if goes_on {
+        if keeps_generation {
             self.refresh(step, &id);
-            return step.answer(Response::JoinGroup(self.generation_for(&id)));
+            return step.respond(Response::JoinGroup(self.generation_for(&id)));
         }
         let cause = if is_same {
             RebalanceCause::LeaderRejoined
@@ -148,7 +148,7 @@ impl ClassicGroup {
             self.leader = Some(id.clone());
         }
         self.insert(member);
-        if self.phase != Phase::Stable || self.vote() != self.protocol {
+        if self.phase != Phase::Stable || self.select_protocol() != self.protocol {
             return self
                 .take(&id)
                 .into_iter()
@@ -156,14 +156,14 @@ impl ClassicGroup {
         }
         self.save(step);
         self.refresh(step, &id);
-        let mut told = self.generation_for(&id);
+        let mut response = self.generation_for(&id);
         match (leads, may_skip) {
-            (true, true) => told.skip_assignment = true,
+            (true, true) => response.skip_assignment = true,
             // The group would ignore a new assignment, so the response hides that this member is the leader.
-            (true, false) => (told.leader, told.members) = (old.into(), Vec::new()),
+            (true, false) => (response.leader, response.members) = (old.into(), Vec::new()),
             (false, _) => {}
         }
-        step.answer(Response::JoinGroup(told));
+        step.respond(Response::JoinGroup(response));
     }
 
     fn check_generation(
@@ -205,13 +205,13 @@ impl ClassicGroup {
         self.unsynced.remove(id);
         self.refresh(step, id);
         if self.phase == Phase::Stable {
-            step.answer(self.assignment_for(id));
+            step.respond(self.assignment_for(id));
         } else if let Some(earlier) = self
             .members
             .get_mut(id)
             .and_then(|it| it.syncing.replace(step.context.ticket))
         {
-            step.reply(earlier, synced_with(ErrorCode::RebalanceInProgress));
+            step.reply(earlier, sync_error(ErrorCode::RebalanceInProgress));
         }
         Ok(())
     }
@@ -245,7 +245,7 @@ impl ClassicGroup {
         if !planted!(step, AssignmentNotStored) {
             self.save(step);
         }
-        self.answer_syncs(step, ClassicGroup::assignment_for);
+        self.respond_to_syncs(step, ClassicGroup::assignment_for);
         Ok(())
     }
 
@@ -276,7 +276,7 @@ impl ClassicGroup {
             Phase::PreparingRebalance => ErrorCode::RebalanceInProgress,
             _ => ErrorCode::None,
         };
-        step.answer(Response::Heartbeat(HeartbeatResponse { error }));
+        step.respond(Response::Heartbeat(HeartbeatResponse { error }));
         Ok(())
     }
 

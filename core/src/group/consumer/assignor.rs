@@ -16,10 +16,10 @@ pub type Topics = BTreeMap<Uuid, (u32, Vec<usize>)>;
 /// Cuts each topic into contiguous ranges, so that members with the same topics get the same partition indexes.
 pub fn range(topics: &Topics, members: usize) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); members];
-    for (id, (count, readers)) in topics {
+    for (id, (count, subscribers)) in topics {
         let mut indexes = 0..*count as i32;
-        for (nth, member) in readers.iter().enumerate() {
-            let share = indexes.len().div_ceil(readers.len() - nth);
+        for (nth, member) in subscribers.iter().enumerate() {
+            let share = indexes.len().div_ceil(subscribers.len() - nth);
             targets[*member].extend(indexes.by_ref().take(share).map(|index| (*id, index)));
         }
     }
@@ -38,7 +38,7 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
         for (id, index) in partitions.iter() {
             let reads = topics
                 .get(id)
-                .is_some_and(|(_, readers)| readers.binary_search(&member).is_ok());
+                .is_some_and(|(_, subscribers)| subscribers.binary_search(&member).is_ok());
             let owner = owners
                 .get_mut(id)
                 .and_then(|it| it.get_mut(*index as usize));
@@ -54,14 +54,14 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
             .iter_mut()
             .map(|(id, owners)| (&topics[id].1, owners)),
     );
-    order.sort_by_key(|(readers, _)| readers.len());
-    for (readers, owners) in &mut order {
-        give_out(readers, owners, &mut loads);
+    order.sort_by_key(|(subscribers, _)| subscribers.len());
+    for (subscribers, owners) in &mut order {
+        assign_unowned(subscribers, owners, &mut loads);
     }
     for _ in 0..ROUNDS_MAX {
         let moved = order
             .iter_mut()
-            .map(|(readers, owners)| level(readers, owners, &mut loads));
+            .map(|(subscribers, owners)| rebalance_topic(subscribers, owners, &mut loads));
         if moved.sum::<usize>() == 0 {
             break;
         }
@@ -79,12 +79,12 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
 }
 
 /// Gives each unowned partition of a topic to the subscriber with the fewest partitions.
-fn give_out(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) {
+fn assign_unowned(subscribers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) {
     if !owners.contains(&None) {
         return;
     }
     let mut by_load: BTreeSet<(usize, usize)> =
-        readers.iter().map(|it| (loads[*it], *it)).collect();
+        subscribers.iter().map(|it| (loads[*it], *it)).collect();
     for owner in owners.iter_mut().filter(|it| it.is_none()) {
         if let Some((load, member)) = by_load.pop_first() {
             (*owner, loads[member]) = (Some(member), load + 1);
@@ -95,8 +95,12 @@ fn give_out(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]
 
 /// Moves a topic's partitions from the most loaded owner to the least loaded subscriber, while their loads differ by at
 /// least two. Returns the number of moves.
-fn level(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) -> usize {
-    let least = readers.iter().map(|it| loads[*it]).min().unwrap_or(0);
+fn rebalance_topic(
+    subscribers: &[usize],
+    owners: &mut [Option<usize>],
+    loads: &mut [usize],
+) -> usize {
+    let least = subscribers.iter().map(|it| loads[*it]).min().unwrap_or(0);
     if owners.iter().flatten().all(|it| loads[*it] <= least + 1) {
         return 0;
     }
@@ -108,10 +112,14 @@ fn level(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) -
     {
         owned.entry(member).or_default().push(index);
     }
-    let mut givers: BTreeSet<(usize, usize)> = owned.keys().map(|it| (loads[*it], *it)).collect();
-    let mut takers: BTreeSet<(usize, usize)> = readers.iter().map(|it| (loads[*it], *it)).collect();
+    let mut most_loaded: BTreeSet<(usize, usize)> =
+        owned.keys().map(|it| (loads[*it], *it)).collect();
+    let mut least_loaded: BTreeSet<(usize, usize)> =
+        subscribers.iter().map(|it| (loads[*it], *it)).collect();
     let mut moved = 0;
-    while let (Some((most, giver)), Some(&(least, taker))) = (givers.pop_last(), takers.first()) {
+    while let (Some((most, giver)), Some(&(least, taker))) =
+        (most_loaded.pop_last(), least_loaded.first())
+    {
         let Some(index) = owned
             .get_mut(&giver)
             .and_then(Vec::pop)
@@ -120,11 +128,11 @@ fn level(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) -
             continue;
         };
         (owners[index], loads[giver], loads[taker]) = (Some(taker), most - 1, least + 1);
-        takers.pop_first();
-        takers.remove(&(most, giver));
-        takers.extend([(most - 1, giver), (least + 1, taker)]);
-        givers.remove(&(least, taker));
-        givers.insert((most - 1, giver));
+        least_loaded.pop_first();
+        least_loaded.remove(&(most, giver));
+        least_loaded.extend([(most - 1, giver), (least + 1, taker)]);
+        most_loaded.remove(&(least, taker));
+        most_loaded.insert((most - 1, giver));
         moved += 1;
     }
     moved
@@ -139,10 +147,10 @@ mod tests {
 
     fn topics(counts: &[u32], reads: impl Fn(usize, usize) -> bool, members: usize) -> Topics {
         let each = counts.iter().enumerate().map(|(nth, count)| {
-            let readers = Vec::from_iter((0..members).filter(|member| reads(nth, *member)));
-            (Uuid([nth as u8; 16]), (*count, readers))
+            let subscribers = Vec::from_iter((0..members).filter(|member| reads(nth, *member)));
+            (Uuid([nth as u8; 16]), (*count, subscribers))
         });
-        each.filter(|(_, (_, readers))| !readers.is_empty())
+        each.filter(|(_, (_, subscribers))| !subscribers.is_empty())
             .collect()
     }
 

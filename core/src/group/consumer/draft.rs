@@ -8,8 +8,8 @@ use super::assignor::{range, uniform, Topics, ASSIGNORS};
 use super::topics::Subscribed;
 use crate::codec::Wire;
 use crate::contract::RebalanceCause;
-use crate::group::assignment::{by_topic, Current, Held, Partitions, Progress};
-use crate::group::deadlines::Due;
+use crate::group::assignment::{by_topic, Current, PartitionEpochs, Partitions, Progress};
+use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::{millis, Step};
@@ -73,7 +73,10 @@ impl<'a> Draft<'a> {
             if self.group.current_of(id).progress == Progress::Unrevoked
                 && !planted!(step, NoRevokeTimeoutAfterLoad)
             {
-                step.set(Due::Revocation(id.clone()), millis(member.rebalance_ms));
+                step.set(
+                    GroupTimer::Revocation(id.clone()),
+                    millis(member.rebalance_ms),
+                );
             }
         }
     }
@@ -87,7 +90,7 @@ impl<'a> Draft<'a> {
             .and_then(|it| it.classic.as_ref());
         let of_group = || GroupConfig::of(step.image(), step.settings(), &step.group).session_ms;
         step.set(
-            Due::Session(id.into()),
+            GroupTimer::Session(id.into()),
             own.map_or_else(of_group, |it| millis(it.session_ms)),
         );
     }
@@ -96,7 +99,8 @@ impl<'a> Draft<'a> {
     pub(super) fn has_capacity(
         &self,
         step: &Step,
-        member: (&str, &MemberValue),
+        id: &str,
+        member: &MemberValue,
         before: Option<&str>,
     ) -> bool {
         let bytes = |id: &str, it: &MemberValue| key_bytes(step, id) + it.heap_bytes();
@@ -106,7 +110,7 @@ impl<'a> Draft<'a> {
         !is_full
             && step.has_capacity(
                 step.stored,
-                bytes(member.0, member.1).saturating_sub(before.unwrap_or(0)),
+                bytes(id, member).saturating_sub(before.unwrap_or(0)),
             )
     }
 
@@ -140,8 +144,8 @@ impl<'a> Draft<'a> {
         self.write(step, Change::Current(id.into(), None));
         self.write(step, Change::Target(id.into(), None));
         self.write(step, Change::Member(id.into(), None));
-        step.cancel(Due::Session(id.into()));
-        step.cancel(Due::Revocation(id.into()));
+        step.cancel(GroupTimer::Session(id.into()));
+        step.cancel(GroupTimer::Revocation(id.into()));
     }
 
     /// Removes a member that has left or is fenced.
@@ -180,17 +184,22 @@ impl<'a> Draft<'a> {
     }
 
     /// Handles a timer that is due.
-    pub fn due(&mut self, step: &mut Step, due: Due) {
-        let cause = match due {
-            Due::Session(_) => RebalanceCause::SessionTimeout,
+    pub fn on_timer(&mut self, step: &mut Step, timer: GroupTimer) {
+        let cause = match timer {
+            GroupTimer::Session(_) => RebalanceCause::SessionTimeout,
             _ => RebalanceCause::RebalanceTimeout,
         };
-        match due {
-            Due::Session(id) | Due::Revocation(id) if self.group.members.contains_key(&id) => {
+        match timer {
+            GroupTimer::Session(id) | GroupTimer::Revocation(id)
+                if self.group.members.contains_key(&id) =>
+            {
                 step.note_cause(cause, &id);
                 self.remove(step, &id)
             }
-            Due::Session(_) | Due::Revocation(_) | Due::Rebalance | Due::Patterns => {}
+            GroupTimer::Session(_)
+            | GroupTimer::Revocation(_)
+            | GroupTimer::Rebalance
+            | GroupTimer::Patterns => {}
         }
         self.update(step);
     }
@@ -252,7 +261,7 @@ impl<'a> Draft<'a> {
         });
         let work: usize = topics
             .values()
-            .map(|(count, readers)| *count as usize + readers.len())
+            .map(|(count, subscribers)| *count as usize + subscribers.len())
             .sum();
         self.subscribed.assigns_at = step.context.now.plus_millis((work / WORK_PER_MS) as u64);
         let made = TargetEpochValue {
@@ -274,13 +283,13 @@ impl<'a> Draft<'a> {
     ) -> Arc<Current> {
         let before = self.group.current_of(id);
         let epoch = self.group.target_epoch().max(FIRST_EPOCH);
-        let has_some = |held: &Held| {
+        let still_owns = |held: &PartitionEpochs| {
             !held.is_empty() && owned.is_none_or(|it| held.keys().any(|one| it.contains(one)))
         };
         let stays = match before.progress {
             Progress::Stable => before.epoch == epoch,
             Progress::Unrevoked => {
-                has_some(&before.revoking) && !planted!(step, RevokedWithoutConfirmation)
+                still_owns(&before.revoking) && !planted!(step, RevokedWithoutConfirmation)
             }
             Progress::Unreleased => false,
         };
@@ -288,7 +297,7 @@ impl<'a> Draft<'a> {
             return before;
         }
         let target = self.group.target_of(id);
-        let (assigned, revoking): (Held, Held) = before
+        let (assigned, revoking): (PartitionEpochs, PartitionEpochs) = before
             .assigned
             .iter()
             .partition(|(it, _)| target.contains(it));
@@ -298,16 +307,16 @@ impl<'a> Draft<'a> {
             revoking,
             ..Current::default()
         };
-        if !has_some(&next.revoking) {
-            (next.progress, next.revoking) = (Progress::Stable, Held::new());
+        if !still_owns(&next.revoking) {
+            (next.progress, next.revoking) = (Progress::Stable, PartitionEpochs::new());
             for partition in target.iter().filter(|it| !before.assigned.contains_key(it)) {
                 let others = self.group.owners.get(partition).copied().unwrap_or(0);
                 if others == u32::from(before.revoking.contains_key(partition))
                     || planted!(step, AssignBeforeRevoke)
                 {
-                    drop(next.assigned.insert(*partition, epoch))
+                    next.assigned.insert(*partition, epoch);
                 } else {
-                    next.progress = Progress::Unreleased
+                    next.progress = Progress::Unreleased;
                 }
             }
         }
@@ -325,8 +334,11 @@ impl<'a> Draft<'a> {
                 .get(id)
                 .filter(|_| next.progress == Progress::Unrevoked)
             {
-                Some(member) => step.set(Due::Revocation(id.into()), millis(member.rebalance_ms)),
-                None => step.cancel(Due::Revocation(id.into())),
+                Some(member) => step.set(
+                    GroupTimer::Revocation(id.into()),
+                    millis(member.rebalance_ms),
+                ),
+                None => step.cancel(GroupTimer::Revocation(id.into())),
             }
         }
         Arc::new(next)

@@ -5,8 +5,10 @@ use super::draft::Draft;
 use super::topics::compile;
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::assignment::{by_topic, partitions_of, Current, Held, Partitions, Progress};
-use crate::group::deadlines::Due;
+use crate::group::assignment::{
+    by_topic, partitions_of, Current, PartitionEpochs, Partitions, Progress,
+};
+use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, MemberValue};
 use crate::group::step::Step;
 use crate::image::{GroupConfig, SECURITY_SINCE};
@@ -49,7 +51,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
             "a joining member must subscribe to topics or to a regular expression",
         ),
     ];
-    if let Some((_, why)) = faults.into_iter().find(|(is_so, _)| *is_so) {
+    if let Some((_, why)) = faults.into_iter().find(|(applies, _)| *applies) {
         return Err((ErrorCode::InvalidRequest, why));
     }
     if request
@@ -77,7 +79,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
 }
 
 /// Sorts and deduplicates topic names, as a record stores them.
-pub(super) fn rising(names: &[String]) -> Vec<String> {
+pub(super) fn sorted_unique(names: &[String]) -> Vec<String> {
     let mut names = names.to_vec();
     names.sort();
     names.dedup();
@@ -85,7 +87,7 @@ pub(super) fn rising(names: &[String]) -> Vec<String> {
 }
 
 /// Merges a heartbeat's fields into the member's metadata. Returns `None` if the heartbeat carries no update.
-fn restated(
+fn updated_member(
     before: Option<&MemberValue>,
     request: &ConsumerGroupHeartbeatRequest,
     level: i16,
@@ -120,7 +122,7 @@ fn restated(
         topic_names: request
             .topic_names
             .as_deref()
-            .map_or(before.topic_names, rising),
+            .map_or(before.topic_names, sorted_unique),
         topic_regex: regex.cloned(),
         rebalance_ms: Some(request.rebalance_timeout_ms)
             .filter(|it| *it >= 0)
@@ -134,10 +136,10 @@ fn restated(
 
 /// Accepts the current epoch, or, after a lost response, the previous one if the member owns only assigned partitions.
 fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
-    let has_only_its_own =
+    let owns_only_assigned =
         || owned.is_some_and(|it| it.iter().all(|one| current.assigned.contains_key(one)));
     if epoch == current.epoch
-        || (epoch == current.previous_epoch && epoch < current.epoch && has_only_its_own())
+        || (epoch == current.previous_epoch && epoch < current.epoch && owns_only_assigned())
     {
         Ok(())
     } else {
@@ -210,11 +212,11 @@ impl Draft<'_> {
             )?;
         }
         let was = old.as_deref().unwrap_or(&id);
-        let stated = self.group.members.get(was).map(|it| &**it);
-        let member = restated(stated, request, step.image().level());
+        let stored = self.group.members.get(was).map(|it| &**it);
+        let member = updated_member(stored, request, step.image().level());
         if member
             .as_ref()
-            .is_some_and(|it| !self.has_capacity(step, (&id, it), Some(was)))
+            .is_some_and(|it| !self.has_capacity(step, &id, it, Some(was)))
         {
             return Err((
                 ErrorCode::GroupMaxSizeReached,
@@ -235,15 +237,15 @@ impl Draft<'_> {
             && names_topics
             && owned.is_some()
             && !planted!(step, AssignmentNotResent);
-        let tells =
+        let sends_assignment =
             is_full || request.member_epoch != current.epoch || before.assigned != current.assigned;
-        step.answer(Response::ConsumerGroupHeartbeat(
+        step.respond(Response::ConsumerGroupHeartbeat(
             ConsumerGroupHeartbeatResponse {
                 member_id: Some(id),
                 member_epoch: current.epoch,
                 heartbeat_interval_ms: GroupConfig::of(step.image(), step.settings(), &step.group)
                     .heartbeat_ms as i32,
-                assignment: tells.then(|| Assigned {
+                assignment: sends_assignment.then(|| Assigned {
                     topics: by_topic(current.assigned.keys()),
                 }),
                 ..ConsumerGroupHeartbeatResponse::default()
@@ -267,13 +269,13 @@ impl Draft<'_> {
             let current = Current {
                 epoch: LEAVES_FOR_NOW,
                 progress: Progress::Stable,
-                revoking: Held::new(),
+                revoking: PartitionEpochs::new(),
                 ..Current::clone(&self.group.current_of(id))
             };
             step.write(Change::Current(id.clone(), Some(current.value())));
-            step.cancel(Due::Revocation(id.clone()));
+            step.cancel(GroupTimer::Revocation(id.clone()));
         }
-        step.answer(Response::ConsumerGroupHeartbeat(
+        step.respond(Response::ConsumerGroupHeartbeat(
             ConsumerGroupHeartbeatResponse {
                 member_id: Some(id.clone()),
                 member_epoch: request.member_epoch,
@@ -300,7 +302,7 @@ impl Draft<'_> {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let current = self.group.current_of(&request.member_id);
-        let has_had = |it: &TopicCommit| {
+        let has_owned_since = |it: &TopicCommit| {
             let id = *step
                 .image()
                 .names()
@@ -317,7 +319,9 @@ impl Draft<'_> {
         };
         match &member.classic {
             _ if request.epoch == current.epoch => Ok(()),
-            _ if request.epoch < current.epoch && request.topics.iter().all(has_had) => Ok(()),
+            _ if request.epoch < current.epoch && request.topics.iter().all(has_owned_since) => {
+                Ok(())
+            }
             Some(_) => Err(ErrorCode::IllegalGeneration),
             None => Err(ErrorCode::StaleMemberEpoch),
         }

@@ -8,19 +8,22 @@
 use std::sync::Arc;
 
 use super::draft::{key_bytes, Draft, FIRST_EPOCH};
-use super::heartbeat::{rising, Refusal};
+use super::heartbeat::{sorted_unique, Refusal};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::assignment::{by_topic, Current, Partitions, Progress};
-use crate::group::classic::{joined_with, ClassicGroup};
-use crate::group::deadlines::Due;
+use crate::group::classic::{join_error, ClassicGroup};
+use crate::group::deadlines::GroupTimer;
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
 use crate::group::step::{millis, Step};
 use crate::image::Image;
 
 /// Converts a classic member, and parses the subscription of its first protocol. Returns `None` if that is malformed.
-fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue, Subscription)> {
+fn convert_member(
+    saved: &ClassicMember,
+    protocols: &[Protocol],
+) -> Option<(MemberValue, Subscription)> {
     let subscription: Subscription = embedded::read(&protocols.first()?.metadata)?;
     let protocols = protocols.iter().map(|it| Protocol {
         name: it.name.clone(),
@@ -31,7 +34,7 @@ fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue,
         rack_id: subscription.rack_id.clone().filter(|it| !it.is_empty()),
         client_id: saved.client_id.clone(),
         client_host: saved.client_host.clone(),
-        topic_names: rising(&subscription.topics),
+        topic_names: sorted_unique(&subscription.topics),
         rebalance_ms: saved.rebalance_ms,
         classic: Some(ClassicSpeaker {
             session_ms: saved.session_ms,
@@ -66,7 +69,7 @@ fn assigned_in(classic: &ClassicGroup, image: &Image) -> Partitions {
 impl Draft<'_> {
     /// Writes the records that turn this classic group into a consumer group. The caller resets the timers.
     pub fn upgrade(&mut self, step: &mut Step, classic: &ClassicGroup) -> Result<(), Refusal> {
-        let unfit = (
+        let unconvertible = (
             ErrorCode::GroupIdNotFound,
             "the broker cannot parse this classic group's assignment, so it cannot convert the group",
         );
@@ -89,10 +92,10 @@ impl Draft<'_> {
             // Refuse an assignment with user data, because the client's assignor would not get that data back.
             let assignment = assignment
                 .filter(|it: &Assignment| it.user_data.as_ref().is_none_or(|it| it.is_empty()));
-            let both = stated(&member.saved, &member.protocols).zip(assignment);
+            let both = convert_member(&member.saved, &member.protocols).zip(assignment);
             let ((member, subscription), assignment) = both
                 .filter(|_| classic.protocol_type == CONSUMER)
-                .ok_or(unfit)?;
+                .ok_or(unconvertible)?;
             let partitions = by_id(
                 step.image(),
                 planted!(step, MigrationForgetsAssignment => &[], else &assignment.topics),
@@ -210,9 +213,9 @@ impl Draft<'_> {
             .protocols
             .iter()
             .any(|one| classic().all(|it| offers(it, &one.name).is_some()));
-        let stated = stated(&saved, &request.protocols)
+        let converted = convert_member(&saved, &request.protocols)
             .filter(|_| shares && request.protocol_type == CONSUMER);
-        let (member, subscription) = stated.ok_or(ErrorCode::InconsistentGroupProtocol)?;
+        let (member, subscription) = converted.ok_or(ErrorCode::InconsistentGroupProtocol)?;
         let mut id = request.member_id.clone();
         let instance = saved.instance_id.as_deref();
         let mut old = None;
@@ -228,13 +231,13 @@ impl Draft<'_> {
                 .and_then(|it| self.group.instance(it))
                 .map(str::to_string);
             if instance.is_none() && request.takes_member_id && !claims_partitions {
-                step.answer(joined_with(ErrorCode::MemberIdRequired, &id));
+                step.respond(join_error(ErrorCode::MemberIdRequired, &id));
                 return Ok(());
             }
         } else if instance.is_some() || claims_partitions {
             self.check_member(&id, instance).map_err(|(code, _)| code)?;
         }
-        if !self.has_capacity(step, (&id, &member), Some(old.as_deref().unwrap_or(&id))) {
+        if !self.has_capacity(step, &id, &member, Some(old.as_deref().unwrap_or(&id))) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         old.iter().for_each(|old| self.replace(step, old, &id));
@@ -242,8 +245,11 @@ impl Draft<'_> {
         self.update(step);
         let current = self.reconcile(step, &id, Some(&by_id(step.image(), &subscription.owned)));
         self.refresh(step, &id);
-        step.set(Due::Revocation(id.clone()), millis(saved.rebalance_ms));
-        step.answer(Response::JoinGroup(JoinGroupResponse {
+        step.set(
+            GroupTimer::Revocation(id.clone()),
+            millis(saved.rebalance_ms),
+        );
+        step.respond(Response::JoinGroup(JoinGroupResponse {
             generation_id: current.epoch,
             protocol_type: Some(CONSUMER.into()),
             protocol_name: request.protocols.first().map(|it| it.name.clone()),
@@ -254,7 +260,7 @@ impl Draft<'_> {
     }
 
     /// Validates that this is a classic member, and that its epoch is this generation.
-    fn check_speaker(
+    fn check_classic_member(
         &self,
         id: &str,
         instance_id: Option<&str>,
@@ -273,7 +279,7 @@ impl Draft<'_> {
     /// Handles a classic member's SyncGroup, and responds with its currently assigned partitions.
     pub fn sync(&self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let id = &request.member_id;
-        let member = self.check_speaker(
+        let member = self.check_classic_member(
             id,
             request.group_instance_id.as_deref(),
             request.generation_id,
@@ -292,9 +298,9 @@ impl Draft<'_> {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        step.cancel(Due::Revocation(id.clone()));
+        step.cancel(GroupTimer::Revocation(id.clone()));
         self.refresh(step, id);
-        step.answer(Response::SyncGroup(SyncGroupResponse {
+        step.respond(Response::SyncGroup(SyncGroupResponse {
             error: ErrorCode::None,
             protocol_type: Some(CONSUMER.into()),
             protocol_name,
@@ -314,7 +320,7 @@ impl Draft<'_> {
     ) -> Result<(), ErrorCode> {
         let id = &request.member_id;
         let rebalance_ms = self
-            .check_speaker(
+            .check_classic_member(
                 id,
                 request.group_instance_id.as_deref(),
                 request.generation_id,
@@ -324,21 +330,21 @@ impl Draft<'_> {
         self.refresh(step, id);
         let current = self.group.current_of(id);
         let target = self.group.target_of(id);
-        let has_step = match current.progress {
+        let must_rejoin = match current.progress {
             _ if current.epoch < self.group.target_epoch() => true,
             Progress::Stable => false,
             Progress::Unrevoked => true,
             Progress::Unreleased => target.iter().any(|it| !self.group.owners.contains_key(it)),
         };
-        if has_step && step.left_ms(Due::Revocation(id.clone())).is_none() {
-            step.set(Due::Revocation(id.clone()), millis(rebalance_ms));
+        if must_rejoin && step.left_ms(GroupTimer::Revocation(id.clone())).is_none() {
+            step.set(GroupTimer::Revocation(id.clone()), millis(rebalance_ms));
         }
-        let error = if has_step {
+        let error = if must_rejoin {
             ErrorCode::RebalanceInProgress
         } else {
             ErrorCode::None
         };
-        step.answer(Response::Heartbeat(HeartbeatResponse { error }));
+        step.respond(Response::Heartbeat(HeartbeatResponse { error }));
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::api::{AclOperation, AclResourceType};
 use crate::authorizer::Authorizer;
-use crate::group::deadlines::Due;
+use crate::group::deadlines::GroupTimer;
 use crate::group::record::MemberValue;
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::Step;
@@ -24,7 +24,7 @@ use crate::time::Instant;
 /// The size limits that compilation tries, in bytes. At worst, the time to match one byte grows with the size.
 const SIZES: [usize; 2] = [4 << 10, 64 << 10];
 /// The most capture groups in an expression: a search keeps memory for each of them in every state.
-const BRACKETS_MAX: usize = 32;
+const CAPTURES_MAX: usize = 32;
 /// The most bytes in an expression: parsing takes time even if the compiled result is small. Half as many literal
 /// letters already compile to the largest size.
 const LENGTH_MAX: usize = 4 << 10;
@@ -42,7 +42,7 @@ pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
         // Compile it alone first: `a)|(b` is invalid, but would be valid in parentheses.
         build(pattern)
             .and_then(|_| build(&format!("^(?:{pattern})$")))
-            .filter(|it| it.captures_len() <= 1 + BRACKETS_MAX)
+            .filter(|it| it.captures_len() <= 1 + CAPTURES_MAX)
             .zip(Some(size))
     })
 }
@@ -58,7 +58,7 @@ struct Matches {
 
 impl Matches {
     /// Continues the search while `work` is left. Returns true if the search is complete.
-    fn search_on(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
+    fn continue_search(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
         let (mut found, offset, mut last) =
             self.search
                 .take()
@@ -111,9 +111,9 @@ impl Subscribed {
                     .patterns
                     .entry(pattern.clone())
                     .or_default()
-                    .search_on(image, pattern, &mut work)
+                    .continue_search(image, pattern, &mut work)
             {
-                step.set(Due::Patterns, 1);
+                step.set(GroupTimer::Patterns, 1);
                 break;
             }
             self.checked = None;
@@ -248,7 +248,8 @@ mod tests {
             image.add_topic(Uuid(number.to_be_bytes()), &format!("topic-{number}"), 1);
         }
         let mut matches = Matches::default();
-        let pieces = (1..).find(|_| matches.search_on(&image, "topic-.*7", &mut WORK_MAX.clone()));
+        let pieces =
+            (1..).find(|_| matches.continue_search(&image, "topic-.*7", &mut WORK_MAX.clone()));
         assert_eq!(
             (pieces, matches.known.map(|it| it.0.len())),
             (Some(4), Some(500))

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::classic::{check_join, joined_with, synced_with, ClassicGroup, Phase};
+use super::classic::{check_join, join_error, sync_error, ClassicGroup, Phase};
 use super::consumer::{check_heartbeat, Draft, Refusal, Subscribed};
-use super::deadlines::Due;
+use super::deadlines::GroupTimer;
 use super::embedded::{self, Subscription, CONSUMER};
 use super::state::{ConsumerGroup, Group};
 use super::step::Step;
@@ -15,12 +15,12 @@ use crate::ledger::Ticket;
 
 /// The soft state of one group.
 #[derive(Clone, Debug, Default)]
-pub struct Live {
+pub struct SoftState {
     pub(super) classic: Option<Box<ClassicGroup>>,
     pub(super) subscribed: Subscribed,
 }
 
-impl Live {
+impl SoftState {
     /// Estimates the bytes of memory that the soft state takes.
     pub fn memory(&self) -> u64 {
         self.classic.as_ref().map_or(0, |it| it.memory()) + self.subscribed.memory()
@@ -28,7 +28,7 @@ impl Live {
 
     /// Drops a classic group that is empty. Returns whether any soft state is left.
     pub fn prune(&mut self) -> bool {
-        self.classic.take_if(|it| it.is_over());
+        self.classic.take_if(|it| it.is_empty());
         self.is_used()
     }
 
@@ -39,7 +39,7 @@ impl Live {
 }
 
 /// The topics that a group's members subscribe to.
-pub enum Reading<'a> {
+pub enum SubscribedTopics<'a> {
     /// The group has no members.
     Nothing,
     /// The topics in the subscriptions of a classic group.
@@ -50,14 +50,16 @@ pub enum Reading<'a> {
     Unknown,
 }
 
-impl Reading<'_> {
+impl SubscribedTopics<'_> {
     /// Whether a member subscribes to this topic, or might.
     pub fn includes(&self, image: &Image, topic: &str) -> bool {
         match self {
-            Reading::Nothing => false,
-            Reading::Named(topics) => topics.contains(topic),
-            Reading::Subscribed(subscribed, group) => subscribed.reads(image, group, topic),
-            Reading::Unknown => true,
+            SubscribedTopics::Nothing => false,
+            SubscribedTopics::Named(topics) => topics.contains(topic),
+            SubscribedTopics::Subscribed(subscribed, group) => {
+                subscribed.reads(image, group, topic)
+            }
+            SubscribedTopics::Unknown => true,
         }
     }
 }
@@ -65,12 +67,12 @@ impl Reading<'_> {
 /// The hard and soft state of one group id. The group may not exist.
 pub struct GroupView<'a> {
     pub(super) hard: Option<&'a Group>,
-    pub(super) live: &'a mut Live,
+    pub(super) soft: &'a mut SoftState,
 }
 
 impl<'a> GroupView<'a> {
     pub fn exists(&self) -> bool {
-        self.hard.is_some() || self.live.classic.is_some()
+        self.hard.is_some() || self.soft.classic.is_some()
     }
 
     pub fn consumer(&self) -> Option<&'a ConsumerGroup> {
@@ -79,7 +81,7 @@ impl<'a> GroupView<'a> {
 
     pub fn has_members(&self) -> bool {
         let classic = self
-            .live
+            .soft
             .classic
             .as_ref()
             .is_some_and(|it| it.phase != Phase::Empty);
@@ -89,25 +91,25 @@ impl<'a> GroupView<'a> {
     /// Returns the protocol type, which is empty for a group that has only ever committed offsets.
     pub fn protocol_type(&self) -> &str {
         match (
-            &self.live.classic,
+            &self.soft.classic,
             self.hard.and_then(|it| it.classic.as_ref()),
         ) {
             _ if self.consumer().is_some() => CONSUMER,
-            (Some(live), _) => &live.protocol_type,
+            (Some(soft), _) => &soft.protocol_type,
             (None, saved) => saved.map_or("", |it| &it.protocol_type),
         }
     }
 
     /// Whether this is a classic group whose members are joining or syncing.
     pub fn is_rebalancing(&self) -> bool {
-        let classic = self.live.classic.as_ref();
+        let classic = self.soft.classic.as_ref();
         classic.is_some_and(|it| !matches!(it.phase, Phase::Empty | Phase::Stable))
     }
 
-    pub fn reading(&self) -> Reading<'_> {
-        match (self.consumer(), &self.live.classic) {
-            _ if !self.has_members() => Reading::Nothing,
-            (Some(group), _) => Reading::Subscribed(&self.live.subscribed, group),
+    pub fn subscribed_topics(&self) -> SubscribedTopics<'_> {
+        match (self.consumer(), &self.soft.classic) {
+            _ if !self.has_members() => SubscribedTopics::Nothing,
+            (Some(group), _) => SubscribedTopics::Subscribed(&self.soft.subscribed, group),
             (None, Some(group)) if group.protocol.is_some() && group.protocol_type == CONSUMER => {
                 let offered = group
                     .members
@@ -115,25 +117,25 @@ impl<'a> GroupView<'a> {
                     .map(|it| it.metadata(group.protocol.as_deref()));
                 let all: Option<Vec<Subscription>> =
                     offered.map(|it| embedded::read(&it)).collect();
-                all.map_or(Reading::Unknown, |all| {
-                    Reading::Named(all.into_iter().flat_map(|it| it.topics).collect())
+                all.map_or(SubscribedTopics::Unknown, |all| {
+                    SubscribedTopics::Named(all.into_iter().flat_map(|it| it.topics).collect())
                 })
             }
-            (None, _) => Reading::Unknown,
+            (None, _) => SubscribedTopics::Unknown,
         }
     }
 
     pub fn draft(&mut self) -> Draft<'_> {
-        Draft::new(self.consumer(), &mut self.live.subscribed)
+        Draft::new(self.consumer(), &mut self.soft.subscribed)
     }
 
     /// Rebuilds the soft state from the hard state, with full timeouts. Returns the requests that were parked.
     pub fn load(&mut self, step: &mut Step) -> Vec<Ticket> {
-        let before = std::mem::take(self.live).classic;
+        let before = std::mem::take(self.soft).classic;
         step.cancel_all();
         self.draft().load(step);
         let saved = self.hard.and_then(|it| it.classic.as_ref());
-        self.live.classic = saved.map(|it| ClassicGroup::load(step, it).into());
+        self.soft.classic = saved.map(|it| ClassicGroup::load(step, it).into());
         before
             .iter()
             .flat_map(|it| it.parked())
@@ -153,20 +155,20 @@ impl<'a> GroupView<'a> {
             let value = draft.downgrade(step);
             step.cancel_all();
             let classic = Some(ClassicGroup::load(step, &value).into());
-            *self.live = Live {
+            *self.soft = SoftState {
                 classic,
-                ..Live::default()
+                ..SoftState::default()
             };
         }
         outcome
     }
 
     /// Handles a timer that is due.
-    pub fn due(&mut self, step: &mut Step, due: Due) {
-        match &mut self.live.classic {
-            Some(classic) => classic.due(step, due),
+    pub fn on_timer(&mut self, step: &mut Step, timer: GroupTimer) {
+        match &mut self.soft.classic {
+            Some(classic) => classic.on_timer(step, timer),
             None if self.hard.and_then(Group::as_consumer).is_some() => {
-                self.as_consumer(step, |it, step| it.due(step, due))
+                self.as_consumer(step, |it, step| it.on_timer(step, timer))
             }
             None => {}
         }
@@ -178,7 +180,7 @@ impl<'a> GroupView<'a> {
         if self.consumer().is_some() && self.has_members() {
             return self.as_consumer(step, |it, step| it.join(step, request));
         }
-        if let Some(classic) = &mut self.live.classic {
+        if let Some(classic) = &mut self.soft.classic {
             return classic.join(step, request);
         }
         let saved = match self.consumer() {
@@ -187,13 +189,13 @@ impl<'a> GroupView<'a> {
             None => self.hard.and_then(|it| it.classic.clone()),
         };
         let classic = ClassicGroup::load(step, &saved.unwrap_or_default());
-        *self.live = Live::default();
-        self.live.classic.insert(classic.into()).join(step, request)
+        *self.soft = SoftState::default();
+        self.soft.classic.insert(classic.into()).join(step, request)
     }
 
     /// Handles SyncGroup.
     pub fn sync(&mut self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
-        match &mut self.live.classic {
+        match &mut self.soft.classic {
             Some(classic) => classic.sync(step, request),
             None => self.draft().sync(step, request),
         }
@@ -205,7 +207,7 @@ impl<'a> GroupView<'a> {
         step: &mut Step,
         request: &HeartbeatRequest,
     ) -> Result<(), ErrorCode> {
-        match &self.live.classic {
+        match &self.soft.classic {
             Some(classic) => classic.heartbeat(step, request),
             None => self.draft().classic_heartbeat(step, request),
         }
@@ -214,7 +216,7 @@ impl<'a> GroupView<'a> {
     /// Handles LeaveGroup.
     pub fn leave(&mut self, step: &mut Step, request: &LeaveGroupRequest) -> Result<(), ErrorCode> {
         let is_consumer = self.consumer().is_some();
-        let outcomes = match &mut self.live.classic {
+        let outcomes = match &mut self.soft.classic {
             Some(classic) => classic.leave(step, &request.members),
             None if is_consumer => {
                 self.as_consumer(step, |it, step| it.classic_leave(step, &request.members))
@@ -225,12 +227,12 @@ impl<'a> GroupView<'a> {
             .members
             .iter()
             .zip(outcomes)
-            .map(|(asked, error)| MemberLeft {
-                member_id: asked.member_id.clone(),
-                group_instance_id: asked.group_instance_id.clone(),
+            .map(|(requested, error)| MemberLeft {
+                member_id: requested.member_id.clone(),
+                group_instance_id: requested.group_instance_id.clone(),
                 error,
             });
-        step.answer(Response::LeaveGroup(LeaveGroupResponse {
+        step.respond(Response::LeaveGroup(LeaveGroupResponse {
             error: ErrorCode::None,
             members: members.collect(),
         }));
@@ -251,12 +253,12 @@ impl<'a> GroupView<'a> {
         let saved = self
             .hard
             .and_then(|it| it.classic.as_ref())
-            .filter(|_| self.live.classic.is_none());
+            .filter(|_| self.soft.classic.is_none());
         let idle = saved.map(|it| ClassicGroup::load(step, it));
-        let Some(classic) = self.live.classic.as_deref().or(idle.as_ref()) else {
+        let Some(classic) = self.soft.classic.as_deref().or(idle.as_ref()) else {
             return self.draft().heartbeat(step, request);
         };
-        let mut draft = Draft::new(None, &mut self.live.subscribed);
+        let mut draft = Draft::new(None, &mut self.soft.subscribed);
         let joined = draft
             .upgrade(step, classic)
             .and_then(|()| draft.heartbeat(step, request));
@@ -268,13 +270,13 @@ impl<'a> GroupView<'a> {
             step.reply(
                 ticket,
                 if joins {
-                    joined_with(error, "")
+                    join_error(error, "")
                 } else {
-                    synced_with(error)
+                    sync_error(error)
                 },
             );
         }
-        self.live.classic = None;
+        self.soft.classic = None;
         Ok(())
     }
 }
