@@ -152,5 +152,5 @@ fn reply(host: &mut impl Host, (conn, call): (ConnId, CallId), response: Respons
     let bytes = Bytes::from(link.server.take_output().concat());
     let client = Actor::Client(link.client as u16);
     trace.event(client, Kind::Reply, &bytes, || said.unwrap_or_default());
-    host.answer_on_link(conn, bytes, held);
+    host.respond_on_link(conn, bytes, held);
 }

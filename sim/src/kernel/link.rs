@@ -11,7 +11,7 @@ use crate::choices::Choices;
 /// The most response bytes that a client's socket holds.
 pub const SOCKET_BYTES: usize = 16 << 10;
 /// The time without a read after which a connection loses its `ReadPermit` permit to another (see `sockets.rs`).
-pub const LENT_FOR_US: u64 = 500_000;
+pub const READ_PERMIT_US: u64 = 500_000;
 
 /// The permit for one connection to finish reading its request although its shard has no budget for more bytes.
 #[derive(Clone, Copy, Debug)]
@@ -32,13 +32,13 @@ impl ReadPermit {
 
     /// Whether the connection has left the permit unused for so long that another may take it.
     pub fn is_left(&self, now_us: u64) -> bool {
-        !self.whole && now_us >= self.at + LENT_FOR_US
+        !self.whole && now_us >= self.at + READ_PERMIT_US
     }
 }
 
 /// The unsent bytes of a response, and the memory that the core holds for it until `Input::Sent` releases that.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct UnsentResponse {
     pub bytes: Bytes,
     pub held: u64,
 }
@@ -54,7 +54,7 @@ pub struct Link {
     pub carries_up: bool,
     /// The unread bytes in the broker's socket.
     pub arrived: BytesMut,
-    pub answers: VecDeque<Answer>,
+    pub responses: VecDeque<UnsentResponse>,
     pub unsent: usize,
     /// The bytes in the client's socket or in flight to it, and whether an arrival is scheduled.
     pub to_client: BytesMut,
@@ -63,9 +63,9 @@ pub struct Link {
     pub reads_from: u64,
     /// Whether the client has closed its side, or the connection was reset.
     pub closed: bool,
-    pub told_leaving: bool,
-    pub told: usize,
-    pub told_whole: bool,
+    pub reported_leaving: bool,
+    pub reported_bytes: usize,
+    pub reported_whole: bool,
     /// Whether the next request waits for memory in its pool.
     pub blocked: bool,
     /// Whether the broker has stopped reading because the shard has no budget for more bytes.
@@ -93,9 +93,9 @@ impl Link {
             carries_down: false,
             reads_from: 0,
             closed: false,
-            told_leaving: false,
-            returned: 0,
-            told_whole: false,
+            reported_leaving: false,
+            reported_bytes: 0,
+            reported_whole: false,
             blocked: false,
             starved: false,
             starved_us: 0,
@@ -130,7 +130,7 @@ impl Link {
     /// releases, if any.
     pub fn flush(&mut self) -> Option<u64> {
         let mut sent = None;
-        while let Some(response) = self.answers.front_mut() {
+        while let Some(response) = self.responses.front_mut() {
             let room = SOCKET_BYTES.saturating_sub(self.to_client.len());
             let taken = room.min(response.bytes.len());
             if taken == 0 && !response.bytes.is_empty() {
@@ -148,7 +148,7 @@ impl Link {
             response.held -= returned;
             *sent.get_or_insert(0) += returned;
             if whole {
-                self.answers.pop_front();
+                self.responses.pop_front();
             }
         }
         sent.filter(|sent| *sent > 0)
@@ -166,11 +166,11 @@ mod tests {
         let mut link = Link::new(0, 0, Server::new("sim".into(), 9092, Limits::DEFAULT));
         let long = Bytes::from(vec![7; SOCKET_BYTES + 10]);
         link.unsent = long.len() + 4;
-        link.answers.push_back(Answer {
+        link.responses.push_back(UnsentResponse {
             bytes: long,
             held: SOCKET_BYTES as u64 + 500,
         });
-        link.answers.push_back(Answer {
+        link.responses.push_back(UnsentResponse {
             bytes: Bytes::from_static(b"more"),
             held: 64,
         });

@@ -111,12 +111,12 @@ mod tests {
             seal: seal(log.cluster(), id, 0, &header),
             generation: 0,
         };
-        let returned = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
+        let is_reported = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
             let mut row = row;
             change(&mut row);
             first_mismatch(&log, [row].into_iter(), bytes).is_some()
         };
-        assert!(!told(&|_| {}, &batch));
+        assert!(!is_reported(&|_| {}, &batch));
         let wrong: [&dyn Fn(&mut Row); 5] = [
             &|row| row.base += 1,
             &|row| row.next += 1,
@@ -124,10 +124,10 @@ mod tests {
             &|row| row.max_timestamp += 1,
             &|row| row.seal ^= 1,
         ];
-        assert!(wrong.iter().all(|change| told(change, &batch)));
+        assert!(wrong.iter().all(|change| is_reported(change, &batch)));
         // If the batch itself is damaged, its entry cannot be judged.
         let mut damaged = batch.clone();
         damaged[70] ^= 1;
-        assert!(!told(wrong[3], &damaged));
+        assert!(!is_reported(wrong[3], &damaged));
     }
 }

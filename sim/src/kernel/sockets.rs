@@ -11,7 +11,7 @@ use seedlog_core::ids::ConnId;
 use seedlog_net::server::Call;
 
 use super::host::Host;
-use super::link::{Answer, Link, ReadPermit, LENT_FOR_US};
+use super::link::{Link, ReadPermit, UnsentResponse, READ_PERMIT_US};
 use super::machine::{Event, LinkEvent, Machine};
 
 /// The bytes that a connection may buffer although its shard has no budget.
@@ -79,13 +79,13 @@ pub trait Sockets: Host {
     }
 
     /// Queues a response. The shard holds `held` bytes of memory for it until the socket has taken it.
-    fn answer_on_link(&mut self, conn: ConnId, bytes: Bytes, held: u64) {
+    fn respond_on_link(&mut self, conn: ConnId, bytes: Bytes, held: u64) {
         let is_empty = bytes.is_empty() && held == 0;
         let Some(link) = self.link(conn).filter(|_| !is_empty) else {
             return;
         };
         link.unsent += bytes.len();
-        link.answers.push_back(Answer { bytes, held });
+        link.responses.push_back(UnsentResponse { bytes, held });
         self.flush_link(conn, LATENCY_US);
     }
 
@@ -171,7 +171,11 @@ fn carry_up(host: &mut impl Host, conn: ConnId, delay_us: (u64, u64)) {
 fn budget(machine: &Machine, conn: ConnId) -> Option<(usize, Appetite)> {
     let links = &machine.links;
     let index = links.get(&conn)?.shard;
-    let unreported = |link: &Link| link.server.buffered_bytes().saturating_sub(link.told);
+    let unreported = |link: &Link| {
+        link.server
+            .buffered_bytes()
+            .saturating_sub(link.reported_bytes)
+    };
     let of_shard = links.values().filter(|link| link.shard == index);
     let unreported: usize = of_shard.map(unreported).sum();
     let shard = &machine.shards[index];
@@ -207,8 +211,8 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
             .lent
             .take_if(|it| it.to == conn && it.whole);
     }
-    let returned = std::mem::replace(&mut link.told, buffered);
-    if std::mem::replace(&mut link.told_whole, whole) != whole || returned != buffered {
+    let returned = std::mem::replace(&mut link.reported_bytes, buffered);
+    if std::mem::replace(&mut link.reported_whole, whole) != whole || returned != buffered {
         let bytes = buffered as u64;
         host.deliver(shard, Input::Receiving { conn, bytes, whole });
     }
@@ -216,7 +220,7 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
     let link = link.filter(|it| it.closed && it.to_server.is_empty())?;
     if !whole && link.arrived.is_empty() {
         host.drop_link(conn);
-    } else if !std::mem::replace(&mut link.told_leaving, true) {
+    } else if !std::mem::replace(&mut link.reported_leaving, true) {
         host.deliver(shard, Input::Leaving { conn });
     }
     Some(())
@@ -255,7 +259,10 @@ fn read(host: &mut impl Host, conn: ConnId) -> Option<bool> {
         if !std::mem::replace(&mut link.starved, starved) && starved {
             host.count("paused-by-frames");
             // Poll again later, because the client that has the permit may never send the rest of its request.
-            host.schedule(now_us + LENT_FOR_US, Event::Link(conn, LinkEvent::ToServer));
+            host.schedule(
+                now_us + READ_PERMIT_US,
+                Event::Link(conn, LinkEvent::ToServer),
+            );
         }
         return Some(false);
     }
@@ -319,7 +326,7 @@ fn decode(host: &mut impl Host, conn: ConnId) -> Option<bool> {
             }
             Ok(None) => {
                 let bytes = Bytes::from(link.server.take_output().concat());
-                host.answer_on_link(conn, bytes, 0);
+                host.respond_on_link(conn, bytes, 0);
             }
             Err(close) => {
                 host.rejected(conn, close.reason);

@@ -228,7 +228,7 @@ impl Run {
                     self.mark("ledger-snapshot");
                 }
                 Event::Reply(call, response) => {
-                    same("ledger", response, call.answer)?;
+                    same("ledger", response, call.response)?;
                     same(
                         "ledger-early",
                         (model.epoch, model.committed.min(call.rests_on)),

@@ -44,7 +44,7 @@ impl Lanes {
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     pub epoch: i32,
-    pub answer: u64,
+    pub response: u64,
     /// The end offset of the last batch that changed the request's key.
     pub rests_on: i64,
 }

@@ -63,7 +63,7 @@ impl std::fmt::Display for ReplicaOffsets {
 /// The last observed state of a replica. Its synced records stay durable while its broker is down.
 #[derive(Clone, Debug, Default)]
 pub struct LastSeen {
-    pub marks: ReplicaOffsets,
+    pub offsets: ReplicaOffsets,
     pub epochs: Vec<(i32, i64)>,
 }
 
@@ -94,8 +94,8 @@ pub struct Commits {
     /// The time of the last election.
     pub elected_us: u64,
     pub held: BTreeMap<usize, LastSeen>,
-    /// The marks of each node's current replica over time. `ends` has the values of `end` over time.
-    pub marks: BTreeMap<usize, Versions<u64, ReplicaOffsets>>,
+    /// The offsets of each node's current replica over time. `ends` has the values of `end` over time.
+    pub offsets: BTreeMap<usize, Versions<u64, ReplicaOffsets>>,
     pub ends: Versions<u64, i64>,
     /// The time at which a replica first reached each log end offset.
     appended: Versions<i64, u64>,
@@ -107,7 +107,7 @@ pub struct Commits {
 
 impl Commits {
     pub fn note_offsets(&mut self, node: usize, offsets: ReplicaOffsets, now_us: u64) {
-        self.marks.entry(node).or_default().push(now_us, offsets);
+        self.offsets.entry(node).or_default().push(now_us, offsets);
         if self.appended.since(offsets.end).is_empty() {
             self.appended.push(offsets.end, now_us);
         }
@@ -116,7 +116,7 @@ impl Commits {
     /// Records that this node's replica was wiped or removed.
     pub fn forget(&mut self, node: usize) {
         self.wiped.extend(self.held.remove_entry(&node));
-        self.marks.remove(&node);
+        self.offsets.remove(&node);
     }
 
     /// Returns the earliest time at which the record at this offset can have been appended.
@@ -289,11 +289,11 @@ impl Commits {
         unadmitted: u8,
     ) -> Verdict {
         let held = &self.held[&node];
-        self.end = held.marks.watermark;
+        self.end = held.offsets.watermark;
         self.last_epoch = held.epoch_before(self.end);
         let newest = self.leaders.keys().next_back().copied();
         self.binds_from = held
-            .marks
+            .offsets
             .leads
             .or(newest)
             .unwrap_or(0)
@@ -315,16 +315,16 @@ impl Commits {
             .iter()
             .filter(|(node, _)| unadmitted & 1 << **node == 0)
             .chain(self.wiped.iter().map(|(node, held)| (node, held)));
-        let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
+        let holders = all.filter(|(_, held)| self.is_in(held, held.offsets.durable));
         holders.fold(0, |nodes, (node, _)| nodes | 1 << node)
     }
 
     /// Whether this replica holds all committed records below its offset `end`. Logs that agree on an offset's epoch
     /// agree up to that offset (Raft's log matching).
     fn is_in(&self, held: &LastSeen, end: i64) -> bool {
-        let is_known = held.marks.watermark >= self.end;
+        let is_known = held.offsets.watermark >= self.end;
         // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
-        let is_all_deleted = held.marks.start >= self.end;
+        let is_all_deleted = held.offsets.start >= self.end;
         is_all_deleted
             || (end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch))
     }
@@ -337,27 +337,27 @@ impl Commits {
         for (node, held) in self
             .held
             .iter()
-            .filter(|it| it.1.marks.leads >= Some(self.binds_from))
+            .filter(|it| it.1.offsets.leads >= Some(self.binds_from))
         {
             require!(
-                self.is_in(held, held.marks.end),
+                self.is_in(held, held.offsets.end),
                 "leader-lacks",
                 "n{node} leads without all of {}: {}",
                 committed(),
-                held.marks
+                held.offsets
             );
         }
         for node in eligible.filter(|_| self.end > 0) {
             let held = self.held.get(&node);
-            let has_all = held.is_some_and(|it| self.is_in(it, it.marks.durable));
+            let has_all = held.is_some_and(|it| self.is_in(it, it.offsets.durable));
             require!(
                 has_all,
                 "isr-lacks",
                 "n{node} may be elected without all of {}: {}",
                 committed(),
-                held.map_or("it has no replica".into(), |it| it.marks.to_string())
+                held.map_or("it has no replica".into(), |it| it.offsets.to_string())
             );
-            let start = held.map_or(0, |it| it.marks.durable_start);
+            let start = held.map_or(0, |it| it.offsets.durable_start);
             require!(
                 start >= self.deleted_to,
                 "undeleted",

@@ -25,7 +25,7 @@ impl World {
         ) else {
             return Ok(());
         };
-        let start = commits.held.get(&node).map_or(0, |it| it.marks.start);
+        let start = commits.held.get(&node).map_or(0, |it| it.offsets.start);
         let from = commits
             .start
             .max(self.responses.requests_deletion(topic.name(), id.index));

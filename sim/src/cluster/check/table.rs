@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_net::records::Record;
 
 use super::commits::Commits;
-use super::transactions::Fold;
+use super::transactions::CommittedLog;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::Verdict;
 
@@ -22,11 +22,11 @@ pub struct Table {
 
 impl Table {
     /// Whether this record is aborted, or a later committed record has its key. `fold` has the log's transactions.
-    pub fn is_obsolete(&self, record: &Record, fold: Option<&Fold>) -> bool {
+    pub fn is_obsolete(&self, record: &Record, fold: Option<&CommittedLog>) -> bool {
         let outcome = |offset| fold.map_or(Some(true), |it| it.outcome_of(offset));
         let same_key = self.offsets_by_key[&record.key].iter().rev();
         let mut later = same_key.take_while(|it| **it > record.offset);
-        later.any(|it| outcome_of(*it) == Some(true)) || outcome_of(record.offset) == Some(false)
+        later.any(|it| outcome(*it) == Some(true)) || outcome(record.offset) == Some(false)
     }
 
     pub fn catch_up(&mut self, commits: &Commits) -> Verdict {

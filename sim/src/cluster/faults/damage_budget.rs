@@ -44,7 +44,7 @@ impl World {
                 .damaged_files
                 .iter()
                 .filter(|it| (it.node, it.id) == (node, wound.id) && !it.is_passing);
-            held.is_some_and(|it| it.marks.durable.min(it.marks.watermark) >= wound.reach.end)
+            held.is_some_and(|it| it.offsets.durable.min(it.offsets.watermark) >= wound.reach.end)
                 && !own.any(|it| overlap(&it.reach, &wound.reach))
                 && !self.may_discard(node, wound.id)
         };

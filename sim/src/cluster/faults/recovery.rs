@@ -214,8 +214,8 @@ impl World {
                 .iter()
                 .filter_map(|it| self.monitor.commits.get(&id)?.held.get(it));
             let owed = held
-                .filter(|it| it.marks.watermark > it.marks.start)
-                .map(|it| it.marks.watermark.min(it.marks.durable))
+                .filter(|it| it.offsets.watermark > it.offsets.start)
+                .map(|it| it.offsets.watermark.min(it.offsets.durable))
                 .max()
                 .unwrap_or(0);
             require!(

@@ -50,11 +50,11 @@ impl World {
             let least = min_isr(image, id);
             lines.push(format!("{id:?} committed {end}, min {least}, {state:?}"));
             for (node, held) in &commits.held {
-                let is_past = held.marks.life != self.nodes[*node].life;
+                let is_past = held.offsets.life != self.nodes[*node].life;
                 let past = if is_past { " (when it died)" } else { "" };
                 lines.push(format!(
                     "  {id:?} n{node}{past} {:?} {:?}",
-                    held.marks, held.epochs
+                    held.offsets, held.epochs
                 ));
             }
         }

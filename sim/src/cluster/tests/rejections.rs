@@ -52,7 +52,7 @@ fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str
 /// Like `rule`, but applies `doctor` to each response just before its client receives it.
 fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -> &'static str {
     rule(header, phase, |world| {
-        if let Some(Event::Answer(_, Some((_, response)))) = world.queue.first_mut() {
+        if let Some(Event::Response(_, Some((_, response)))) = world.queue.first_mut() {
             doctor(response);
         }
     })
@@ -198,7 +198,7 @@ fn what_no_shard_may_send_is_rejected() {
 #[test]
 fn a_call_without_a_response_is_rejected_unless_a_fault_explains_it() {
     let swallows = |world: &mut World| {
-        if let Some(Event::Answer(conn, Some(_))) = world.queue.first_mut() {
+        if let Some(Event::Response(conn, Some(_))) = world.queue.first_mut() {
             *conn = ConnId(0);
         }
     };
@@ -430,8 +430,8 @@ fn a_recovery_that_loses_what_a_survivor_had_committed_is_rejected() {
         .values_mut()
         .flat_map(|it| it.held.values_mut())
     {
-        held.marks.watermark += 1_000;
-        held.marks.durable += 1_000;
+        held.offsets.watermark += 1_000;
+        held.offsets.durable += 1_000;
     }
     assert_eq!(world.lose_quorum(1).map_err(|it| it.0), Err("recovery"));
 }

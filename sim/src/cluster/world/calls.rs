@@ -116,11 +116,15 @@ impl World {
             call.sent_us
         );
         self.findings.count("timed-out");
-        self.answer(conn, None)
+        self.deliver_response(conn, None)
     }
 
     /// Delivers a response to a client. `None` means that the connection is closed.
-    pub fn answer(&mut self, conn: ConnId, response: Option<(CallId, Response)>) -> Verdict {
+    pub fn deliver_response(
+        &mut self,
+        conn: ConnId,
+        response: Option<(CallId, Response)>,
+    ) -> Verdict {
         if response.is_none() {
             self.close(conn);
         }

@@ -63,7 +63,7 @@ impl World {
             self.now_us < node.cut_clients.1 && node.cut_clients.0 >> (client % 64) & 1 == 1;
         link.dead = [is_cut; 2];
         node.links.insert(conn, link);
-        let (hello, bytes) = Hello::next_request(draw.chance(1, 4));
+        let (hello, bytes) = Hello::ask(draw.chance(1, 4));
         let connection = Connection {
             node: index,
             codec: client::Connection::new(peer.client_id),
@@ -160,7 +160,7 @@ impl World {
         self.inside(verdict)?;
         for (correlation, response) in responses.map_err(|it| ("wire", it.reason))? {
             let result = (CallId(correlation as u64), response);
-            self.after(0, Event::Answer(conn, Some(result)));
+            self.after(0, Event::Response(conn, Some(result)));
         }
         Ok(())
     }
@@ -177,7 +177,7 @@ impl World {
     pub fn break_connections(&mut self, is_meant: impl Fn(&Connection) -> bool) {
         for (conn, _) in self.connections.iter().filter(|it| is_meant(it.1)) {
             self.queue
-                .push(self.now_us + 100, Event::Answer(*conn, None));
+                .push(self.now_us + 100, Event::Response(*conn, None));
         }
     }
 
@@ -242,7 +242,7 @@ impl World {
         );
         self.findings.count(counter);
         self.host(place.node).drop_link(conn);
-        self.after(100, Event::Answer(conn, None));
+        self.after(100, Event::Response(conn, None));
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl World {
                 (_, direction @ (0 | 1)) => direction as usize..direction as usize + 1,
                 _ => {
                     host.reset_link(conn, bytes);
-                    self.after(0, Event::Answer(conn, None));
+                    self.after(0, Event::Response(conn, None));
                     continue;
                 }
             };

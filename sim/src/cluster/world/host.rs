@@ -109,7 +109,7 @@ impl Host for NodeHost<'_> {
             .commits
             .get(&id)
             .filter(|_| !monitor.lossy.contains(&id))?
-            .marks
+            .offsets
             .get(&self.node)?;
         let is_readable = |it: &ReplicaOffsets| {
             offset

@@ -70,7 +70,7 @@ pub enum Event {
     /// A client times out. The number is that of its request, as in `LastCall::number`.
     Timeout(usize, u64),
     /// A client has decoded a response. `None` means that its connection is closed.
-    Answer(ConnId, Option<(CallId, Response)>),
+    Response(ConnId, Option<(CallId, Response)>),
     /// The fault `hold-request` releases the request that it has held on this connection.
     Release(ConnId),
     /// A copy of the world loses power and must recover. The value seeds the random draws.
@@ -284,7 +284,7 @@ impl World {
             Event::Fork(value) => self.fork(value)?,
             Event::LoseQuorum(value) => self.lose_quorum(value)?,
             Event::Restart(node) => self.check_restart(node)?,
-            Event::Answer(conn, response) => self.answer(conn, response)?,
+            Event::Response(conn, response) => self.deliver_response(conn, response)?,
             Event::Look => self.look()?,
         }
         self.broken.take().map_or(Ok(()), Err)

@@ -100,7 +100,7 @@ impl World {
         );
         self.findings.count("closed-before-login");
         self.host(node).drop_link(conn);
-        self.after(100, Event::Answer(conn, None));
+        self.after(100, Event::Response(conn, None));
         Ok(())
     }
 }

@@ -46,7 +46,7 @@ impl World {
                         .commits
                         .get(&it.log().id())
                         .and_then(|it| it.held.get(&place.node))
-                        .is_some_and(|held| held.marks != ReplicaOffsets::of(it, place.life))
+                        .is_some_and(|held| held.offsets != ReplicaOffsets::of(it, place.life))
                 };
                 if self.nodes[place.node].shards[place.shard]
                     .replicas()
@@ -388,7 +388,7 @@ impl World {
         let known = commits
             .held
             .get(&place.node)
-            .map_or(0, |it| it.marks.watermark);
+            .map_or(0, |it| it.offsets.watermark);
         let mut values = versions
             .since(0)
             .iter()

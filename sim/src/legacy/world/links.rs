@@ -34,7 +34,11 @@ impl View<'_> {
 
     /// The shard knows that a whole request of this connection is there.
     pub(super) fn is_known_whole(&self, conn: ConnId) -> bool {
-        let told = self.node.links.get(&conn).filter(|link| link.told_whole);
+        let told = self
+            .node
+            .links
+            .get(&conn)
+            .filter(|link| link.reported_whole);
         let on_its_way =
             |input: &Input| matches!(input, Input::Receiving { conn: other, .. } if *other == conn);
         told.is_some_and(|link| !self.node.threads[link.shard].inbox.iter().any(on_its_way))

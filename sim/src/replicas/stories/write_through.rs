@@ -340,7 +340,7 @@ fn a_segment_that_waits_for_its_repair_takes_no_more_extents() {
     run.work();
     let Process { lanes, storage, .. } = &mut run.process;
     let copy = Copied {
-        requested: storage.wanted_copy().expect("the damage is confirmed"),
+        asked: storage.wanted_copy().expect("the damage is confirmed"),
         start: 0,
         high_watermark: 1,
         batches: vec![run.models[IT].batches[0].1.clone()],

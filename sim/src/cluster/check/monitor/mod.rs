@@ -10,7 +10,7 @@ use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
-use super::commits::{Commits, Held, ReplicaOffsets};
+use super::commits::{Commits, LastSeen, ReplicaOffsets};
 use super::voters::Voters;
 use crate::cluster::report::facts::{Contradicted, Fact};
 use crate::cluster::report::findings::{require, Findings, Verdict};
@@ -27,7 +27,7 @@ pub struct Monitor {
     pub commits: BTreeMap<PartitionId, Commits>,
     /// The events of the last turn that can trigger a waiting fault.
     pub cues: Vec<Cue>,
-    /// The partitions whose replica changed its marks in the last turn.
+    /// The partitions whose replica changed its role or offsets in the last turn.
     pub changed: Vec<PartitionId>,
     /// The time at which the newest image appeared.
     pub changed_us: u64,
@@ -288,16 +288,17 @@ impl Monitor {
     ) -> bool {
         let held = self.commits.entry(id).or_default().held.get(&place.node);
         // A shard that has stopped does not count as recovered, but its last turn may have committed records.
-        let is_whole = shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
+        let is_whole =
+            shard.has_recovered() || held.is_some_and(|it| it.offsets.life == place.life);
         // While a partition moves to another shard, that shard has a second copy which is still incomplete.
         let is_moving = shard.image().is_none()
             && held.is_some_and(|it| {
-                it.marks.life == place.life && offsets.watermark < it.marks.watermark
+                it.offsets.life == place.life && offsets.watermark < it.offsets.watermark
             });
         is_whole
             && !is_moving
             && !self.lossy.contains(&id)
-            && held.is_none_or(|it| it.marks != offsets)
+            && held.is_none_or(|it| it.offsets != offsets)
     }
 
     /// Keeps the commit or the election that this verdict contradicts. `leads` is the epoch of the replica at fault.
@@ -356,7 +357,7 @@ impl Monitor {
     pub fn check_snapshot(&mut self, node: usize) -> Verdict {
         let log = &self.commits[&METADATA];
         let newest = self.newest();
-        let start = log.held.get(&node).map_or(0, |it| it.marks.start);
+        let start = log.held.get(&node).map_or(0, |it| it.offsets.start);
         if start <= log.start || newest.offset() < log.end {
             return Ok(());
         }
@@ -487,8 +488,8 @@ impl Monitor {
         let epochs = replica.log().epochs().to_vec();
         let before = commits
             .held
-            .insert(node, Held { offsets, epochs })
-            .map(|it| it.marks);
+            .insert(node, LastSeen { offsets, epochs })
+            .map(|it| it.offsets);
         let before = before
             .filter(|it| it.life == place.life)
             .unwrap_or_default();

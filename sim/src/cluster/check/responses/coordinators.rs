@@ -66,7 +66,7 @@ impl World {
             return Ok(());
         }
         let own = commits
-            .marks
+            .offsets
             .get(&arrival.place.node)
             .and_then(|it| it.before(arrival.since_us));
         let is_stable = matches!(request, Request::OffsetFetch(it) if it.require_stable)

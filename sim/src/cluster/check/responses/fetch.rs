@@ -85,7 +85,7 @@ impl World {
             let has_records = reported.bytes() > 0;
             row.returned = (reported.error == ErrorCode::None).then(|| PartitionFetched {
                 records: Vec::new(),
-                ..returned
+                ..reported
             });
             if has_records {
                 served_last.push(row)

@@ -258,7 +258,7 @@ impl World {
         Ok(())
     }
 
-    /// Returns the serving replica's marks, or `None` if the name's topic or the replica was replaced meanwhile.
+    /// Returns the serving replica's offsets, or `None` if the name's topic or the replica was replaced meanwhile.
     fn served(&self, arrival: &Arrival, topic: &TopicRef, index: i32) -> Option<Served> {
         let id = resolve(
             self.monitor.images.get(&arrival.broker_offset)?,
@@ -269,7 +269,7 @@ impl World {
             .monitor
             .commits
             .get(&id)?
-            .marks
+            .offsets
             .get(&arrival.place.node)?;
         let served = Served {
             id,

@@ -7,7 +7,7 @@ use seedlog_core::ids::PartitionId;
 use crate::cluster::check::commits::ReplicaOffsets;
 use crate::cluster::report::findings::{require, Verdict};
 
-/// The marks of a replica on the responding broker, before the request and now.
+/// The offsets of a replica on the responding broker, before the request and now.
 #[derive(Clone, Copy)]
 pub struct Served {
     pub id: PartitionId,

@@ -110,7 +110,7 @@ impl World {
                 .commits
                 .get(&id)
                 .and_then(|it| it.held.get(&node))
-                .map(|it| it.marks)
+                .map(|it| it.offsets)
             else {
                 continue;
             };
@@ -176,7 +176,7 @@ impl World {
         let is_same = |it: &&Log| {
             it.end() == log.end()
                 && it.durable_end() == log.end()
-                && self.monitor.commits[&id].held[&node].marks.watermark == log.end()
+                && self.monitor.commits[&id].held[&node].offsets.watermark == log.end()
         };
         let Some(live) = log_of(&self.nodes[node], id).filter(is_same) else {
             return Ok(());

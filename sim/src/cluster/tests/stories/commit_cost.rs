@@ -31,10 +31,10 @@ impl World {
         for _ in 0..records {
             self.send_request(conn, &request("produce", &[], self.now_us), None);
             let until_us = self.now_us + PACE_US;
-            self.queue.push(until_us, Event::Answer(ConnId(0), None));
+            self.queue.push(until_us, Event::Response(ConnId(0), None));
             while self.now_us < until_us {
                 match self.queue.first_mut() {
-                    Some(Event::Answer(_, Some((_, response)))) => {
+                    Some(Event::Response(_, Some((_, response)))) => {
                         acknowledged += u64::from(answer(response).starts_with("acknowledged"));
                         self.queue.pop();
                         continue;

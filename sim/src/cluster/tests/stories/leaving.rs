@@ -23,8 +23,8 @@ fn a_decommissioning_broker_gets_no_new_partition() {
         world.verb("decommission n1 n0", 2_000);
         world.verb("grow n1", 500)
     };
-    assert_eq!(answers(0), ["answered NONE"]);
-    assert_eq!(answers(750), ["BROKEN: placed-on-leaving"]);
+    assert_eq!(responses(0), ["answered NONE"]);
+    assert_eq!(responses(750), ["BROKEN: placed-on-leaving"]);
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn a_decommissioned_directory_cannot_register_again() {
         world.verb("hold-metadata n0", 0);
         world.verb("start n0", 2_000)
     };
-    assert_eq!(answers(0), [""; 0]);
-    assert_eq!(answers(751), ["BROKEN: removed-returns"]);
+    assert_eq!(responses(0), [""; 0]);
+    assert_eq!(responses(751), ["BROKEN: removed-returns"]);
 }
 
 #[test]

@@ -256,10 +256,10 @@ impl World {
         }
         let until_us = self.now_us + for_ms * 1_000;
         // Time advances only from event to event, so schedule one that does nothing.
-        self.queue.push(until_us, Event::Answer(ConnId(0), None));
+        self.queue.push(until_us, Event::Response(ConnId(0), None));
         let mut responses = Vec::new();
         while self.now_us < until_us {
-            if let Some(Event::Answer(_, Some((_, response)))) = self.queue.first_mut() {
+            if let Some(Event::Response(_, Some((_, response)))) = self.queue.first_mut() {
                 responses.push(answer(response));
                 self.queue.pop();
             } else if let Err((rule, _)) = self.step() {

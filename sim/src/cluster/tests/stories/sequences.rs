@@ -38,7 +38,7 @@ fn an_only_replica_holds_back_a_gap_behind_deleted_batches() {
         "acknowledged at 1",
         "acknowledged at 2",
     ];
-    assert_eq!(answers(0), in_order);
-    let overtaken = answers(Bug::TrustUnknownSequenceAtOnce.number());
+    assert_eq!(responses(0), in_order);
+    let overtaken = responses(Bug::TrustUnknownSequenceAtOnce.number());
     assert_eq!(overtaken[1], "answered OUT_OF_ORDER_SEQUENCE_NUMBER");
 }
