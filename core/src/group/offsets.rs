@@ -346,7 +346,7 @@ impl<'a> GroupView<'a> {
             return Err(ErrorCode::NonEmptyGroup);
         }
         let pending = self.hard.into_iter().flat_map(|it| it.pending.keys());
-        let mut keys = BTreeSet::from_iter(self.offsets().map(|it| it.0).chain(pending));
+        let mut keys = BTreeSet::from_iter(self.offsets().map(|(key, _)| key).chain(pending));
         planted!(step, DeleteGroupsLeavesOffset => keys.pop_first());
         for (name, index) in keys {
             step.write(Change::Offset(name.clone(), *index, None));

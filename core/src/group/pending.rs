@@ -11,11 +11,18 @@ use super::record::OffsetValue;
 /// A topic's name and a partition index.
 pub type OffsetKey = (Arc<str>, i32);
 
+/// An offset that an open transaction has written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingOffset {
+    pub producer_id: i64,
+    pub value: OffsetValue,
+}
+
 /// The pending offsets of one group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PendingOffsets {
-    /// For each key, the producer ids and their values in log order.
-    by_key: BTreeMap<OffsetKey, Vec<(i64, OffsetValue)>>,
+    /// For each key, its pending offsets in log order.
+    by_key: BTreeMap<OffsetKey, Vec<PendingOffset>>,
     by_producer: BTreeSet<(i64, OffsetKey)>,
 }
 
@@ -28,8 +35,8 @@ impl PendingOffsets {
         self.by_key.keys()
     }
 
-    /// Returns the producer ids and their values for this key.
-    pub fn get(&self, key: &OffsetKey) -> &[(i64, OffsetValue)] {
+    /// Returns the pending offsets of this key.
+    pub fn get(&self, key: &OffsetKey) -> &[PendingOffset] {
         self.by_key.get(key).map_or(&[], Vec::as_slice)
     }
 
@@ -38,18 +45,18 @@ impl PendingOffsets {
         let from = self
             .by_producer
             .range((producer_id, (Arc::default(), i32::MIN))..);
-        from.take_while(move |it| it.0 == producer_id)
-            .map(|it| &it.1)
+        from.take_while(move |(id, _)| *id == producer_id)
+            .map(|(_, key)| key)
     }
 
     /// Replaces the values of a key.
-    pub fn set(&mut self, key: &OffsetKey, values: Vec<(i64, OffsetValue)>) {
-        for (producer_id, _) in self.by_key.remove(key).unwrap_or_default() {
+    pub fn set(&mut self, key: &OffsetKey, values: Vec<PendingOffset>) {
+        for PendingOffset { producer_id, .. } in self.by_key.remove(key).unwrap_or_default() {
             self.by_producer.remove(&(producer_id, key.clone()));
         }
         if !values.is_empty() {
             self.by_producer
-                .extend(values.iter().map(|it| (it.0, key.clone())));
+                .extend(values.iter().map(|it| (it.producer_id, key.clone())));
             self.by_key.insert(key.clone(), values);
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::assignment::{partitions_of, Current, Partition, Partitions};
-use super::pending::{OffsetKey, PendingOffsets};
+use super::pending::{OffsetKey, PendingOffset, PendingOffsets};
 use super::record::{
     Change, ClassicValue, EpochValue, MemberValue, OffsetValue, Record, TargetEpochValue,
 };
@@ -117,8 +117,9 @@ impl Groups {
     pub fn apply_pending(&mut self, producer_id: i64, record: &Record) {
         if let Change::Offset(topic, index, Some(value)) = &record.change {
             self.change_pending(&record.group, &(topic.clone(), *index), |all| {
-                all.retain(|it| it.0 != producer_id);
-                all.push((producer_id, value.clone()));
+                all.retain(|it| it.producer_id != producer_id);
+                let value = value.clone();
+                all.push(PendingOffset { producer_id, value });
             });
         }
     }
@@ -126,7 +127,7 @@ impl Groups {
     /// Commits or discards the pending offsets of this producer.
     pub fn apply_marker(&mut self, producer_id: i64, is_commit: bool) {
         let from = self.transactions.range((producer_id, Arc::default())..);
-        let own = from.take_while(|it| it.0 == producer_id);
+        let own = from.take_while(|(id, _)| *id == producer_id);
         let own = own.filter_map(|(_, id)| Some((id, self.groups.get(id)?)));
         let keys = own.flat_map(|(id, it)| {
             it.pending
@@ -136,11 +137,11 @@ impl Groups {
         for (group, key) in Vec::from_iter(keys) {
             let mut committed = None;
             self.change_pending(&group, &key, |all| {
-                match all.iter().position(|it| it.0 == producer_id) {
+                match all.iter().position(|it| it.producer_id == producer_id) {
                     Some(at) if is_commit => {
-                        committed = all.drain(..=at).next_back().map(|it| it.1)
+                        committed = all.drain(..=at).next_back().map(|it| it.value)
                     }
-                    _ => all.retain(|it| it.0 != producer_id),
+                    _ => all.retain(|it| it.producer_id != producer_id),
                 }
             });
             if committed.is_some() {
@@ -155,7 +156,7 @@ impl Groups {
         &mut self,
         id: &Arc<str>,
         key: &OffsetKey,
-        change: impl FnOnce(&mut Vec<(i64, OffsetValue)>),
+        change: impl FnOnce(&mut Vec<PendingOffset>),
     ) {
         let group = self.groups.entry(id.clone()).or_default();
         let before = group.pending.get(key).to_vec();
@@ -164,13 +165,13 @@ impl Groups {
         let key_bytes = KEY_BYTES + (id.len() + key.0.len()) as u64;
         let [freed, taken] = [&before, &after].map(|all| {
             all.iter()
-                .map(|it| key_bytes + it.1.heap_bytes())
+                .map(|it| key_bytes + it.value.heap_bytes())
                 .sum::<u64>()
         });
         self.transactions
-            .extend(after.iter().map(|it| (it.0, id.clone())));
+            .extend(after.iter().map(|it| (it.producer_id, id.clone())));
         group.pending.set(key, after);
-        for (producer_id, _) in before {
+        for PendingOffset { producer_id, .. } in before {
             if group.pending.keys_of(producer_id).next().is_none() {
                 self.transactions.remove(&(producer_id, id.clone()));
             }

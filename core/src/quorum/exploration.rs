@@ -405,11 +405,11 @@ impl Story {
 }
 
 /// Asserts that the history breaks a rule with this bug, and none without it.
-fn needs(bug: u16, (nodes, voters): (usize, i32), send_statuses: impl Fn(&mut Story)) {
+fn needs(bug: u16, (nodes, voters): (usize, i32), steps: impl Fn(&mut Story)) {
     for bug in [0, bug] {
         let (quorum, first) = founded(nodes, voters, bug);
         let mut story = Story(quorum, first);
-        send_statuses(&mut story);
+        steps(&mut story);
         assert_eq!(Quorum::broken(&story.1).is_some(), bug != 0, "bug {bug}");
     }
 }

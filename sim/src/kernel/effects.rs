@@ -78,7 +78,7 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
     }
     for (conn, call, response) in out.replies {
         prompt::check(host, shard, (conn, call), &response);
-        reply(host, (conn, call), response);
+        reply(host, conn, call, response);
     }
     for (conn, why) in out.closes {
         host.closed(shard, conn, why);
@@ -141,7 +141,7 @@ pub fn count_fired(host: &mut impl Host) {
 }
 
 /// Encodes a response, and queues it on its connection.
-fn reply(host: &mut impl Host, (conn, call): (ConnId, CallId), response: Response) {
+fn reply(host: &mut impl Host, conn: ConnId, call: CallId, response: Response) {
     let Parts { machine, trace, .. } = host.parts();
     let Some(link) = machine.links.get_mut(&conn) else {
         return;

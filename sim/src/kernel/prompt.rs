@@ -168,7 +168,7 @@ fn enough_there_at(
 }
 
 /// Checks that a Produce gets its response by its timeout, whatever the disk does (`DelayedProduce.scala`).
-fn check_timeout(host: &mut impl Host, shard: usize, (conn, call): (ConnId, CallId)) {
+fn check_timeout(host: &mut impl Host, shard: usize, conn: ConnId, call: CallId) {
     let now_us = host.now_us();
     let machine = host.parts().machine;
     let Some((given_us, timeout_ms)) = machine.prompt.produces.remove(&(conn, call)) else {
@@ -228,7 +228,7 @@ pub fn check(
     (conn, call): (ConnId, CallId),
     response: &Response,
 ) {
-    check_timeout(host, shard, (conn, call));
+    check_timeout(host, shard, conn, call);
     let now_us = host.now_us();
     let found = host
         .parts()

@@ -127,14 +127,14 @@ fn unicode_class(name: &str, is_negated: bool) -> Option<String> {
         .map_or((name, is_negated), |it| (it, !is_negated));
     let mut known = GROUPS
         .iter()
-        .flat_map(|it| it.1.iter().copied())
+        .flat_map(|(_, classes)| classes.iter().copied())
         .chain(OTHER_CLASSES.split_whitespace());
     let groups = GROUPS
         .iter()
         .filter(|(_, classes)| classes.contains(&name) != is_negated);
     known
         .any(|it| it == name)
-        .then(|| groups.map(|it| it.0).chain([NEVER]).collect())
+        .then(|| groups.map(|(chars, _)| *chars).chain([NEVER]).collect())
 }
 
 /// Rewrites a character class. RE2 has no nested classes and no operators, and a `-` outside a range is a literal.

@@ -302,7 +302,7 @@ impl World {
     }
 
     /// Injects a fault into a group's coordinator in the middle of a drill.
-    pub fn strike_coordinator(&mut self, (home, kind): (PartitionId, Kind)) {
+    pub fn strike_coordinator(&mut self, home: PartitionId, kind: Kind) {
         let Some(node) = self.monitor.last_leader(home) else {
             return;
         };

@@ -37,7 +37,8 @@ impl History {
     /// Judges a read_committed response to a fetch from this offset, and returns the records that it delivers.
     pub fn read_committed(
         &mut self,
-        (id, from): (PartitionId, i64),
+        id: PartitionId,
+        from: i64,
         returned: &PartitionFetched,
         findings: &mut Findings,
     ) -> Result<Vec<Record>, Violation> {

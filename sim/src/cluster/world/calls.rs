@@ -165,7 +165,7 @@ impl World {
             self.inside(verdict)?;
         }
         if let Some((group, kind)) = self.history.drills.take_fault() {
-            self.strike_coordinator((self.history.metadata.offsets_partition_of(group), kind));
+            self.strike_coordinator(self.history.metadata.offsets_partition_of(group), kind);
         }
         Ok(())
     }

@@ -115,7 +115,7 @@ impl Judge {
         }
         for (conn, _, response) in &shard.out.replies {
             self.check_lease(shard, &turn, response)?;
-            self.check_response((shard, *conn), &turn, response, history, findings)?;
+            self.check_response(shard, *conn, &turn, response, history, findings)?;
         }
         Ok(())
     }
@@ -165,7 +165,8 @@ impl Judge {
 
     fn check_response(
         &mut self,
-        (shard, conn): (&Settled, ConnId),
+        shard: &Settled,
+        conn: ConnId,
         turn: &Turn,
         response: &Response,
         history: &History,

@@ -110,7 +110,7 @@ impl Judge {
                 .get(&id.topic)
                 .is_some_and(|it| it.effective().compacts);
             self.look_at_replica(place, replica, compacts)?;
-            self.compare_ledger((place, shard), replica, &monitor.commits[&id], findings)?;
+            self.compare_ledger(place, shard, replica, &monitor.commits[&id], findings)?;
         }
         Ok(())
     }
@@ -270,7 +270,8 @@ impl Judge {
 
     fn compare_ledger(
         &mut self,
-        (place, shard): (ShardAddress, &Shard),
+        place: ShardAddress,
+        shard: &Shard,
         replica: &Replica,
         commits: &Commits,
         findings: &mut Findings,

@@ -266,7 +266,7 @@ impl Producer {
         };
         open.tries += 1;
         (self.in_flight, self.failed) = (Some(InFlight::Step), 0);
-        self.pipelined = step.requests((&self.id, open.number), session, cx);
+        self.pipelined = step.requests(&self.id, open.number, session, cx);
         Some((node, self.pipelined.remove(0)))
     }
 

@@ -136,9 +136,7 @@ impl Fetching {
             );
             return Ok((Vec::new(), next));
         }
-        let records = cx
-            .history
-            .read_committed((id, from), returned, cx.findings)?;
+        let records = cx.history.read_committed(id, from, returned, cx.findings)?;
         if next > from && !compacts {
             cx.history.promises.push(Promise::Aborted {
                 id,

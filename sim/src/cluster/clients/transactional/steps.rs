@@ -204,7 +204,8 @@ impl Step {
     /// Returns the requests of the step's next attempt, in the transaction with this id and number.
     pub fn requests(
         &mut self,
-        (id, number): (&str, usize),
+        id: &str,
+        number: usize,
         session: &mut Session,
         cx: &mut Context,
     ) -> Vec<Request> {
