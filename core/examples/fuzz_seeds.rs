@@ -172,7 +172,7 @@ fn records() -> Vec<(&'static str, Record)> {
     ]
 }
 
-/// Bytes in each of Kafka's compressions, with the attributes that name it.
+/// Returns the bytes in each of Kafka's codecs, with the attribute bits that name the codec.
 fn compressed(plain: &[u8]) -> [(&'static str, u8, Vec<u8>); 5] {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     gzip.write_all(plain).expect("memory");
@@ -218,7 +218,7 @@ fn journals(folder: &Path) {
     };
     row.encode_with(Some(aborted), owner, &mut rows);
     write(folder, "journal", "rows", &[&[2, 3, 0], &rows]);
-    // Scripts: the size, whole headers, then blocks of frames by kind.
+    // Each script gives the journal's size, intact headers, and then blocks with frames of one kind.
     for kind in 0..12 {
         let block = [0, 2, kind, 0, 5, 6, 7, 8, 9, 1, kind, 0, 5, 6, 7, 8, 9, 1];
         let bent = [1, 1, 2, 0, 3, 0xff, 4, 3, 2, 1, 0, 0, 0];

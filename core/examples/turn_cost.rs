@@ -23,17 +23,17 @@ use seedlog_core::time::{Instant, Now};
 #[path = "../tests/driver/config.rs"]
 mod driver;
 
-/// Produces of a run. One by one they take 20 virtual seconds, so retention is looked at four times.
+/// The number of produces in a run. They take 20 virtual seconds, so the retention scan runs four times.
 const PRODUCES: u64 = 20_000;
 const RUNS: usize = 5;
-/// Rounds of a case whose instructions are counted.
+/// The number of rounds in a case whose instructions are counted.
 const COUNTED: u64 = 200;
 
 struct Broker {
-    /// The one that is measured, and the quorum's.
+    /// The measured shard, and the metadata shard.
     shards: [(Shard, Effects); 2],
     now: Now,
-    /// Time spent on blocks that are done: their produces are released and answered.
+    /// The time spent on completed journal blocks, which release the responses of their produces.
     releasing: Duration,
     /// Length of the longer checkpoint file.
     checkpoint_bytes: u64,
@@ -43,7 +43,7 @@ struct Broker {
 }
 
 impl Broker {
-    /// One shard with topics of 100 partitions, and these many connections.
+    /// Starts one shard with topics of 100 partitions each, and with this many connections.
     fn with(partitions: u64, connections: u64, journal_bytes: u64) -> Broker {
         let now = Now {
             mono: Instant(1),
@@ -92,7 +92,7 @@ impl Broker {
             );
         }
         assert_eq!(broker.shards[0].0.replicas().count() as u64, partitions);
-        // Each has a record that will expire one day, and has been looked at since.
+        // Each partition gets a record that will expire, and the retention scan has seen it.
         for topic in 0..partitions / 100 {
             broker.ask(1, &[produce(topic, 100, BatchSpec::plain(1))]);
         }
@@ -107,7 +107,7 @@ impl Broker {
         self.now.wall_ms += millis as i64;
     }
 
-    /// A millisecond later so many connections send these requests at once, in turn.
+    /// Advances the time by 1 ms, and sends these requests at once, round-robin over the connections.
     fn ask(&mut self, connections: u64, requests: &[Request]) {
         self.calls += 1;
         self.pass(1);
@@ -121,7 +121,7 @@ impl Broker {
         self.run((0..connections).map(input).collect());
     }
 
-    /// Turns until nothing is left to do at this time.
+    /// Runs turns until nothing is due at this time.
     fn run(&mut self, inputs: Vec<Input>) {
         let mut inboxes = [inputs, Vec::new()];
         loop {
@@ -191,7 +191,7 @@ impl Broker {
     }
 }
 
-/// One record for each of the first partitions of a topic.
+/// Builds a Produce with one record for each of the first `partitions` partitions of a topic.
 fn produce(topic: u64, partitions: i32, spec: BatchSpec) -> Request {
     produce_batch(topic, partitions, &build_batch(spec, &[(None, &[7; 100])]))
 }
@@ -229,7 +229,8 @@ fn fetch() -> Request {
     })
 }
 
-/// Nanoseconds per acknowledged produce, those of its release, and microseconds of the longest turn.
+/// Returns the nanoseconds per acknowledged produce, the nanoseconds of its release, and the longest turn in
+/// microseconds.
 fn measure(partitions: u64, producers: u64, on_one: u64) -> [u128; 3] {
     let mut broker = Broker::with(partitions, producers, 512 << 20);
     let requests =
@@ -324,7 +325,7 @@ fn main() {
     println!("|---|---|---|---|---|---|---|---|---|");
     for cases in [
         &[(100, 1, 1), (10_000, 1, 1), (100_000, 1, 1)][..],
-        // More connections cost more wherever they send: the second case tells that from waiting on one partition.
+        // The second case separates the cost of more connections from that of more waiters on one partition.
         &[
             (1_000, 500, 500),
             (1_000, 5_000, 500),

@@ -12,116 +12,113 @@ use std::sync::Arc;
 
 use crate::ids::OpId;
 
-/// A file's path below the data folder.
+/// A file's path, relative to the data directory.
 pub type Path = Arc<str>;
 
-/// One operation, named so that its completion can be matched.
+/// A disk operation, with the id that its completion carries.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct DiskOp {
-    /// The name of this operation.
+    /// The operation's id.
     pub op: OpId,
-    /// What to do.
+    /// The operation.
     pub request: DiskRequest,
 }
 
-/// What a driver can do to a disk.
+/// An operation that a driver performs on the disk.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum DiskRequest {
-    /// Names and sizes of the files directly in a folder; an absent folder is an empty list.
+    /// Lists the names and sizes of the files directly in a directory. A missing directory gives an empty list.
     List {
-        /// Folder.
+        /// The directory.
         dir: Path,
     },
-    /// Read `len` bytes; fewer come back only at the end of the file ([`DiskDone::Data`]).
+    /// Reads `len` bytes, or fewer at the end of the file ([`DiskDone::Data`]).
     Read {
-        /// File.
+        /// The file.
         file: Path,
-        /// First byte.
+        /// The position of the first byte.
         offset: u64,
-        /// Bytes wanted.
+        /// The number of bytes.
         len: u64,
-        /// From the device, not from the page cache: after a failed sync the cache may hold what
-        /// the device does not, and calls it clean (ATC'20). Recovery reads so.
+        /// Whether to read from the device. After a failed sync the page cache may hold clean pages that the device
+        /// lacks (ATC '20), so recovery bypasses it.
         past_cache: bool,
     },
-    /// Write the pieces one after the other from `offset`, creating file and parent folders when
-    /// absent. With `sync`, the data is durable (fdatasync) before completion: this is the
-    /// journal's one write-and-sync job. A file's own directory entry is durable only after
-    /// [`DiskRequest::SyncDir`] on its folder.
+    /// Writes the pieces consecutively from `offset`, and creates the file and its parent directories if needed. With
+    /// `sync`, the data is durable (fdatasync) before the completion. The file's directory entry is durable only after
+    /// [`DiskRequest::SyncDir`] on its directory.
     Write {
-        /// File.
+        /// The file.
         file: Path,
-        /// Where the first piece goes.
+        /// The position of the first piece.
         offset: u64,
         /// The bytes.
         pieces: Vec<Bytes>,
-        /// Make it durable before completing.
+        /// Whether the data must be durable before the completion.
         sync: bool,
     },
-    /// fdatasync one file.
+    /// Syncs one file's data (fdatasync).
     Sync {
-        /// File.
+        /// The file.
         file: Path,
     },
-    /// Make the data of all these files, and the entries of all these folders, durable: a
-    /// checkpoint of many partitions is one operation, and a driver may sync the whole file system
-    /// instead of a thousand files. A file or folder that is gone by now counts as synced. An error says
-    /// nothing about which of them failed.
+    /// Makes the data of these files and the entries of these directories durable. A checkpoint of many partitions is
+    /// thus one operation, and a driver may sync the whole file system instead. A file or directory that no longer
+    /// exists counts as synced. An error does not say which one failed.
     SyncMany {
-        /// Files.
+        /// The files.
         files: Vec<Path>,
-        /// Folders.
+        /// The directories.
         dirs: Vec<Path>,
     },
-    /// Make a folder's entries (and those of its ancestors up to the data folder) durable.
+    /// Makes the entries of a directory durable, and those of its ancestors up to the data directory.
     SyncDir {
-        /// Folder.
+        /// The directory.
         dir: Path,
     },
-    /// Extend a file with zeroes to `len`, allocating the space, and make that durable.
+    /// Extends a file with zeroes to `len`, allocates the space, and makes that durable.
     Allocate {
-        /// File.
+        /// The file.
         file: Path,
         /// New length in bytes.
         len: u64,
     },
-    /// Cut a file to `len` bytes.
+    /// Truncates a file to `len` bytes.
     Truncate {
-        /// File.
+        /// The file.
         file: Path,
         /// New length in bytes.
         len: u64,
     },
-    /// Replace `to` by `from`. Durable only after [`DiskRequest::SyncDir`].
+    /// Renames `from` to `to`, and replaces an existing file. This is durable only after [`DiskRequest::SyncDir`].
     Rename {
         /// Old name.
         from: Path,
         /// New name.
         to: Path,
     },
-    /// Remove a file; an absent one is no error.
+    /// Removes a file. A missing file is no error.
     Unlink {
-        /// File.
+        /// The file.
         file: Path,
     },
-    /// Remove an empty folder; an absent one is no error. One that is not empty stays, and that is an
-    /// error ([`DiskError::Io`]): who asks wants it gone. Durable only after [`DiskRequest::SyncDir`] on
-    /// its parent, and with it the absence of all that was in it.
+    /// Removes an empty directory. A missing directory is no error, and one with entries fails with [`DiskError::Io`].
+    /// [`DiskRequest::SyncDir`] on the parent makes the removal durable, and with it that of all former entries.
     RemoveDir {
-        /// Folder.
+        /// The directory.
         dir: Path,
     },
 }
 
 impl DiskRequest {
-    /// It appends to a segment or to its side file, and syncs that. Acknowledgements wait for it.
+    /// Whether this is a synced append to a segment or its batch index, for which acknowledgements wait.
     pub fn is_write_through(&self) -> bool {
         matches!(self, DiskRequest::Write { file, sync: true, .. }
             if file.ends_with(".log") || file.ends_with(".seal"))
     }
 }
 
-/// What a finished operation brings.
+/// The result of a successful operation.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum DiskDone {
     /// A mutation is done.
@@ -139,7 +136,7 @@ pub enum DiskError {
     Io,
     /// No space (ENOSPC). Part of the write may be there.
     NoSpace,
-    /// No such file. Only a read of a file can say so.
+    /// The file does not exist. Only a read returns this.
     NotFound,
     /// Only this many bytes of a write were taken.
     Short(u64),

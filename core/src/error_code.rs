@@ -43,9 +43,9 @@ error_codes! {
     ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE";
     /// The batch is larger than `max.message.bytes`.
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
-    /// What is committed beside an offset is longer than `offset.metadata.max.bytes`.
+    /// The metadata of a committed offset is longer than `offset.metadata.max.bytes`.
     OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE";
-    /// The coordinator, or what hands out producer ids, is not ready yet.
+    /// The coordinator, or the allocator of producer ids, is not ready yet.
     CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
     /// No coordinator is available.
     CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE";
@@ -69,9 +69,9 @@ error_codes! {
     UnknownMemberId = 25, "UNKNOWN_MEMBER_ID";
     /// The session timeout is outside the broker's bounds.
     InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT";
-    /// The member is to join again.
+    /// The group is rebalancing, and the member must rejoin.
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS";
-    /// There is no room for these offsets.
+    /// The offsets exceed the size limit of a batch, or the memory for groups.
     InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
     /// The client lacks a right on this topic.
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED";
@@ -129,7 +129,7 @@ error_codes! {
     OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED";
     /// A disk error reached this partition.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
-    /// The broker has no data folder of that path.
+    /// The broker has no log directory with that path.
     LogDirNotFound = 57, "LOG_DIR_NOT_FOUND";
     /// The login has failed.
     SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED";
@@ -143,7 +143,7 @@ error_codes! {
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND";
     /// The fetch session's epoch is wrong.
     InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH";
-    /// The leader has no listener of the name that the client asked at.
+    /// The leader has no listener with the name of the one that the client used.
     ListenerNotFound = 72, "LISTENER_NOT_FOUND";
     /// The leader epoch is older than the broker's.
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH";
@@ -153,17 +153,17 @@ error_codes! {
     UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE";
     /// A new leader does not know yet how far its log is committed (KIP-207).
     OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE";
-    /// The member is to join again with the id that this answer has (KIP-394).
+    /// The member must rejoin with the member id in this response (KIP-394).
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
     /// The first replica is not in sync.
     PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE";
-    /// There is no room for this member.
+    /// The group is full, or the broker has no more memory for groups.
     GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED";
     /// Another member has taken this instance id over (KIP-345).
     FencedInstanceId = 82, "FENCED_INSTANCE_ID";
     /// No replica is up that could lead.
     EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE";
-    /// The partition has the leader that was asked for.
+    /// The partition already has the requested leader.
     ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED";
     /// There is no reassignment to cancel.
     NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS";
@@ -173,7 +173,7 @@ error_codes! {
     InvalidRecord = 87, "INVALID_RECORD";
     /// An open transaction has committed an offset for this partition (KIP-447).
     UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT";
-    /// So many changes at once are too many: try again.
+    /// The request makes too many changes at once, and should be retried.
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED";
     /// A newer producer has this transactional id, or the transaction has timed out.
     ProducerFenced = 90, "PRODUCER_FENCED";
@@ -203,18 +203,18 @@ error_codes! {
     UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID";
     /// The broker has no such assignor.
     UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR";
-    /// The member is to ask again with the epoch that its next heartbeat brings.
+    /// The member must retry with the epoch from its next heartbeat response.
     StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH";
-    /// A broker was asked what only a controller's listener answers (KIP-919).
+    /// The request needs a controller's listener, and reached a broker's (KIP-919).
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     /// There are no endpoints of this type.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
     /// The producer must abort its transaction, and may then go on (KIP-890).
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE";
-    /// It is a voter already.
+    /// The node is already a voter.
     DuplicateVoter = 126, "DUPLICATE_VOTER";
-    /// It is no voter.
+    /// The node is not a voter.
     VoterNotFound = 127, "VOTER_NOT_FOUND";
-    /// The subscription is no regular expression, or too large a one.
+    /// The subscription's regular expression is invalid or too large.
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
 }

@@ -81,7 +81,7 @@ pub struct PartitionId {
     pub index: u32,
 }
 
-/// By topic, and then by index.
+/// Orders by topic, and then by index.
 impl Ord for PartitionId {
     #[inline]
     fn cmp(&self, other: &PartitionId) -> Ordering {

@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(pool.available(), 45);
         pool.give(100);
         (0..10).for_each(|_| pool.take(10));
-        // Small ones hold most of it: a large one still gets what is left.
+        // Small responses hold most of the pool, and a large one still gets the rest.
         assert_eq!((pool.spare(), pool.available()), (45, 45));
         pool.take(45);
         assert_eq!((pool.spare(), pool.has_space()), (0, false));

@@ -16,7 +16,7 @@ const BROKER: &str = "Broker";
 enum Kind {
     #[default]
     Anonymous,
-    /// With [`USER_PREFIX`].
+    /// A user's name, with [`USER_PREFIX`].
     User(Arc<str>),
     Broker,
 }

@@ -18,26 +18,26 @@ pub fn is_full() -> bool {
     std::env::var_os("FULL_SEARCH").is_some()
 }
 
-/// A protocol, within bounds.
+/// A model of a protocol, with bounds that keep its states finite.
 pub trait Model {
     type State: Hash;
     type Step: Copy + Debug;
 
-    /// Every step that any state may take.
+    /// Returns every step that any state may take.
     fn steps(&self) -> Vec<Self::Step>;
 
-    /// Where it leads; `None` if it cannot be taken, or only beyond the bounds.
+    /// Returns the next state, or `None` if the step is impossible or would exceed the bounds.
     fn take(&mut self, state: &Self::State, step: Self::Step) -> Option<Self::State>;
 
     /// The rule that this state breaks.
     fn broken(state: &Self::State) -> Option<&'static str>;
 }
 
-/// How many states there are, or a broken rule and a shortest way there.
+/// Returns the number of reachable states, or a broken rule with a shortest path to it.
 pub fn explore<M: Model>(mut model: M, first: M::State) -> Result<usize, String> {
     let steps = model.steps();
     let mut seen = BTreeSet::new();
-    // For each state that was found: the one before it, and the step.
+    // For each state found so far: its predecessor's index, and the step from there.
     let mut ways: Vec<(Option<usize>, M::Step)> = Vec::new();
     let mut open = VecDeque::from([(None, first)]);
     while let Some((at, state)) = open.pop_front() {
@@ -63,7 +63,7 @@ pub fn explore<M: Model>(mut model: M, first: M::State) -> Result<usize, String>
     Ok(seen.len())
 }
 
-/// A turn at the clock's beginning, of which nothing is kept.
+/// Runs `act` in a turn at time zero, and discards the turn's effects.
 pub fn in_turn<T>(config: &Config, image: &Image, act: impl FnOnce(&Turn) -> T) -> T {
     act(&Turn {
         lease: Default::default(),

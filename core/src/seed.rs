@@ -8,14 +8,14 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::ids::Uuid;
 
-/// Fresh for every incarnation.
+/// The seed of a shard's randomness. Every incarnation gets a new one.
 #[derive(Clone, Copy, Debug)]
 pub struct Seed(pub [u8; 32]);
 
-/// Whose draws they are.
+/// The component that a stream of random numbers belongs to.
 #[derive(Clone, Copy, Debug)]
 pub enum Key {
-    /// Names of rings and their lives.
+    /// The ids of journal files and of their runs, and the key of compaction's hash.
     Storage = 1,
     /// Soft state of the metadata ledger.
     Ledger = 2,
@@ -27,12 +27,12 @@ pub enum Key {
     Transactions = 5,
 }
 
-/// The draws of one machine.
+/// The random numbers of one component.
 #[derive(Clone, Debug)]
 pub struct Stream(ChaCha8Rng);
 
 impl Seed {
-    /// The draws of this machine.
+    /// Returns the stream of this component.
     pub fn stream(self, key: Key) -> Stream {
         let mut rng = ChaCha8Rng::from_seed(self.0);
         rng.set_stream(key as u64);
@@ -41,19 +41,19 @@ impl Seed {
 }
 
 impl Stream {
-    /// Some number.
+    /// Returns the next random number.
     pub fn number(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    /// Draws of their own, for a part of this machine.
+    /// Derives an independent stream, for a part of this component.
     pub fn split(&mut self) -> Stream {
         let mut seed = [0; 32];
         self.0.fill_bytes(&mut seed);
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
-    /// A new id.
+    /// Returns a random id.
     pub fn uuid(&mut self) -> Uuid {
         let mut id = [0; 16];
         self.0.fill_bytes(&mut id);

@@ -10,7 +10,7 @@ impl Instant {
         Instant(self.0.saturating_add(millis.saturating_mul(1_000_000)))
     }
 
-    /// Whole milliseconds since then; 0 if that is later.
+    /// Returns the whole milliseconds since `earlier`, or 0 if that is in the future.
     pub fn millis_since(self, earlier: Instant) -> u64 {
         self.0.saturating_sub(earlier.0) / 1_000_000
     }
@@ -31,7 +31,7 @@ pub struct Now {
 }
 
 impl Now {
-    /// The wall clock, without a jump ahead that it has made since `earlier`.
+    /// Returns the wall clock, ignoring any forward jump since `earlier`.
     pub(crate) fn wall_ms_believed_since(self, earlier: Now) -> i64 {
         let passed_ms = self.mono.millis_since(earlier.mono) as i64;
         self.wall_ms.min(earlier.wall_ms.saturating_add(passed_ms))

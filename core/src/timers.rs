@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::time::Instant;
 
-/// Things by when they are due, and by what they are where that is the same.
+/// Timers ordered by deadline, and then by key.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers<K>(BTreeSet<(Instant, K)>);
 
@@ -15,22 +15,22 @@ impl<K: Ord> Default for Timers<K> {
 }
 
 impl<K: Ord> Timers<K> {
-    /// It is due then.
+    /// Sets a timer for this key.
     pub fn set(&mut self, at: Instant, what: K) {
         self.0.insert((at, what));
     }
 
-    /// What was to be due then is not any more.
+    /// Cancels the timer with this deadline and key.
     pub fn cancel(&mut self, at: Instant, what: K) {
         self.0.remove(&(at, what));
     }
 
-    /// It is due at another time than before, or only one of the two.
+    /// Moves a timer from one deadline to another. `None` means that the timer is not set.
     pub fn shift(&mut self, from: Option<Instant>, to: Option<Instant>, what: K) {
         if from == to {
             return;
         }
-        // The row keeps its key, and the new one is dropped: its memory is in the cache for whoever allocates next.
+        // Keeps the stored key and drops the new one, whose memory is still in the CPU cache for the next allocation.
         let what = match from {
             Some(at) => {
                 let row = (at, what);
@@ -41,27 +41,27 @@ impl<K: Ord> Timers<K> {
         self.0.extend(to.map(|at| (at, what)));
     }
 
-    /// This is set for that time.
+    /// Whether a timer has this deadline and key.
     pub fn contains(&self, at: Instant, what: K) -> bool {
         self.0.contains(&(at, what))
     }
 
-    /// The first, and when it is due.
+    /// Returns the earliest timer.
     pub fn first(&self) -> Option<&(Instant, K)> {
         self.0.first()
     }
 
-    /// When the first is due.
+    /// Returns the earliest deadline.
     pub fn next(&self) -> Option<Instant> {
         self.0.first().map(|(at, _)| *at)
     }
 
-    /// Something is due.
+    /// Whether any timer is due.
     pub fn is_due(&self, now: Instant) -> bool {
         self.next().is_some_and(|at| at <= now)
     }
 
-    /// Take the first of those that are due.
+    /// Removes the earliest timer if it is due, and returns its key.
     pub fn pop_due(&mut self, now: Instant) -> Option<K> {
         if self.is_due(now) {
             self.0.pop_first().map(|(_, what)| what)
@@ -70,14 +70,14 @@ impl<K: Ord> Timers<K> {
         }
     }
 
-    /// Take all, due or not.
+    /// Removes all timers, and returns their keys.
     pub fn take(&mut self) -> impl Iterator<Item = K> + use<K> {
         std::mem::take(&mut self.0)
             .into_iter()
             .map(|(_, what)| what)
     }
 
-    /// How many there are.
+    /// Returns the number of timers.
     pub fn len(&self) -> usize {
         self.0.len()
     }

@@ -38,7 +38,7 @@ fn more_segments_than_the_limit_are_not_begun() {
     let before = broker.verb("offsets small/0");
     broker.verb("stop");
     assert_eq!(broker.verb("offsets small/0"), before);
-    // Once they are removed, others are begun.
+    // Once those segments are deleted, new ones can begin.
     for index in 0..2 {
         broker.verb(&format!("trim small/{index} to=6000"));
     }
@@ -63,7 +63,7 @@ fn more_producers_than_the_limit_are_not_remembered() {
         }
     }
     assert_eq!(broker.forgotten_producer_events(), 1);
-    // The newest are, also after a start.
+    // The newest producers are still known, also after a restart.
     for _ in 0..2 {
         let told = broker.send("small/1", of_producer(ids - 1, 0), true);
         assert_eq!((told.error.code(), told.base_offset), (0, ids - 1));
@@ -94,7 +94,7 @@ fn topics_that_are_deleted_and_still_there_leave_no_room_for_others() {
         broker.verb("topic some partitions=60"),
         ["NONE partitions=60"]
     );
-    // A start knows of them as well.
+    // The count survives a restart.
     broker.verb("crash");
     assert_eq!(broker.verb("topic new partitions=190"), refused);
     broker.verb("unstick");
@@ -109,7 +109,7 @@ fn topics_that_are_deleted_and_still_there_leave_no_room_for_others() {
 #[test]
 fn a_journal_takes_in_all_that_may_move_there_and_no_more() {
     let mut broker = Broker::start(8);
-    // One journal of 256 KiB has room for 128 partitions, and its ring has gone round before they come.
+    // A journal of 256 KiB allows 128 partitions. Its ring wraps several times before they move.
     broker.verb("topic many partitions=127 segment.ms=1000");
     broker.verb("topic one partitions=1 internal.segment.bytes=20000");
     for round in 0..6 {
@@ -138,7 +138,7 @@ fn a_journal_takes_in_all_that_may_move_there_and_no_more() {
     assert_eq!((told.error.code(), told.base_offset), (0, 121));
 }
 
-/// Starts begin segments too, so quiet topics alone can use up the limit.
+/// A restart begins new segments too, so idle topics alone can reach the limit.
 #[test]
 fn retention_goes_on_where_other_topics_have_all_the_segments() {
     let mut broker = Broker::start(1);
@@ -155,14 +155,14 @@ fn retention_goes_on_where_other_topics_have_all_the_segments() {
     let kept: Vec<i64> = busy.map(|log| log.end() - log.start()).collect();
     // 20,000 bytes are 290 records.
     assert!(matches!(kept[..], [290..1_200]), "{kept:?} of 6,000");
-    // A topic that keeps all it has gets one segment beyond the limit, and no more.
+    // A topic without retention gets one segment beyond the limit, and no more.
     let before = segments_of(&broker);
     broker.verb("topic late partitions=1 internal.segment.bytes=14");
     broker.verb("produce late/0 x times=4000");
     assert!(segments_of(&broker) <= before + 3);
 }
 
-/// A round of this journal has 34 jobs.
+/// With this journal size, a write-behind round has at most 34 jobs.
 #[test]
 fn more_unwritable_partitions_than_a_round_has_jobs_leave_the_ring_to_others() {
     for stays_broken in ["bad1", "bad2"] {
@@ -178,7 +178,7 @@ fn more_unwritable_partitions_than_a_round_has_jobs_leave_the_ring_to_others() {
             assert_eq!(told, [format!("NONE offset={}", round * 10 - 1)]);
             broker.verb("pass 500");
         }
-        // Each is tried again in its turn, whichever of the others stay broken.
+        // Each partition is retried in turn, even while others stay unwritable.
         broker.verb(&format!("break topics/{stays_broken}"));
         (0..20).for_each(|_| drop(broker.verb("pass 500")));
         let logs = broker.replicas().map(|replica| replica.log());

@@ -35,7 +35,7 @@ fn zstd(plain: &[u8]) -> Vec<u8> {
 
 const CODECS: [Codec; 4] = [(1, gzip), (2, snappy), (3, lz4), (4, zstd)];
 
-/// Records at these times with a value of so many zeroes.
+/// Builds records with these timestamps, each with a value of `size` zeroes.
 fn records(times: &[i64], size: usize) -> Vec<u8> {
     let mut out = BytesMut::new();
     for (index, time) in times.iter().enumerate() {
@@ -52,7 +52,7 @@ fn records(times: &[i64], size: usize) -> Vec<u8> {
     out.to_vec()
 }
 
-/// A batch of these attributes: so many records from `base` on, the youngest said to be of `max`.
+/// Builds a batch whose header claims `count` records, and this base and max timestamp.
 fn batch(attributes: i16, count: i32, (base, max): (i64, i64), records: &[u8]) -> Bytes {
     let mut out = build_batch(BatchSpec::plain(base), &[])[..HEADER_LEN].to_vec();
     out[21..23].copy_from_slice(&attributes.to_be_bytes());
@@ -64,7 +64,7 @@ fn batch(attributes: i16, count: i32, (base, max): (i64, i64), records: &[u8]) -
     out.into()
 }
 
-/// One record of producer 7.
+/// Builds a batch with one record of producer 7.
 fn sequenced(sequence: i32) -> Bytes {
     let spec = BatchSpec {
         timestamp: NOW,
@@ -116,7 +116,7 @@ fn what_says_the_truth_keeps_its_bytes() {
 
 #[test]
 fn a_batch_that_no_consumer_could_read_is_refused() {
-    // The error is 87 where Kafka says -1.
+    // Kafka returns UNKNOWN_SERVER_ERROR here, and Seedlog returns INVALID_RECORD.
     let mut broker = with_topic("");
     let at = (NOW, NOW);
     let mut null_name = records(&[NOW], 1);
@@ -161,7 +161,7 @@ fn who_stamps_the_time_is_the_topics_choice() {
     assert_eq!(offset(&mut broker, time), first);
     assert_eq!(offset(&mut broker, time + 1), "NONE offset=-1 time=-1");
     assert_eq!(offset(&mut broker, -3), first);
-    // A producer that sets the flag itself, where times are the producers'.
+    // The producer sets the LogAppendTime flag itself, in a topic with CreateTime.
     for (attributes, bytes) in [
         (8, records(&[NOW, 70], 1)),
         (9, gzip(&records(&[NOW, 70], 1))),
@@ -217,8 +217,7 @@ fn records_of_an_impossible_time_are_named() {
     }
 }
 
-/// A request's answer names so many records in all, however many partitions it has, and is counted by
-/// what it says.
+/// All partitions of a response share one limit on record errors, and the response is charged for their size.
 #[test]
 fn an_answer_that_names_records_stays_small_and_is_counted() {
     let mut broker = with_topic("");
@@ -270,7 +269,7 @@ fn a_batch_overtakes_none_of_its_partition_whatever_job_ends_first() {
 fn what_unpacks_to_more_than_may_be_is_too_large() {
     let mut broker = with_topic("");
     for (size, wanted) in [(120 << 20, 0), (130 << 20, 10)] {
-        // zstd packs zeroes ten thousand to one.
+        // zstd compresses zeroes by a factor of 10,000.
         let bytes = zstd(&records(&[NOW], size));
         let told = broker.send("a/0", batch(4, 1, (NOW, NOW), &bytes), true);
         assert_eq!(told.error.code(), wanted);
@@ -279,7 +278,7 @@ fn what_unpacks_to_more_than_may_be_is_too_large() {
 
 #[test]
 fn a_batch_that_no_ring_holds_is_too_large_and_no_topic_may_ask_for_it() {
-    // The ring of this broker has 256 KiB, of which an eighth is the most.
+    // This broker's journal has 256 KiB, and a batch may take an eighth of it.
     let mut broker = with_topic("max.message.bytes=32768");
     let refused = broker.verb("topic b partitions=1 max.message.bytes=32769");
     assert_eq!(refused, ["INVALID_CONFIG partitions=-1"]);
@@ -292,7 +291,7 @@ fn a_batch_that_no_ring_holds_is_too_large_and_no_topic_may_ask_for_it() {
 
 #[test]
 fn sequences_are_judged_as_kafka_does() {
-    // Cases 1 and 3 through the broker; what DeleteRecords leaves of them.
+    // A refused batch uses up no sequence number, and DeleteRecords keeps the producer's state.
     let mut broker = with_topic("max.message.bytes=200");
     let code = |broker: &mut Broker, bytes: Bytes| {
         let told = broker.send("a/0", bytes, true);

@@ -29,8 +29,8 @@ const PARTITION: PartitionId = PartitionId {
     index: 0,
 };
 
-/// A broker of one shard that starts from given journals. The first read of its own is of the very memory that the
-/// test has, so that the test sees who keeps it.
+/// A broker with one shard that starts from given journals. Its first journal read returns the test's own buffer, so
+/// the test can see whether recovery keeps a reference to it.
 struct Start {
     driver: Driver,
     /// The requests that would change the disk.
@@ -65,7 +65,7 @@ impl Start {
         Start { driver, changes }
     }
 
-    /// The second start in a folder, with these journals of the quorum and of the shard.
+    /// Restarts a broker after replacing the journals of its metadata shard and its other shard.
     fn from(metadata: Vec<u8>, image: Bytes) -> Start {
         let mut disk = Start::on(Disk::default(), None).driver.disk;
         disk.files
@@ -73,7 +73,7 @@ impl Start {
         Start::on(disk, Some(image))
     }
 
-    /// With these blocks of metadata, and a partition of two batches.
+    /// Starts with these metadata blocks, and with a partition of two batches.
     fn with_metadata(blocks: &[Vec<Frame>], tail: u64) -> Start {
         Start::from(journal(u16::MAX, blocks, tail), records(&[0, 1]))
     }
@@ -83,7 +83,7 @@ impl Start {
         replicas.next().expect("a partition")
     }
 
-    /// It serves, with the partition.
+    /// Asserts that the broker serves, and returns the partition's replica.
     fn serves(&self) -> &Replica {
         assert_eq!(self.driver.halts, []);
         assert!(self.driver.shards[0].is_ready());
@@ -101,7 +101,7 @@ impl Start {
     }
 }
 
-/// A journal of these blocks, the last of which says that those before `tail` are not needed.
+/// Builds a journal of these blocks. The last block marks those before `tail` as free.
 fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
     let config = driver::config(0, 1);
     let mut file = vec![0; (PAGES * PAGE) as usize];
@@ -188,7 +188,7 @@ fn ledger(offset: i64, records: &[Record]) -> Vec<Frame> {
         .collect()
 }
 
-/// A broker, and its topic with these configs.
+/// Returns the metadata records of a broker, and of its topic with these configs.
 fn topic(configs: &[(&str, &str)]) -> [Record; 3] {
     let configs = configs.iter().map(|(k, v)| ConfigEntry {
         key: k.to_string(),
@@ -210,7 +210,7 @@ fn topic(configs: &[(&str, &str)]) -> [Record; 3] {
     ]
 }
 
-/// Blocks of metadata with that, up to offset 4.
+/// Returns metadata blocks with the records of `topic`, which end at offset 4.
 fn whole(configs: &[(&str, &str)]) -> Vec<Vec<Frame>> {
     let ids = Record::ProducerIds(ProducerIdsRecord { next: 1_000 });
     vec![
@@ -233,8 +233,7 @@ fn records_read_back_do_not_keep_the_journal_in_memory() {
     assert!(image.is_unique(), "something else keeps the journal");
 }
 
-/// What a later build wrote. Its default in place of it would be another promise: `compact` as `delete`
-/// removes what was to be kept.
+/// A later build may write unknown configs. Using a default instead could delete records that were to be kept.
 #[test]
 fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     for (key, value) in [
@@ -248,7 +247,7 @@ fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
         assert!(start.refused().starts_with(&named), "{}", start.refused());
         assert_eq!(start.replica().log().tail().len(), 2);
     }
-    // The same journal with what it knows.
+    // The same journal with known configs starts.
     let mut known = whole(&[("retention.ms", "5"), ("cleanup.policy", "delete")]);
     assert_eq!(
         Start::with_metadata(&known, 1)
@@ -261,7 +260,7 @@ fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     known.push(vec![batch(METADATA, 4, b"\x63\x01")]);
     let unknown = "journal/metadata: the records at offset 4 are unknown to this build";
     assert_eq!(Start::with_metadata(&known, 1).refused(), unknown);
-    // A topic that is gone needs no config any more.
+    // The unknown config of a deleted topic does not matter.
     let mut gone = whole(&[("seedlog.from.tomorrow", "on")]);
     let id = PARTITION.topic;
     gone.push(ledger(4, &[Record::RemoveTopic(RemoveTopicRecord { id })]));
@@ -269,7 +268,7 @@ fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     assert!(start.driver.halts.is_empty() && start.driver.shards[0].is_ready());
 }
 
-/// The start is refused for this file, and this reason.
+/// Asserts that the start is refused, and that the error names this file and this reason.
 fn refused_for(start: Start, file: &str, reason: &str) {
     let found = start.refused();
     assert!(
@@ -278,10 +277,10 @@ fn refused_for(start: Start, file: &str, reason: &str) {
     );
 }
 
-/// A start with less would take the topics that are not there for deleted ones, and remove their records.
+/// With incomplete metadata the broker would treat missing topics as deleted, and remove their records.
 #[test]
 fn metadata_of_which_records_are_missing_is_refused_at_the_start() {
-    // The last block says that the first ones are not needed any more.
+    // The last block marks the first ones as free.
     for tail in [2, 3] {
         refused_for(
             Start::with_metadata(&whole(&[]), tail),
@@ -296,7 +295,7 @@ fn metadata_of_which_records_are_missing_is_refused_at_the_start() {
         METADATA_DIR,
         "first records are missing, and no snapshot holds them",
     );
-    // A snapshot holds all that came before it.
+    // A snapshot replaces all earlier records.
     assert_eq!(
         and(&[ledger(4, &topic(&[])), starts(4)])
             .serves()
@@ -350,7 +349,7 @@ fn partitions_without_any_metadata_are_refused_at_the_start() {
     }
 }
 
-/// A first controller enters the founders before any of them registers.
+/// The first controller records the initial voters before any of them registers.
 #[test]
 fn metadata_without_a_registration_is_refused_unless_its_cluster_is_new() {
     let with_member = |incarnation| {
@@ -373,8 +372,8 @@ fn metadata_without_a_registration_is_refused_unless_its_cluster_is_new() {
     );
 }
 
-/// A start with more shards that ran out of room leaves a later shard's journal and lacks an earlier one. Going
-/// back to fewer shards must not need the room that was missing.
+/// A start with more shards that ran out of disk space can leave a later shard's journal, and lack an earlier one.
+/// Going back to fewer shards must not need that space.
 #[test]
 fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
     let allocated = |shards: u16| {
@@ -399,7 +398,7 @@ fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
     assert_eq!((allocated(3), allocated(1)), (256, 16));
 }
 
-/// A write that is torn must not take the only whole copy.
+/// A torn write must not destroy the only intact copy.
 #[test]
 fn a_damaged_copy_of_the_local_store_is_overwritten_first() {
     for damaged in [0, PAGE] {

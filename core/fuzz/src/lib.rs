@@ -8,15 +8,15 @@ use seedlog_core::decoders::Target;
 
 static SWEEPS: LazyLock<bool> = LazyLock::new(|| std::env::var_os("SEEDLOG_FUZZ_SWEEP").is_some());
 
-/// Run the target of this name.
+/// Runs the target of this name.
 pub fn run(targets: &[Target], name: &str, input: &[u8]) {
     let target = targets.iter().find(|target| target.name == name);
     let target = target.expect("a target of this name");
     with_variants(input, |input| meter::run(target, input));
 }
 
-/// Run this on the input, and in a sweep on every input that differs from it in one byte. libFuzzer learns nothing
-/// from a comparison of single bytes, so it takes millions of runs to put one value into one such field.
+/// Calls `run` with the input and, during a sweep, with every input that differs from it in one byte. libFuzzer learns
+/// nothing from single-byte comparisons, so it would need millions of runs to hit one value in such a field.
 pub fn with_variants(input: &[u8], run: impl Fn(&[u8])) {
     run(input);
     if !*SWEEPS {

@@ -9,17 +9,17 @@ use std::cell::Cell;
 
 use seedlog_core::decoders::Target;
 
-/// The system's allocator, counting by thread.
+/// The system's allocator, with counts for each thread.
 struct Counting;
 
 /// Bytes that this thread has allocated since [`measure`] began.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    /// Not freed yet.
+    /// The bytes that are not freed yet.
     pub live: i64,
-    /// The most that were live at once.
+    /// The highest value of `live`.
     pub peak: i64,
-    /// All allocations together.
+    /// The sum of all allocations.
     pub total: i64,
 }
 
@@ -54,7 +54,7 @@ pub fn measure<T>(run: impl FnOnce() -> T) -> (T, Counts) {
     (value, COUNTS.get())
 }
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is passed to the system's allocator unchanged.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
@@ -72,14 +72,14 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // Old and new exist together while bytes are moved over.
+        // The old and the new allocation both exist while the bytes are copied.
         count(size as isize);
         count(-(layout.size() as isize));
         System.realloc(at, layout, size)
     }
 }
 
-/// Run a target, and panic if it held more memory at once than it may.
+/// Runs a target, and panics if its peak memory exceeds its bound.
 pub fn run(target: &Target, input: &[u8]) {
     let took = measure(|| (target.run)(input)).1.peak;
     let may = target.memory + target.memory_per_byte * input.len();

@@ -3,7 +3,7 @@
 
 use super::TopicDefaults;
 
-/// One setting, as DescribeConfigs tells it.
+/// One setting, as DescribeConfigs reports it.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// Kafka's name.
@@ -12,9 +12,9 @@ pub struct Setting {
     pub value: u64,
     /// Its default.
     pub default: u64,
-    /// It has 64 bits in Kafka, and not 32.
+    /// Whether Kafka's type is LONG. Otherwise it is INT.
     pub is_long: bool,
-    /// What it means.
+    /// The text that describes the setting.
     pub documentation: &'static str,
 }
 
@@ -38,7 +38,7 @@ macro_rules! settings {
             pub checks_transaction_connections: bool,
             /// The defaults for topics.
             pub topic_defaults: TopicDefaults,
-            /// The node has a peer port that asks for no cluster key. Whoever reaches it can act as a broker, so the
+            /// Whether the node's peer port requires no cluster key. Anyone who reaches it can act as a broker, so the
             /// node refuses to enforce ACLs.
             pub has_keyless_peer_port: bool,
         }
@@ -52,7 +52,7 @@ macro_rules! settings {
                 has_keyless_peer_port: false,
             };
 
-            /// Those that are numbers.
+            /// Returns the numeric settings.
             pub fn list(&self) -> Vec<Setting> {
                 vec![$(Setting {
                     name: $name,
@@ -63,10 +63,10 @@ macro_rules! settings {
                 }),*]
             }
 
-            /// These, with one of them set by its name.
+            /// Returns these settings with the setting `name` changed.
             ///
             /// # Errors
-            /// If there is none of that name, or it cannot have that value: the text says so.
+            /// A text for the operator, if the name is unknown or the value is invalid.
             pub fn with(self, name: &str, value: &str) -> Result<Settings, String> {
                 match name {
                     $($name => Ok(Settings { $field: number(name, value, $range)?, ..self }),)*
@@ -177,7 +177,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// What is wrong with them together, if anything.
+    /// Returns the reason why the settings contradict each other, if they do.
     pub fn fault(&self) -> Option<&'static str> {
         if self.min_session_ms > self.max_session_ms {
             return Some("group.min.session.timeout.ms is above group.max.session.timeout.ms");

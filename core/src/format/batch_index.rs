@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(decode_entries(owner(1), &out), [Some(entry), None]);
     }
 
-    /// A round trip does not see what changes in both directions at once.
+    /// Uses fixed bytes, because a round trip would miss a change to both the encoder and the decoder.
     #[test]
     fn an_entry_with_an_aborted_range_keeps_its_meaning() {
         let entry = BatchEntry {

@@ -313,7 +313,7 @@ mod tests {
         Frame::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
     }
 
-    /// A round trip does not see what changes in both directions at once.
+    /// Uses fixed bytes, because a round trip would miss a change to both the encoder and the decoder.
     #[test]
     fn frames_that_are_on_disks_keep_their_meaning() {
         let [one, two] = [1, 2].map(i64::to_be_bytes);
@@ -404,7 +404,7 @@ mod tests {
             })
             .encode()]
         };
-        // A client may send records that look like the front of a frame.
+        // A client may send records that look like the start of a frame.
         let disguised = [&small[..HEADER_LEN], &of(&large)[0]].concat().into();
         let emptied = small.slice(..HEADER_LEN);
         let mut kinds =

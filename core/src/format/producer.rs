@@ -63,7 +63,7 @@ impl RememberedBatch {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Producer {
     epoch: i16,
-    /// That of its last marker, or -1.
+    /// The coordinator epoch of the producer's last marker, or -1.
     coordinator_epoch: i32,
     last_seen_ms: i64,
     window: Vec<RememberedBatch>,

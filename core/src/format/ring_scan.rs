@@ -621,7 +621,7 @@ mod tests {
         assert_eq!((found.frames().len(), found.torn), (4, 1));
     }
 
-    /// The block at this place with other words in its header.
+    /// Changes the header of this block, and updates its checksum.
     fn reword(file: &mut [u8], block: u64, change: impl FnOnce(&mut BlockHeader)) {
         let at = ((FIRST_PAGE + block) * PAGE) as usize;
         let mut header = BlockHeader::decode(&file[at..]).expect("a block");
@@ -632,7 +632,7 @@ mod tests {
     #[test]
     fn a_forged_sequence_is_neither_counted_down_from_nor_gone_on_from() {
         let (good, _) = journal(5);
-        // A far one that is not linked is torn, however many numbers lie between.
+        // A block that is not linked to its predecessor is torn, however large the gap in sequence numbers.
         let mut file = good.clone();
         reword(&mut file, 4, |header| header.seq = SEQ_MAX);
         let Recovery::Journal(found) = read(&file) else {
@@ -667,7 +667,7 @@ mod tests {
     #[test]
     fn a_damaged_twin_of_a_block_does_not_stand_in_for_it() {
         let (mut file, _) = journal(5);
-        // Block 3 stands a second time, before the others' pages end or after them, and is damaged.
+        // Block 3 has a duplicate at another page, and one of the two is damaged.
         let at = ((FIRST_PAGE + 2) * PAGE) as usize;
         let twin = (40 * PAGE) as usize;
         file.copy_within(at..at + PAGE as usize, twin);
@@ -676,7 +676,7 @@ mod tests {
             file[damaged + BLOCK_HEADER + 3] ^= 1;
             match (damaged == twin, read(&file)) {
                 (true, Recovery::Journal(found)) => assert_eq!(found.frames().len(), 5),
-                // Whole, but not where a ring would have put it.
+                // The block is intact, but the ring would not have placed it there.
                 (false, Recovery::Unusable(reason)) => {
                     assert!(reason.contains("its blocks overlap"))
                 }
@@ -733,7 +733,7 @@ mod tests {
     fn blocks_that_lie_over_each_other_are_refused() {
         let (_, mut ring) = journal(0);
         let (mut file, _) = journal(0);
-        // The third block stands before the first, and the fourth before that.
+        // The third block lies before the first in the file, and the fourth before the third.
         for page in [20, 21, 10, 5] {
             let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], spec(5));
             ring.synced(seq);
@@ -776,7 +776,7 @@ mod tests {
                 "{named}"
             );
         }
-        // A journal gets its name when it is whole, so what is blank was not always so.
+        // A journal gets its name only once it is formatted, so a blank one has been damaged.
         for blank in [&[0; 8192][..], &[]] {
             assert!(matches!(read(blank), Recovery::Unusable(_)));
         }

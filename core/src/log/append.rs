@@ -294,7 +294,7 @@ mod tests {
         Log::empty(id, Uuid([1; 16]), String::new())
     }
 
-    /// Two records of the broker's time, changed before the batch's length and CRC are set.
+    /// Builds a batch of two records at the broker's time. `change` runs before the length and the CRC are set.
     fn batch(change: impl Fn(&mut [u8])) -> Bytes {
         let spec = BatchSpec {
             timestamp: NOW_MS,
@@ -313,7 +313,7 @@ mod tests {
         log.append(bytes, &validated, (4, true), NOW_MS)
     }
 
-    /// What no topic takes, and the code that says so.
+    /// Returns batches that every topic refuses, each with its error code.
     fn refused_batches(whole: &Bytes) -> Vec<(ErrorCode, Bytes)> {
         use ErrorCode::{CorruptMessage, InvalidRecord};
         let set = |at: usize, bytes: &[u8]| {
@@ -506,7 +506,7 @@ mod tests {
         let by_broker = |log: &mut Log| log.config.log_append_time = true;
         let flag = crate::batch::ATTRIBUTE_LOG_APPEND_TIME;
         assert_eq!(appended(&by_broker, &honest), (NOW_MS, flag, NOW_MS));
-        // What needs no change keeps its producer's CRC.
+        // A batch whose timestamps need no change keeps its producer's CRC.
         let mut log = log();
         append(&mut log, &honest).expect("taken");
         let crc = |bytes: &[u8]| verify(bytes).expect("a batch").crc;

@@ -86,7 +86,7 @@ mod tests {
 
     const HOUR: i64 = 3_600_000;
 
-    /// One more durable and committed batch of one record, in the block of this number.
+    /// Appends a durable, committed batch of one record, in journal block `seq`.
     fn push(log: &mut Log, seq: u64) {
         let batch = build_batch(BatchSpec::plain(0), &[(None, b"a")]);
         let mut header = parse_header(&batch).expect("a head");
@@ -137,7 +137,7 @@ mod tests {
             push(&mut log, 1);
             log.backdate(hour * HOUR);
         }
-        // The time of a batch that is cut off does not pass to the one that replaces it.
+        // A batch that replaces a truncated one does not inherit its append time.
         push(&mut log, 1);
         log.backdate(41 * HOUR);
         log.cut_tail(4);

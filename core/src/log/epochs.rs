@@ -120,7 +120,8 @@ mod tests {
         }
     }
 
-    /// (asked, epoch answered, offset answered), after `LeaderEpochFileCache.endOffsetFor`.
+    /// Asserts the results of `LeaderEpochFileCache.endOffsetFor`, given as (requested epoch, returned epoch, end
+    /// offset).
     fn answers(log: &Log, leader_epoch: i32, wanted: &[(i32, i32, i64)]) {
         for (requested, epoch, end) in wanted {
             let answer = log.epoch_end(*requested, leader_epoch);
@@ -171,7 +172,7 @@ mod tests {
             2,
             &[(-1, -1, -1), (0, 0, 0), (1, 1, 0), (2, 2, 0), (3, -1, -1)],
         );
-        // Ten records came in epoch 2: who stood at 0 in epoch 1 goes on from there.
+        // All ten records are of epoch 2, so epoch 1 ends at offset 0.
         answers(&log(10, &[(2, 0)]), 2, &[(1, 1, 0), (2, 2, 10)]);
     }
 

@@ -359,7 +359,7 @@ impl Prefix<'_> {
         ReadPlan::of(self.log.data_read(&page, entries.collect()))
     }
 
-    /// A predicate for consecutive entries that says whether a read still includes each.
+    /// Returns a predicate that accepts consecutive index entries while the read has space for their batches.
     pub(super) fn takes(
         &self,
         max_bytes: usize,

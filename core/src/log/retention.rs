@@ -262,7 +262,8 @@ mod tests {
     use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
     use crate::ids::{PartitionId, Uuid};
 
-    /// Of block 1 at 1,000 ms, of block 2 at 2,000 and so on; what is only staged, now.
+    /// Returns the time at which a block was written: 1,000 ms for block 1, and so on. Block 0 means staged, which is
+    /// now.
     fn written(seq: u64) -> i64 {
         match seq {
             0 => 9_000,
@@ -270,7 +271,7 @@ mod tests {
         }
     }
 
-    /// One record per batch, each in a block of its own and as old as that; `durable` of them are.
+    /// Builds a log whose batches each have one record and their own block. The first `durable` are durable.
     fn with_tail(batches: u64, durable: i64) -> Log {
         let id = PartitionId {
             topic: Uuid([7; 16]),
@@ -288,7 +289,7 @@ mod tests {
         log
     }
 
-    /// Filled from 1,000 to 3,000 ms.
+    /// Builds a segment that was written from 1,000 to 3,000 ms.
     fn segment(base: i64, end: i64) -> Segment {
         Segment {
             base,
@@ -308,7 +309,7 @@ mod tests {
             written,
             trust: false,
         };
-        // What is durable stands in for the high watermark.
+        // The durable end serves as the high watermark.
         log.retention(&ages, log.durable_end)
     }
 
@@ -318,14 +319,14 @@ mod tests {
 
     #[test]
     fn a_record_is_kept_for_retention_ms_and_not_longer() {
-        // `LogSegment` goes if now - its largest timestamp > retention.ms (`UnifiedLog.java`).
+        // Kafka deletes a segment if now minus its largest timestamp exceeds retention.ms (`UnifiedLog.java`).
         let mut log = with_tail(3, 3);
         log.config.retention_ms = 5_000;
         assert_eq!(start(&log, 8_000), None);
         assert_eq!(start(&log, 8_001), Some(3));
         log.config.retention_ms = -1;
         assert_eq!(start(&log, i64::MAX), None);
-        // Any negative size is none.
+        // Every negative size means no limit.
         for bytes in [-1, -2, i64::MIN] {
             log.config.retention_bytes = bytes;
             assert_eq!(start(&log, i64::MAX), None, "{bytes}");
@@ -353,7 +354,7 @@ mod tests {
         log.log_end = 3;
         assert_eq!(start(&log, 7_200), None);
         assert_eq!(start(&log, 7_201), Some(3));
-        // As long as a segment may be, its first append counts.
+        // A segment that spans no more than `segment.ms` ages from its first append.
         log.config.segment_ms = 2_000;
         assert_eq!(start(&log, 6_000), None);
         assert_eq!(start(&log, 6_001), Some(3));
@@ -382,7 +383,7 @@ mod tests {
             (ends(&log), log.to_drop()),
             (vec![], &[crate::log::SegmentName::at(0)].into())
         );
-        // What a start makes of it fits together as well.
+        // The log that a restart would recover is consistent too.
         log.leave_tail(log.batches_below_start());
         let mut read_back = with_tail(0, 0);
         log.committed = 5;
@@ -402,13 +403,13 @@ mod tests {
         log.log_end = 6;
         const YEAR: i64 = 31_536_000_000;
         (log.segments[1].begun_ms, log.segments[1].last_ms) = (YEAR, YEAR);
-        // Of imported records the timestamps say nothing.
+        // The timestamps of imported records say nothing about their age.
         log.segments[1].max_timestamp = 17;
         assert_eq!(start(&log, 100_000), Some(3));
         assert!(log.clamp_future_times(100_000) && !log.clamp_future_times(100_000));
         assert_eq!(start(&log, 105_000), Some(3));
         assert_eq!(start(&log, 105_001), Some(6));
-        // In the tail as well.
+        // The same holds in the tail.
         let mut log = with_tail(9, 9);
         (log.config.retention_ms, log.config.segment_ms) = (5_000, 10_000);
         assert_eq!(due(&log, 100_000, &|_| YEAR).start, None);
@@ -422,7 +423,7 @@ mod tests {
         assert_eq!((due.start, due.write_behind), (None, true), "it rolls");
         log.durable_end = 3;
         assert_eq!(start(&log, 60_000), Some(3));
-        // Segments hold what is durable here, and yet one may end above what all replicas hold.
+        // A segment holds only locally durable batches, but may end above the high watermark.
         log.segments = vec![segment(0, 2), segment(2, 3)];
         log.tail.remove_front(3);
         for (watermark, wanted) in [(1, None), (2, Some(2)), (3, Some(3))] {

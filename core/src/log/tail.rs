@@ -36,7 +36,7 @@ impl TailBatch {
         attributes_of(&self.pieces[0]) & ATTRIBUTE_CONTROL != 0
     }
 
-    /// What it aborts, if it is a marker.
+    /// The range that this batch aborts, if it is an abort marker.
     pub(super) fn aborted(&self) -> Option<AbortedRange> {
         if self.row.size as usize != ABORTING_MARKER_LEN {
             return None;

@@ -1,4 +1,4 @@
-//! A log with its files and its frames, and nothing around it.
+//! Tests of a log with its files and journal frames, without a shard.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ fn batch(spec: BatchSpec, (base, next): (i64, i64), epoch: i32) -> Bytes {
 }
 
 impl Stored {
-    /// Segments of batches given as (offset after it, time), in pages of three.
+    /// Builds segments from batches given as (end offset, timestamp), with three index entries per page.
     fn of(segments: &[&[(i64, i64)]]) -> Stored {
         let mut this = Stored {
             log: empty(),
@@ -97,7 +97,7 @@ impl Stored {
         Bytes::copy_from_slice(&self.files[&file][offset as usize..][..len as usize])
     }
 
-    /// The page with the first offset is given the rows of that with the second.
+    /// Caches the index page of `offset`, using the bytes of the page of `from`.
     fn load(&mut self, offset: i64, from: i64) -> bool {
         let [page, from] = [offset, from].map(|it| self.log.page_at(it).expect("a page"));
         let bytes = self.bytes(&self.log.index_read(from, from.range()));
@@ -105,7 +105,7 @@ impl Stored {
         self.log.cache_index_page(&page, wanted, &bytes, Instant(0))
     }
 
-    /// What a start makes of it.
+    /// Returns the log that a restart would recover.
     fn replayed(&self) -> Log {
         let mut log = empty();
         let mut frames = reader(self.frames.clone());
@@ -121,7 +121,7 @@ impl Stored {
         log
     }
 
-    /// What a lookup of the youngest record wants next, and how young that must be.
+    /// Returns the next step of a lookup of the largest timestamp, and the least timestamp that it accepts.
     fn youngest(&self, mut from: i64) -> ((&'static str, i64), i64) {
         let (place, at_least) = self
             .log
@@ -140,7 +140,7 @@ fn wanted(place: TimeLookup) -> (&'static str, i64) {
     }
 }
 
-/// End, epochs and producers.
+/// Returns the state that a log derives from its batches: its end, its epochs and its producers.
 fn derived(log: &Log) -> impl PartialEq + std::fmt::Debug {
     let producers = log
         .producers()
@@ -190,7 +190,7 @@ fn a_log_cut_at_any_offset_is_a_fresh_replay_of_its_prefix() {
                 .extend(fact.map(|it| cut.log.frame(it)).unwrap_or_default());
             assert_eq!(derived(&cut.log), fresh, "cut at {offset}");
             assert_eq!(derived(&cut.replayed()), fresh, "replayed, cut at {offset}");
-            // Another leader's batch lies across those that were cut off, and a checkpoint passes it.
+            // A new leader's batch spans the truncated offsets, and is then checkpointed.
             let end = cut.log.end();
             cut.append(&batch(BatchSpec::plain(1), (end, end + 6), 9));
             cut.write_behind(end + 6);
@@ -218,7 +218,7 @@ fn a_follower_appends_only_at_its_own_end_and_never_in_an_older_epoch() {
             Err(code)
         );
     }
-    // Who asks for an offset in a gap gets the batch behind it.
+    // A read at an offset in a gap returns the next batch.
     stored.append(&of(7, 1));
     stored.write_behind(9);
     assert!(stored.load(5, 5));
@@ -258,7 +258,7 @@ fn faulty_ranges_grow_shrink_and_are_replayed() {
     assert_eq!(ranges(&stored.replayed()), [(6, 9), (20, 22)]);
 }
 
-/// A misdirected write, or read, brings the rows of another place.
+/// A misdirected write or read delivers the index entries of another page.
 #[test]
 fn rows_of_another_page_are_damage() {
     let mut stored = Stored::of(&[
@@ -295,14 +295,14 @@ fn rows_of_another_page_are_damage() {
 }
 
 impl Stored {
-    /// A bit of this row of the first segment flips.
+    /// Flips a bit in this index entry of the first segment.
     fn corrupt_entry(&mut self, row: usize) {
         let file = self.files.get_mut(&self.log.index_path(SegmentName::at(0)));
         file.expect("written")[row * crate::format::batch_index::ENTRY_LEN + 20] ^= 1;
     }
 }
 
-/// The record that is looked for may be the one whose row is damaged.
+/// The damaged index entry may be that of the wanted record.
 #[test]
 fn a_lookup_by_time_needs_its_whole_page() {
     let mut stored = Stored::of(&[&[(1, 10), (2, 20), (3, 30)]]);
@@ -382,7 +382,7 @@ fn a_folder_is_synced_before_batches_that_may_have_had_copies_there_leave_the_ta
 
 #[test]
 fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
-    // One segment of a hundred.
+    // A segment of 1 GB.
     let mut segment = Segment::empty(0, 0);
     while segment.size < 1_000_000_000 {
         let entry = BatchEntry {
@@ -423,7 +423,7 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
 
 #[test]
 fn a_lookup_goes_through_each_page_once() {
-    // The record that makes the first segment look young enough is before the log start.
+    // The record with the first segment's largest timestamp lies before the log start.
     let mut stored = Stored::of(&[
         &[(5, 100), (10, 50)],
         &[(11, 1), (12, 1), (13, 1), (20, 100)],
@@ -467,7 +467,7 @@ fn what_is_left_of_a_batch_in_the_tail_is_looked_into() {
     let mut stored = Stored::of(&[]);
     stored.plain(2, 154);
     assert_eq!(stored.youngest(0), (("inside", 0), 154));
-    // The record of 154 is gone; the other one may be of any time.
+    // The record with timestamp 154 is deleted, so the remaining one may have any timestamp.
     stored.log.log_start = 1;
     assert_eq!(stored.youngest(0), (("inside", 0), 0));
     assert_eq!(stored.youngest(2), (("nowhere", -1), 0));
@@ -482,7 +482,7 @@ fn what_is_left_of_a_batch_in_a_segment_is_looked_into_before_all_that_are_older
     assert_eq!(stored.youngest(0), (("rows", 0), 90));
     assert!(stored.load(0, 0));
     assert_eq!(stored.youngest(0), (("data", 5), 90));
-    // Nothing that young was left in it.
+    // That batch has no remaining record with such a timestamp.
     assert_eq!(stored.youngest(10), (("rows", 12), 90));
     stored.log.clear_index_cache();
     assert_eq!(stored.youngest(0), (("rows", 0), 90));
@@ -515,7 +515,7 @@ fn a_manifest_has_only_the_segments_that_may_have_changed() {
     assert!(replayed.matches_manifest(&stored.log.manifest(true)));
     replayed.start_at(4);
     assert!(!replayed.matches_manifest(&stored.log.manifest(true)));
-    // Times that are put right change all of them.
+    // Clamping future timestamps changes every segment.
     assert!(stored.log.clamp_future_times(-1));
     assert_eq!(stored.log.manifest(false).segments.len(), 3);
 }
@@ -575,7 +575,7 @@ fn a_manifest_that_no_broker_wrote_is_refused() {
     assert!(Entry::read(&mut reader(bytes)).is_err(), "a newer version");
 }
 
-/// A round trip does not see what changes in both directions at once.
+/// Uses fixed bytes, because a round trip would miss a change to both the encoder and the decoder.
 #[test]
 fn a_manifest_that_is_on_disks_keeps_its_meaning() {
     let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));

@@ -79,7 +79,7 @@ impl Storage {
         self.lead_after(id, leadership, is_shared);
     }
 
-    /// [`Storage::lead`], where `is_shared` says that another broker may have led before.
+    /// Works like [`Storage::lead`]. `is_shared` says that another broker may have led before.
     pub(super) fn lead_after(&mut self, id: PartitionId, leadership: Leadership, is_shared: bool) {
         self.change_replica(id, |replica| {
             if is_shared && leadership.epoch != replica.leader_epoch() {

@@ -78,7 +78,7 @@ mod tests {
 
     const DAY_MS: i64 = 86_400_000;
 
-    /// So many seconds after the start, with a wall clock that is so much ahead.
+    /// Returns the time this many seconds after the start, with the wall clock `ahead_ms` ahead.
     fn at(second: u64, ahead_ms: i64) -> Now {
         Now {
             mono: Instant(second * 1_000_000_000),
@@ -86,7 +86,8 @@ mod tests {
         }
     }
 
-    /// What is read every five seconds from `from` on, less the time that has passed, and when that is sure.
+    /// Reads the clock every five seconds from `from` on. Returns its offsets from the elapsed time, and the second at
+    /// which it trusts the wall clock.
     fn read(clock: &mut GuardedClock, from: u64, ahead_ms: i64) -> (Vec<(i64, i64)>, Option<u64>) {
         let mut ahead = Vec::new();
         let mut sure_at = None;
@@ -113,7 +114,7 @@ mod tests {
 
     #[test]
     fn time_passes_however_often_it_is_read() {
-        // The later time must go on by itself where the wall clock is behind, the earlier one always.
+        // The earliest time must always advance by itself, and the latest time must while the wall clock is behind.
         for ahead_ms in [0, -DAY_MS] {
             let mut clock = GuardedClock::new(at(0, 0));
             for us in (400..=10_000_000).step_by(400) {

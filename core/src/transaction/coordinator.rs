@@ -24,7 +24,7 @@ const RETRY_MS: u64 = 1_000;
 /// The most bytes of tombstones in one batch.
 const EXPIRED_BYTES_MAX: u64 = 256 << 10;
 
-/// What a transaction coordinator answers.
+/// The response of a transaction coordinator.
 #[derive(Clone, Debug)]
 pub enum Reply {
     /// To a client.
@@ -59,7 +59,7 @@ impl Soft {
 #[derive(Clone, Debug)]
 pub struct TransactionCoordinator;
 
-/// One decision while it is made.
+/// A decision in progress.
 struct Deciding<'a> {
     hard: &'a Transactions,
     soft: &'a mut Soft,

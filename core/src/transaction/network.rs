@@ -25,7 +25,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// When to send again what is sent now.
+    /// Returns the time of the next retry, for a message that is sent now.
     pub fn next(&mut self, now: Instant) -> Instant {
         self.wait_ms = (2 * self.wait_ms).clamp(RESEND_MS.0, RESEND_MS.1);
         now.plus_millis(self.wait_ms)

@@ -12,12 +12,12 @@ use crate::group::partition_of;
 use crate::ids::{PartitionId, ProducerIdAndEpoch};
 use crate::image::{Image, OFFSETS_TOPIC};
 
-/// What a transaction coordinator is asked.
+/// A request to a transaction coordinator.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// A client's request.
     Client(Arc<Request>, TransactionClient),
-    /// A leader's question.
+    /// A partition leader's request to verify a write's partitions, or to add them to the transaction.
     Enlist(Enlist),
     /// All markers are committed for this id's Prepare record at this offset.
     Complete(Arc<str>, i64),
@@ -149,7 +149,7 @@ fn add_partitions(
     })
 }
 
-/// Decides a leader's question. It leaves out the partitions that the image lacks, and their leader asks again.
+/// Decides a partition leader's request. Omits the partitions that the image lacks, so their leader retries.
 pub fn enlist(
     transition: &mut Transition,
     image: &Image,

@@ -40,16 +40,16 @@ struct Grant {
     position: CoordinatorPosition,
 }
 
-/// The waiting writes of one producer in one partition. The question is about the first.
+/// The waiting writes of one producer in one partition. The verification request is about the first.
 #[derive(Clone, Debug)]
 struct Wait<T> {
     writes: Vec<Write<T>>,
     leader_epoch: i32,
-    /// Responses with lower tokens answer earlier questions.
+    /// Responses with lower tokens belong to earlier requests.
     first_token: u64,
-    /// The number of writes at the first question. A refusal may be older than the add of a later write.
+    /// The number of writes when the first request was sent. A refusal may be older than the add of a later write.
     covered: Option<usize>,
-    /// The newest marker of this producer that was appended since the question.
+    /// The newest marker of this producer that was appended since the request was sent.
     marker: Option<CoordinatorPosition>,
     /// The coordinator that was asked last, and its epoch.
     asked: Option<(Address, i32)>,
@@ -64,7 +64,7 @@ impl<T> Wait<T> {
         leader_of(turn, network::coordinator_of(turn.image, id)?)
     }
 
-    /// Releases all writes. The error applies to those that the question was about.
+    /// Releases all writes. The error applies to those that the request covered.
     fn release(self, error: Option<ErrorCode>) -> Released<T> {
         let first = self
             .writes
@@ -177,8 +177,8 @@ impl<T> Verifier<T> {
         wait.release(error)
     }
 
-    /// Sends the questions that are due, one for all partitions of a producer. Releases the writes that have waited too
-    /// long, and all writes if `__transaction_state` does not exist.
+    /// Sends the verification requests that are due, one for all partitions of a producer. Releases the writes that
+    /// have waited too long, and all writes if `__transaction_state` does not exist.
     pub fn send(&mut self, turn: &mut Turn) -> Released<T> {
         let mut released = Vec::new();
         let mut questions = BTreeMap::<_, Vec<_>>::new();

@@ -11,10 +11,10 @@ use seedlog_core::decoders::Target;
 
 use crate::meter;
 
-/// Cases for each target.
+/// The number of cases for each target.
 const CASES: u32 = 400;
 
-/// The same cases in every run, so that one which fails can be looked at.
+/// Generates the same cases in every run, so that a failure can be reproduced.
 fn runner() -> TestRunner {
     TestRunner::new(Config {
         cases: CASES,
@@ -24,12 +24,12 @@ fn runner() -> TestRunner {
     })
 }
 
-/// Every target over bytes of any kind.
+/// Runs every target on random bytes.
 pub fn random(targets: &[Target]) {
     for target in targets {
         let input = prop_oneof![
             proptest::collection::vec(any::<u8>(), 0..300),
-            // Small numbers are lengths and counts that fit more often.
+            // Small bytes make valid lengths and counts more likely.
             proptest::collection::vec(0u8..8, 0..300),
         ];
         let ran = runner().run(&input, |input| {
@@ -53,14 +53,14 @@ fn inputs(target: &Target) -> Vec<Vec<u8>> {
     inputs
 }
 
-/// One piece of damage.
+/// One change to an input.
 #[derive(Clone, Debug)]
 enum Damage {
     Flip(prop::sample::Index, u8),
     Cut(prop::sample::Index),
-    /// A number of four bytes, as lengths are.
+    /// Overwrites four bytes, the size of a length field.
     Length(prop::sample::Index, u32),
-    /// Bytes from here on stand there once more.
+    /// Copies the bytes from one position to another.
     Splice(prop::sample::Index, prop::sample::Index),
 }
 
@@ -105,7 +105,7 @@ fn damaged(input: &[u8], damage: &[Damage]) -> Vec<u8> {
     bytes
 }
 
-/// Every target over its kept inputs, as they are and damaged.
+/// Runs every target on its corpus, both unchanged and damaged.
 pub fn kept(targets: &[Target]) {
     for target in targets {
         let inputs = inputs(target);

@@ -20,7 +20,7 @@ pub struct Disk {
     pub full: bool,
     /// Folders that were made.
     pub dirs: BTreeSet<String>,
-    /// Files and folders that are gone and, as their folder was not synced since, would be back.
+    /// The files and directories whose removal a power cut would undo, because their parent was not synced since.
     pub removed: BTreeSet<String>,
 }
 
@@ -42,7 +42,7 @@ impl Disk {
         Ok(())
     }
 
-    /// What is gone from this folder stays gone.
+    /// Makes the removals from this directory durable.
     fn sync_dir(&mut self, dir: &str) {
         let within = |path: &String| {
             path.rsplit_once('/')

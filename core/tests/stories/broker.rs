@@ -104,7 +104,7 @@ impl Broker {
             .count()
     }
 
-    /// Produce these bytes as they are.
+    /// Produces these bytes unchanged.
     pub fn send(&mut self, at: &str, records: Bytes, zstd_allowed: bool) -> PartitionProduced {
         let request = produce_of(at, records, zstd_allowed);
         match self.call(request) {
@@ -113,7 +113,7 @@ impl Broker {
         }
     }
 
-    /// Produce these bytes to so many partitions of a topic at once.
+    /// Produces these bytes to the first `partitions` partitions of a topic, in one request.
     pub fn send_to_all(&mut self, topic: &str, partitions: i32, records: &Bytes) -> Response {
         let mut request = produce_of(&format!("{topic}/0"), records.clone(), true);
         if let Request::Produce(produce) = &mut request {
@@ -126,8 +126,8 @@ impl Broker {
         self.call(request)
     }
 
-    /// Produce all of these on one connection while no CPU job comes to its end; then those end, the
-    /// last one first. Offsets or errors in the order of the batches.
+    /// Produces these batches on one connection while all CPU jobs are held, and then completes the jobs in reverse
+    /// order. Returns each batch's offset and error code.
     pub fn send_with_late_jobs(&mut self, at: &str, batches: &[Bytes]) -> Vec<(i64, i16)> {
         self.held_jobs = Some(Vec::new());
         let queue = |it: &Bytes| self.queue(0, produce_of(at, it.clone(), true), 1_000);
@@ -155,7 +155,7 @@ impl Broker {
         self.shards.iter().flat_map(Shard::replicas)
     }
 
-    /// The batches in the tail of the partition of this index, whole.
+    /// Returns the batches in this partition's tail.
     pub fn batches(&mut self, at: &str) -> Vec<Bytes> {
         let (_, index) = place(at);
         let mut out = Vec::new();

@@ -7,7 +7,7 @@ use seedlog_core::log::SegmentName;
 use super::Broker;
 
 impl Broker {
-    /// What a line of a story does to the disk.
+    /// Runs a story's command that acts on the disk.
     pub(super) fn disk_verb(
         &mut self,
         verb: &str,
@@ -70,7 +70,7 @@ impl Broker {
         }
     }
 
-    /// The path of a file in a partition's folder, or in that of the journals.
+    /// Returns the path of a file in a partition's directory, or in the journal directory.
     fn stray(&self, folder: &str, name: &str) -> String {
         let mut replicas = self.replicas();
         let replica = replicas.find(|replica| replica.log().dir().contains(folder));
@@ -78,8 +78,8 @@ impl Broker {
         format!("{dir}/{name}")
     }
 
-    /// What a write-behind of a partition's tail from this offset on leaves if a crash cuts it short, and
-    /// with holes where a power cut takes some of it as well.
+    /// Creates the files that a crash during a write-behind from offset `base` leaves. With `holes`, a power cut has
+    /// also lost parts of them.
     fn begun(&mut self, folder: &str, base: i64, holes: bool) {
         let mut replicas = self.replicas();
         let replica = replicas.find(|replica| replica.log().dir().contains(folder));
@@ -141,7 +141,7 @@ impl Broker {
         .collect()
     }
 
-    /// Names of all files in a partition's folder, or in that of the journals.
+    /// Returns the names of all files in a partition's directory, or in the journal directory.
     pub(super) fn files_in(&self, folder: &str) -> Vec<String> {
         let within = self.stray(folder, "");
         let paths = self.disk.files.keys();

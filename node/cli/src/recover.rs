@@ -39,7 +39,7 @@ enum Loss {
     All,
     /// No replica that is left was eligible to lead.
     OutOfSync,
-    /// One was, by the last metadata that the survivor has.
+    /// A remaining replica was eligible to lead, according to the survivor's last metadata.
     InSync,
 }
 

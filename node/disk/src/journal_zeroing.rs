@@ -132,7 +132,7 @@ mod tests {
         }
         let histories: [fn(&mut UnwrittenRange); 4] = [
             |it| write(it, 50, false),
-            // The second lap has begun.
+            // The ring has wrapped around.
             |it| {
                 write(it, 99, true);
                 write(it, 39, true);

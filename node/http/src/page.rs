@@ -10,7 +10,7 @@ use super::json;
 /// The default of `max_bytes`.
 pub const BYTES: usize = 1 << 20;
 
-/// What a page is a part of.
+/// The kind of response that contains a page of records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Framing {
     Array,
@@ -61,7 +61,7 @@ impl Page {
                 || self.out.len() >= self.framing.encoded_bytes_max())
     }
 
-    /// How many bytes are worth fetching.
+    /// The number of bytes that the page can still take.
     pub fn room(&self) -> i32 {
         self.bytes_left
             .clamp(1, self.framing.encoded_bytes_max() / 2) as i32

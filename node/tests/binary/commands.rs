@@ -75,7 +75,7 @@ fn consume_starts_at_the_given_position() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// `consume | header` is no failure, and ends whether or not there is more to print.
+/// `consume | head` is no failure, and ends whether or not there is more to print.
 #[test]
 fn a_closed_output_pipe_is_not_an_error() {
     let data = scratch_dir("enough");
@@ -117,7 +117,7 @@ fn lines_go_into_a_topic_that_takes_little_at_once() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A topic refuses a whole batch for one record's timestamp. In a stream, those before it are written all the same.
+/// A topic refuses a whole batch for one record's timestamp. In a stream, the earlier records are still written.
 #[test]
 fn a_record_from_the_future_takes_none_before_it_with_it() {
     let data = scratch_dir("future");
@@ -180,7 +180,7 @@ fn a_bad_line_hides_no_record_that_was_refused() {
 /// A TCP proxy in front of a broker.
 struct Proxy {
     address: String,
-    /// Where the broker is; it may be started again elsewhere.
+    /// The broker's address, which changes if the broker restarts.
     target: Arc<Mutex<String>>,
     /// Both ends of every connection so far.
     streams: Arc<Mutex<Vec<TcpStream>>>,
@@ -218,7 +218,7 @@ fn proxy(broker: &Broker) -> Proxy {
     }
 }
 
-/// Wait until this is all that a topic holds.
+/// Waits until the topic holds exactly these lines.
 fn await_records(broker: &Broker, topic: &str, wanted: &str) {
     while client(broker, &["consume", topic, "--until-end"]) != wanted {
         std::thread::yield_now();
@@ -299,7 +299,7 @@ fn a_command_waits_for_a_full_pipe_to_print_its_error() {
     let process = command.stderr(writer).spawn().expect("run");
     drop(command);
     let _watched = watch(&process);
-    // It does nothing else that waits: a closed port refuses at once.
+    // The command can only be sleeping on the pipe, because a closed port refuses a connection at once.
     let state = || fs::read_to_string(format!("/proc/{}/stat", process.id())).expect("not reaped");
     until(state, |it| it.contains(") S ") || it.contains(") Z "));
     let mut output = String::new();

@@ -70,7 +70,7 @@ fn a_second_process_names_directory_and_owner_and_writes_nothing() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Otherwise its open files would take records that no start finds, or a second broker could start.
+/// Otherwise the broker would write records to unlinked files, or a second broker could start.
 #[test]
 fn a_broker_whose_directory_or_lock_or_journal_is_gone_ends() {
     for gone in ["", "lock", "journal", "journal/shard-0.ring"] {
@@ -84,7 +84,7 @@ fn a_broker_whose_directory_or_lock_or_journal_is_gone_ends() {
         assert_eq!(code, Some(1), "{output}");
         assert!(output.contains(&data.display().to_string()), "{output}");
         assert!(output.contains("while the broker ran"), "{output}");
-        // Until it noticed it may have made files anew.
+        // The broker may have created files again before it noticed.
         for path in [data, moved] {
             let _ = fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path));
         }
@@ -115,7 +115,7 @@ fn a_limit_on_the_size_of_files_is_an_error_with_its_reason() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// `nohup` has the signal ignored, and a terminal has not.
+/// `nohup` ignores SIGHUP, and a process on a terminal does not.
 #[test]
 fn a_terminal_that_is_gone_stops_cleanly_unless_that_is_ignored() {
     let data = scratch_dir("hangup");
@@ -178,7 +178,7 @@ fn a_line_that_is_typed_is_sent_at_once() {
     for line in ["x y\n", "\n", "z\r\n"] {
         typed.write_all(line.as_bytes()).expect("read");
         sent += &line.replace('\r', "");
-        // The watchdog ends a wait in vain.
+        // The test's watchdog ends this loop if the records never arrive.
         while all() != sent {}
     }
     typed.write_all(b"no end").expect("read");
@@ -204,7 +204,7 @@ fn many_short_lines_fit_into_their_batches() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A pipe that nobody reads from, full to the last byte.
+/// Returns a pipe that is completely full.
 fn full_pipe() -> (std::io::PipeReader, std::io::PipeWriter) {
     let (reader, mut writer) = std::io::pipe().expect("a pipe");
     // The default capacity of a Linux pipe (pipe(7)).
@@ -225,7 +225,7 @@ fn a_full_pipe_that_nobody_reads_stops_nothing() {
         let mut stream = TcpStream::connect(&broker.address).expect("connected");
         stream.write_all(&[255; 8]).expect("sent");
         let mut rest = Vec::new();
-        // Closed, one way or the other.
+        // The broker closes or resets the connection.
         let _ = stream.read_to_end(&mut rest);
     };
     (0..8).for_each(|_| garbage());
@@ -245,7 +245,7 @@ fn a_damaged_journal_stops_the_start_with_its_name_and_is_left_alone() {
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     let ring = data.join("journal/shard-0.ring");
     let mut bytes = fs::read(&ring).expect("readable");
-    // Both header pages.
+    // Damages both copies of the file header.
     bytes[20] ^= 1;
     bytes[4096 + 20] ^= 1;
     fs::write(&ring, &bytes).expect("written");
@@ -293,7 +293,7 @@ fn an_irregular_file_is_refused_without_blocking() {
     let data = scratch_dir("pipe");
     let mut broker = start(&data);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
-    // The journals may have a disk of their own, and others may have a link each.
+    // The journal directory may be a mount point, and each journal may be a symbolic link.
     fs::create_dir(data.join("journal/lost+found")).expect("made");
     let (ring, elsewhere) = (data.join("journal/shard-0.ring"), data.join("elsewhere"));
     fs::rename(&ring, &elsewhere).expect("moved");
@@ -301,7 +301,7 @@ fn an_irregular_file_is_refused_without_blocking() {
     let mut broker = start(&data);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     assert!(ring.is_symlink(), "it was replaced");
-    // As when the disk that it leads to is not mounted.
+    // The link now dangles, as it does if its disk is not mounted.
     fs::rename(&elsewhere, data.join("unmounted")).expect("moved");
     let out = output_of(&mut dev(&data));
     let output = String::from_utf8_lossy(&out.stderr).into_owned();
@@ -340,9 +340,9 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     let large = vec![b'x'; 20 << 20];
     let mut input = process.stdin.take().expect("piped");
     input.write_all(b"first\n\xff\xfe\n").expect("written");
-    // A pipe that ends at once would be checked whole, and nothing of it sent.
+    // If the pipe ended at once, the command would validate all input first and send nothing.
     operate::wait_for_output(&broker, "topic describe bytes", "end=2");
-    // It ends before it has read everything.
+    // The command may exit before it has read everything.
     let _ = input.write_all(&[large.as_slice(), b"\nlast\n"].concat());
     drop(input);
     let out = ended(process);
@@ -357,7 +357,7 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Every line of a topic as a reader that starts now finds it, sorted.
+/// Consumes the whole topic, and returns its lines sorted.
 fn all_lines(broker: &Broker, topic: &str) -> Vec<String> {
     let output = client(broker, &["consume", topic, "--until-end"]);
     let mut lines: Vec<String> = output.lines().map(str::to_string).collect();
@@ -391,7 +391,7 @@ fn another_number_of_shards_is_only_another_start() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A batch larger than a journal block usually is: one block takes it whole.
+/// The batch exceeds the usual size of a journal block, so one block must grow to hold it.
 #[test]
 fn a_batch_of_ten_megabytes_goes_in_and_comes_out() {
     let data = scratch_dir("megabytes");
@@ -598,7 +598,7 @@ fn a_half_closed_client_gets_its_responses_and_is_then_closed() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// As on a full disk: a shard has something to write, and will never have written it.
+/// As on a full disk, a shard has a write that never completes.
 #[test]
 fn a_stop_that_the_disk_holds_up_ends_all_the_same() {
     let data = scratch_dir("held-up");
@@ -653,7 +653,7 @@ fn a_second_signal_stops_at_once() {
     let line = "x".repeat(100_000);
     let input = vec![line; 300].join("\n");
     client_with(&broker, &["produce", "large"], input.as_bytes());
-    // A client that asks for more than sockets hold, and reads no more of it than its size.
+    // This client fetches more than the socket buffers hold, and reads only the response's size.
     let mut stream = TcpStream::connect(&broker.address).expect("connected");
     let (_, frame) = Connection::new("test").request(&fetch("large", 1000));
     stream.write_all(&frame).expect("sent");

@@ -9,7 +9,8 @@ use crate::process::*;
 
 const MIB: usize = 1 << 20;
 
-/// Bytes of its own memory that are resident. A broker that the watchdog has ended has none, which ends a wait in vain.
+/// Returns the broker's resident anonymous memory in bytes. A broker that the watchdog has killed has none, which ends
+/// the caller's wait.
 fn resident(broker: &Broker) -> usize {
     let status = fs::read_to_string(format!("/proc/{}/status", broker.process.id()));
     let status = status.expect("a process");

@@ -17,7 +17,7 @@ pub fn run(broker: &Broker, line: &str) -> String {
     client(broker, &words(line))
 }
 
-/// Wait until a command says this, whether it succeeds or not.
+/// Repeats a command until its output contains `wanted`, whether or not the command succeeds.
 pub fn wait_for_output(broker: &Broker, line: &str, wanted: &str) -> String {
     until(
         || String::from_utf8_lossy(&tried(broker, line).stdout).into(),
@@ -38,7 +38,7 @@ pub fn succeeds(broker: &Broker, line: &str) {
     until(poll, |it| it.starts_with("true"));
 }
 
-/// One of three, in a rack of its own.
+/// Starts one of three brokers, each in its own rack.
 pub fn racked(data: &Path, ports: usize, id: usize) -> Broker {
     let more =
         format!("--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --rack r{id}");
@@ -276,7 +276,7 @@ fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
     assert!(client_refused(&three, &words("cluster elect t"))
         .contains("PREFERRED_LEADER_NOT_AVAILABLE"));
     run(&three, "cluster elect t/0 --unclean");
-    // Beyond the end of the other log, which would else be found too long.
+    // Writes beyond the end of the other replica's log. Otherwise that log would be truncated merely for its length.
     produce(&three, 20..40);
     let one = ready(racked(&data, 7800, 1));
     wait_for_output(&one, "cluster status --why t", "replicas=2,1 isr=2,1");

@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A module by its path in the crate; none for the root.
+/// A module's path within its crate. The root's is empty.
 pub type Module = Vec<String>;
 
-/// A path as it stands in a source, and the name it gets there.
+/// An imported path as the source writes it, and the name that it gets there.
 type Named = (Vec<String>, String);
 
-/// The module that a file below `src` is.
+/// Returns the module of a file below `src`.
 pub fn module_of(file: &str) -> Module {
     let path = file.trim_end_matches(".rs").trim_end_matches("/mod");
     let names = path.split('/').map(str::to_string);
@@ -19,7 +19,7 @@ pub fn module_of(file: &str) -> Module {
         .collect()
 }
 
-/// Names and signs of a source, without comments, literals and its tests.
+/// Returns the identifiers and punctuation of a source, without comments, literals and tests.
 fn words(text: &str) -> Vec<String> {
     let code = text
         .find("#[cfg(test)]\nmod tests")
@@ -72,7 +72,7 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// The paths of a `use`, from its first word on; `at` is behind them then.
+/// Parses the paths of one `use` that begins at `at`, and advances `at` past them.
 fn tree(words: &[String], at: &mut usize, before: &[String], found: &mut Vec<Named>) {
     let mut path = before.to_vec();
     while let Some(word) = words.get(*at) {
@@ -105,7 +105,7 @@ fn tree(words: &[String], at: &mut usize, before: &[String], found: &mut Vec<Nam
     found.push((path, name));
 }
 
-/// What a source refers to: what it passes on, and what it uses.
+/// Returns the paths that a source re-exports, and those that it uses.
 fn references(text: &str) -> (Vec<Named>, Vec<Vec<String>>) {
     let words = words(text);
     let (mut passed, mut used, mut rest) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -141,20 +141,20 @@ fn references(text: &str) -> (Vec<Named>, Vec<Vec<String>>) {
             at += 1;
         }
     }
-    // What it passes on and uses itself counts as well.
+    // A re-export counts as a use if the source also names it.
     let own = passed.iter().filter(|(_, name)| rest.contains(name));
     used.extend(own.map(|(path, _)| path.clone()));
     (passed, used)
 }
 
-/// The modules of a crate, and what they pass on.
+/// The modules of a crate, and their re-exports.
 struct Crate {
     modules: BTreeSet<Module>,
     passed: BTreeMap<(Module, String), Vec<String>>,
 }
 
 impl Crate {
-    /// A path from the root on, if it begins in this crate.
+    /// Returns the path from the crate's root, or `None` if the path leaves the crate.
     fn absolute(&self, module: &Module, path: &[String]) -> Option<Vec<String>> {
         let (first, rest) = path.split_first()?;
         let child = [&module[..], &path[..1]].concat();
@@ -174,7 +174,7 @@ impl Crate {
         }
     }
 
-    /// The module in which what this path names is defined.
+    /// Returns the module that defines the item at this path.
     fn defined_in(&self, path: &[String]) -> Module {
         let mut path = path.to_vec();
         for _ in 0..9 {
@@ -193,7 +193,7 @@ impl Crate {
     }
 }
 
-/// Modules that import each other in a circle, if some do: each the next one, the last one the first.
+/// Returns a cycle of modules in which each imports the next, if there is one.
 pub fn circle(sources: &BTreeMap<Module, String>) -> Option<Vec<Module>> {
     let read = sources.iter();
     let read: BTreeMap<&Module, _> = read
@@ -217,7 +217,7 @@ pub fn circle(sources: &BTreeMap<Module, String>) -> Option<Vec<Module>> {
         let others = others.filter(|other| other != *module).collect();
         edges.insert(module.to_vec(), others);
     }
-    // Whoever imports nobody that is left is in no circle.
+    // A module that imports none of the remaining modules is in no cycle.
     loop {
         let free = |(_, others): &(&Module, &BTreeSet<Module>)| {
             !others.iter().any(|other| edges.contains_key(other))

@@ -6,7 +6,7 @@ use crate::repository::{assert_none, code, node_crates, samples, sources, words,
 
 const FIRST_LINE: &str = "//! Internal to the `seedlog` binary: this crate offers no API.\n";
 
-/// Finds crate roots that begin otherwise.
+/// Finds crate roots that lack the notice that the crate is internal.
 fn unmarked(files: &[File]) -> Vec<String> {
     let roots = files
         .iter()
@@ -15,7 +15,7 @@ fn unmarked(files: &[File]) -> Vec<String> {
     Vec::from_iter(unmarked.map(|(path, _)| format!("{path} must begin with {FIRST_LINE}")))
 }
 
-/// Finds public items whose name stands only in their definition. The compiler reports no dead code that a library
+/// Finds public items whose name occurs only in their definition. The compiler reports no dead code that a library
 /// exports.
 fn unused(files: &[File]) -> Vec<String> {
     let mut counts = BTreeMap::<&str, usize>::new();

@@ -42,7 +42,7 @@ fn circle(package: &str) -> Option<String> {
     let prefix = format!("{package}/src/");
     let files = sources(&prefix).into_iter();
     let modules = files.map(|(path, text)| (imports::module_of(&path[prefix.len()..]), text));
-    // The old names point everywhere, and are re-exported everywhere.
+    // The `legacy` module imports from everywhere, and is re-exported everywhere.
     let counts = |module: &[String]| !module.iter().any(|it| it == "tests" || it == "legacy");
     let mut modules = BTreeMap::from_iter(modules);
     // They stay in the map, or an import of one would count as an import of its parent.

@@ -78,8 +78,8 @@ impl RequestOptions {
     }
 }
 
-/// The error for a Produce whose transactional batches are of several producers, as in Kafka. Each producer would cost
-/// a question to the coordinator.
+/// The error for a Produce whose transactional batches are of several producers, as in Kafka. Each producer would need
+/// its own verification by the coordinator.
 fn mixed_producers(request: &ProduceRequest) -> Option<ErrorCode> {
     request.transactional_id.as_ref()?;
     let parts = request.topics.iter().flat_map(|it| &it.partitions);

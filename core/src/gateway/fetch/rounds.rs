@@ -234,7 +234,8 @@ impl Gateway {
         }
     }
 
-    /// Makes a fetch respond with what there is, after its current round. A parked group member is told to retry.
+    /// Makes a fetch respond with the records that it has, after its current round. A parked group member gets a
+    /// retriable error.
     pub fn respond_now(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;

@@ -41,7 +41,7 @@ enum Stage {
     AwaitsFirst,
     AwaitsProof(Box<(Claim, ScramServer)>),
     ChecksPassword(Box<Claim>),
-    /// With the authorization id.
+    /// The token is being checked. The value is the client's authorization id.
     ChecksToken(Option<String>),
     LoggedIn,
     Failed,

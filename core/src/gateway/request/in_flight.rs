@@ -69,13 +69,13 @@ pub struct InFlight {
     /// The bytes reserved for a response that another shard builds.
     pub(in crate::gateway) response_reserved: u64,
     pub(in crate::gateway) awaits: Awaited,
-    /// What its response must pass.
+    /// The filter that hides from the response what the client may not see.
     pub(in crate::gateway) filter: Filter,
     /// How a fetch uses its connection's session.
     pub(in crate::gateway) session: InSession,
 }
 
-/// Where a response goes, and what it passes on the way.
+/// The receiver of a response, and the filter that applies to it.
 #[derive(Debug)]
 pub struct ReplyTo {
     pub conn: ConnId,

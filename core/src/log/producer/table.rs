@@ -352,7 +352,7 @@ mod tests {
 
     const GAP: SequenceCheck = SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
 
-    /// The head with so many records instead of two.
+    /// Returns the header with this record count instead of two.
     fn of(records: i32, header: BatchHeader) -> BatchHeader {
         BatchHeader {
             record_count: records,
@@ -413,7 +413,7 @@ mod tests {
                 producers.record(&batch, 1);
             }
         }
-        // Expired, it is unknown once more.
+        // After it has expired, the producer is unknown again.
         producers.expire(2);
         assert_eq!(
             producers.check_sequence(&of(1, header(0, 99, 0))),
@@ -452,7 +452,7 @@ mod tests {
         let mut replayed = Producers::default();
         let mut offset = 0;
         for round in 0..300 {
-            // Producer 1 goes on all the time; each other appends twice, and a while later once more.
+            // Producer 1 appends in every round. Each other producer appends twice, and once more three rounds later.
             let headers = [1, 1_000 + round, 1_000 + round, 997 + round].map(|producer_id| {
                 offset += 2;
                 BatchHeader {
@@ -525,7 +525,7 @@ mod tests {
         assert!(!table(&[4, 4], 1) && !table(&[5, 4], 1), "ids in disorder");
     }
 
-    /// A round trip does not see what changes in both directions at once.
+    /// Uses fixed bytes, because a round trip would miss a change to both the encoder and the decoder.
     #[test]
     fn a_table_that_is_on_disks_keeps_its_meaning() {
         let mut stored = BytesMut::new();

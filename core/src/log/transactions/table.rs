@@ -20,8 +20,8 @@ struct Table {
     by_offset: BTreeSet<(i64, i64)>,
     /// In the order of their markers.
     ended: VecDeque<Ended>,
-    /// What the markers of the tail abort, in their order. A follower that was sent compacted batches has a range here
-    /// without ever having seen its transaction open.
+    /// The ranges that the tail's markers abort, in log order. A follower that was sent compacted batches has a range
+    /// here without ever having seen its transaction open.
     aborted: VecDeque<AbortedRange>,
     /// The offset after the last transactional batch of the tail, or 0.
     end: i64,
@@ -116,7 +116,7 @@ impl Transactions {
         last.is_some_and(|it| it.marker_offset >= offset)
     }
 
-    /// What the markers of the tail abort, from the marker at this offset on.
+    /// Returns the ranges that the tail's markers abort, from the marker at this offset on.
     pub fn aborted_from(&self, offset: i64) -> impl Iterator<Item = &AbortedRange> {
         self.0.iter().flat_map(move |table| {
             let aborted = &table.aborted;

@@ -63,7 +63,8 @@ pub struct CheckpointLog {
     /// The oldest journal block that the staged entries replace.
     needed_seq: Option<u64>,
     write: Option<Write>,
-    /// What is synced. `proved` is what the last durable journal block records.
+    /// The extent of the checkpoint log that is synced. `proved` is the extent that the last durable journal block
+    /// records.
     synced: Proof,
     proved: Proof,
     compaction: Compaction,

@@ -75,7 +75,8 @@ impl Checkpoints {
         self.log.proved(proof);
     }
 
-    /// The number of owed manifests, plus one while an entry is not proved.
+    /// The number of manifests that must still be written, plus one while no durable journal block covers the last
+    /// entry.
     pub fn pending(&self) -> usize {
         self.owed.len() + usize::from(!self.log.is_proved())
     }

@@ -420,8 +420,8 @@ impl Journal {
         }
     }
 
-    /// Unstages one carried tail if frames are waiting for space. The carry would delay the frames behind it, and its
-    /// log is not written behind meanwhile, which may hold the very block that the frames before it wait for.
+    /// Unstages one tail that was to be carried forward, if frames are waiting for space. That copy would delay the
+    /// frames behind it. It would also block the write-behind that may free the space for the frames before it.
     fn take_back_carry(&mut self) -> Option<PartitionId> {
         if !self.is_stuck() {
             return None;

@@ -3,7 +3,8 @@
 use super::*;
 use crate::format::ring::FIRST_PAGE;
 
-/// A journal of 64 pages whose needed blocks begin at a page, the next one to be written at another.
+/// Builds a journal of 64 pages whose oldest needed block is at page `oldest`, and whose next block goes to
+/// `next_page`.
 fn journal(oldest: u64, next_page: u64) -> Journal {
     let mut ring = Ring::fresh(9, 64);
     let mut page = oldest;

@@ -65,8 +65,8 @@ impl Storage {
         self.apply_partitions(turn, image, first, records);
     }
 
-    /// The metadata log ends at `offset`, earlier than some replicas have seen. Each of these gets a manifest which
-    /// says that no image can prove its deletion until an image contains its topic again.
+    /// Handles a metadata log that ends at `offset`, earlier than some replicas have seen. Each of these gets a
+    /// manifest that protects it from deletion until an image contains its topic again.
     pub fn metadata_rolled_back(&mut self, offset: i64) {
         let ahead = self
             .replicas
@@ -401,7 +401,7 @@ mod tests {
         }
         let short = log_dir_of("a.b_c", id(0xab, 3));
         assert_eq!(short, "topics/a.b_c-3.abababababababababababababababab");
-        // An id that begins alike is another id: the whole of it is in the name.
+        // The directory name holds the whole topic id, so ids with the same prefix do not collide.
         let mut last = [7; 16];
         last[15] = 8;
         let id = Uuid(last);

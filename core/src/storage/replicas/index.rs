@@ -120,7 +120,7 @@ pub struct Summary {
     needed: Option<u64>,
     /// The oldest block that its next manifest would free.
     uncheckpointed: Option<u64>,
-    /// The block with the first batch of its tail, unless a job or a carry is handling that tail.
+    /// The journal block with the first batch of its tail, unless that tail is being written behind or carried forward.
     unwritten: Option<u64>,
     /// The first batch of the tail is not committed, so nothing can be written behind.
     is_uncommitted: bool,

@@ -205,7 +205,7 @@ impl Replicas {
         &self.index().uncheckpointed
     }
 
-    /// Partitions whose tail no job or carry is handling, by the tail's first block.
+    /// The partitions whose tail is neither being written behind nor carried forward, by the tail's first block.
     pub fn unwritten(&mut self) -> &ByBlock {
         &self.index().unwritten
     }
@@ -215,7 +215,8 @@ impl Replicas {
         &self.index().uncommitted
     }
 
-    /// The oldest block that stays needed after `tails` and the already staged carries have moved, with its partition.
+    /// Returns the oldest journal block that is still needed once `tails` are written behind and the staged copies of
+    /// tails are durable, with its partition.
     pub fn first_kept(&mut self, tails: &ByBlock) -> Option<(u64, PartitionId)> {
         self.index();
         let is_carried = |id| self.log(id).is_some_and(Log::is_carrying);

@@ -18,7 +18,7 @@ use crate::time::Instant;
 /// While nothing else enters the journal, a tail is carried forward at most this often. Heartbeats cause the next turn.
 const CARRIED_EVERY_MS: u64 = 100;
 
-/// What the other brokers have not heard or fetched yet. Records of a sole replica do not enter it.
+/// The changes that the other brokers have not learned or fetched yet. The records of an only replica do not count.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog {
     changed: BTreeSet<PartitionId>,

@@ -186,8 +186,8 @@ impl Storage {
     /// Waits for the disk, removes the journal if this shard is no longer wanted, and then halts with [`Halt::Again`].
     pub fn advance_reboot(&mut self, turn: &mut Turn) {
         if self.journal.has_staged() {
-            // Nothing frees the ring any more, so some frames may not fit. No promise rests on them: the next boot finds
-            // the journal as after a crash, and every moved partition is durable on its new shard.
+            // No journal space is freed any more, so some frames may not fit. No response depends on them: the next
+            // boot recovers the journal as after a crash, and every moved partition is durable on its new shard.
             self.write_block(turn);
         }
         if !self.ops.is_empty() {

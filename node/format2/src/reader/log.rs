@@ -68,7 +68,7 @@ impl Log {
         &self.tail[self.tail.partition_point(is_passed)..]
     }
 
-    /// The tail from the batch with this base offset on, passed or not.
+    /// The tail from the batch with this base offset on, including batches below the log start.
     pub(super) fn tail_from(&self, base: i64) -> Option<&[(BatchHeader, Bytes)]> {
         let at = self.tail.binary_search_by_key(&base, |it| it.0.base_offset);
         Some(&self.tail[at.ok()?..])

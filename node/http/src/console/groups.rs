@@ -20,7 +20,7 @@ type Ends = BTreeMap<TopicPartition, i64>;
 struct Group {
     described: Described,
     coordinator: NodeId,
-    /// `None` if the coordinator has not told them.
+    /// `None` if the coordinator has not returned the committed offsets.
     committed: Option<Offsets>,
 }
 

@@ -1,4 +1,4 @@
-//! What one Metadata request may create, and what a request names twice.
+//! Tests which topics a Metadata request creates, and how requests that name a partition twice are split.
 
 use super::*;
 use crate::config::Config;
@@ -22,7 +22,7 @@ fn config(default_partitions: u32) -> Config {
     }
 }
 
-/// Names that a Metadata request would create.
+/// Returns the topics that this Metadata request would create.
 fn created(config: &Config, request: &MetadataRequest) -> Vec<String> {
     let image = &image();
     Cluster { config, image }.topics_to_create(request)
@@ -128,7 +128,8 @@ fn query(index: i32, timestamp: i64) -> PartitionOffsetQuery {
     }
 }
 
-/// What a ListOffsets answers before anybody is asked, by topic; -1 where somebody is.
+/// Returns the errors that a ListOffsets gets before any shard is involved, by topic. -1 marks a partition that goes to
+/// a shard.
 fn is_scheduled(topics: &[(&str, &[(i32, i64)])]) -> Vec<(String, Vec<(i32, i16)>)> {
     let topics = topics.iter().map(|(name, parts)| {
         let parts = parts.iter().map(|(index, time)| query(*index, *time));
@@ -172,8 +173,7 @@ fn a_partition_that_list_offsets_names_twice_is_refused_once_and_not_looked_up()
     let connection = |name: &str, parts: &[(i32, i16)]| (name.to_string(), parts.to_vec());
     let reported = is_scheduled(&[("a", &[(0, -1), (1, -1), (0, -2), (0, -1)])]);
     assert_eq!(reported, [connection("a", &[(0, 42), (1, -1)])]);
-    // Also over two entries of the topic, which are answered in one, and where nobody has the
-    // partition or knows the time.
+    // Duplicates are also found across two entries of a topic, and for unknown partitions and timestamps.
     let reported = is_scheduled(&[
         ("a", &[(0, -1)]),
         ("b", &[(0, -1)]),
@@ -196,7 +196,7 @@ fn a_partition_that_list_offsets_names_twice_is_refused_once_and_not_looked_up()
     );
 }
 
-/// The topics and partitions that are answered, and what is asked of each.
+/// The topics and partitions of a response, and the request for each partition.
 type Shown = (Vec<(String, Vec<i32>)>, Vec<PartitionRequest>);
 
 fn shown(request: Request) -> Shown {
@@ -244,7 +244,7 @@ fn of_a_partition_that_is_named_twice_the_last_question_counts() {
     ]);
     assert_eq!(topics, [connection("a", &[1, 0]), connection("b", &[0])]);
     assert_eq!(parts, [6, 2, 1].map(PartitionRequest::Delete));
-    // In another order than that of their numbers they are still once each.
+    // Partitions that are not in ascending order are no duplicates.
     let (topics, parts) = deletes(&[("b", &[(1, 5), (0, 6)]), ("a", &[(0, 1)])]);
     assert_eq!(topics, [connection("b", &[1, 0]), connection("a", &[0])]);
     assert_eq!(parts, [5, 6, 1].map(PartitionRequest::Delete));
