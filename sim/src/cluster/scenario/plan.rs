@@ -165,7 +165,7 @@ named! {
         Removes = "next-removal",
         Adds = "next-add",
         Prepares = "next-prepare",
-        ReplicaOffsets = "next-marker",
+        Marks = "next-marker",
         WritesUnreplicated = "next-unreplicated-write",
     }
 }

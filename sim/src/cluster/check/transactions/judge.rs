@@ -161,7 +161,7 @@ impl Judge {
                 self.marked.extend(writes.into_iter().map(marked));
             }
             if marker.is_some() {
-                monitor.cues.push(Cue::ReplicaOffsets);
+                monitor.cues.push(Cue::Marks);
             } else if header.is_transactional() && has_one_replica {
                 monitor.cues.push(Cue::WritesUnreplicated);
             }

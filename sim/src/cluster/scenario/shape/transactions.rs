@@ -107,7 +107,7 @@ impl Plan {
             }
         }
         if draw.chance(2, 3) {
-            let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::ReplicaOffsets]));
+            let cue = Target::Next(draw.pick(&[Cue::Adds, Cue::Prepares, Cue::Marks]));
             let kind = draw.pick(&[Crash, PowerLoss, HandOver, FalseHint]);
             // The longest outage lets the other replicas compact twice.
             let at_ms = draw.below(self.chaos_ms);
