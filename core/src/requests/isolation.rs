@@ -1,7 +1,11 @@
 //! The isolation level of a Fetch or a ListOffsets.
 
+use crate::batch::HEADER_LEN;
+use crate::contract::PartitionRequest;
+use crate::ids::PartitionId;
 use crate::log::Prefix;
 use crate::partition::Replica;
+use crate::storage::Storage;
 
 /// Kafka's `isolation.level`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +20,25 @@ impl Isolation {
         match self {
             Isolation::ReadUncommitted => replica.committed(),
             Isolation::ReadCommitted => replica.stable(),
+        }
+    }
+
+    /// The partitions whose commits must wake a fetch that waits for `enough` bytes. If one batch is enough and is there,
+    /// this round ends the wait, and watching hundreds of partitions would cost more than reading them.
+    pub fn watched(
+        self,
+        storage: &Storage,
+        parts: &[(u32, PartitionId, PartitionRequest)],
+        enough: u64,
+    ) -> Vec<PartitionId> {
+        let has_batch = |(_, id, what): &(u32, PartitionId, PartitionRequest)| {
+            let end = storage.replica(*id).map(|it| self.visible(it).end());
+            matches!(what, PartitionRequest::Fetch(it) if Some(it.fetch_offset) < end)
+        };
+        if enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
+            Vec::new()
+        } else {
+            parts.iter().map(|(_, id, _)| *id).collect()
         }
     }
 }

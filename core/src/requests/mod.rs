@@ -4,6 +4,7 @@
 //! parts fairly, runs them, and responds when the last one is done. It never changes a log: `storage/` appends, and
 //! reports when the high watermark moves.
 
+mod admission;
 mod disk_reads;
 mod fair_queue;
 mod fetch;
@@ -206,90 +207,6 @@ impl Requests {
         self.drop_lookups(turn, request, all);
         self.resume_deletes_of(request);
         Some(request)
-    }
-
-    /// Queues a write until the journal has space for it.
-    pub fn block(&mut self, what: Blocked) {
-        match what {
-            Blocked::Batch(batch) => {
-                let conn = self
-                    .pending
-                    .get(&batch.at.request)
-                    .map_or(ConnId(0), |pending| pending.conn);
-                let large = self.is_from_large_request(&batch);
-                self.blocked_batches.push(conn, large, batch);
-            }
-            what => {
-                if let Blocked::Admin(caller, ..) = &what {
-                    self.blocked_callers.insert(*caller);
-                }
-                self.blocked_admin[usize::from(!what.frees_space())].push_back(what);
-            }
-        }
-    }
-
-    /// Whether the batch belongs to a large request, or must stay behind a blocked one of its connection.
-    pub fn is_from_large_request(&self, batch: &Batch) -> bool {
-        let pending = self.pending.get(&batch.at.request);
-        pending
-            .is_some_and(|pending| pending.large || self.blocked_batches.holds_large(pending.conn))
-    }
-
-    /// Whether blocked writes must go before this one.
-    pub fn is_behind(&self, what: &Blocked) -> bool {
-        match what {
-            Blocked::Batch(batch) => self
-                .blocked_batches
-                .has_precedence(self.is_from_large_request(batch)),
-            Blocked::DeleteRecords { .. } | Blocked::Admin(..) => {
-                !self.blocked_admin[usize::from(!what.frees_space())].is_empty()
-            }
-        }
-    }
-
-    /// The first write of each admin queue.
-    pub fn first_blocked(&self) -> impl Iterator<Item = &Blocked> {
-        self.blocked_admin.iter().filter_map(VecDeque::front)
-    }
-
-    /// Takes the first write of an admin queue.
-    pub fn pop_blocked(&mut self, frees_space: bool) -> Option<Blocked> {
-        let first = self.blocked_admin[usize::from(!frees_space)].pop_front();
-        if let Some(Blocked::Admin(caller, ..)) = &first {
-            self.blocked_callers.remove(caller);
-        }
-        first
-    }
-
-    /// Drops the caller's controller request if it is still blocked. Returns whether it was.
-    pub fn withdraw(&mut self, caller: Caller) -> bool {
-        let commit_waiters = self.blocked_callers.remove(&caller);
-        if commit_waiters {
-            let by_caller = |it: &Blocked| matches!(it, Blocked::Admin(of, ..) if *of == caller);
-            let lanes = self.blocked_admin.iter_mut();
-            lanes.for_each(|lane| lane.retain(|it| !by_caller(it)));
-        }
-        commit_waiters
-    }
-
-    /// Whether a large batch has let enough small ones pass, so that they wait for it now.
-    pub fn is_large_batch_due(&self) -> bool {
-        self.blocked_batches.is_large_due()
-    }
-
-    /// Counts a batch that has not had to wait.
-    pub fn batch_passed(&mut self, batch: &Batch) {
-        self.blocked_batches.passed(batch);
-    }
-
-    /// The next blocked batch of each class, with whether it is the large one.
-    pub fn first_batches(&self) -> impl Iterator<Item = (bool, &Batch)> {
-        self.blocked_batches.fronts()
-    }
-
-    /// Takes the next blocked batch of a class.
-    pub fn pop_batch(&mut self, large: bool) -> Option<Batch> {
-        self.blocked_batches.pop(large)
     }
 
     /// Acknowledges the batches below the high watermark, and wakes fetches if it has moved.

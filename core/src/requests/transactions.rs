@@ -6,14 +6,15 @@ use std::sync::Arc;
 use super::isolation::Isolation;
 use super::pending::Batch;
 use super::Requests;
-use crate::api::{PartitionOutcome, Request};
-use crate::batch::Marker;
+use crate::api::{PartitionOutcome, Request, TxnOffsetCommitRequest};
+use crate::batch::{parse_header, BatchHeader, Marker};
 use crate::contract::peer::{Address, CoordinatorPosition};
 use crate::contract::{PartitionRequest, PartitionResult, TransactionRef};
 use crate::error_code::ErrorCode;
-use crate::ids::{Caller, ConnId, PartId, PartitionId};
+use crate::ids::{Caller, ConnId, PartId, PartitionId, ProducerIdAndEpoch};
 use crate::log::AppendError;
 use crate::partition::Watermark;
+use crate::transaction::Write;
 use crate::turn::Turn;
 
 /// A request that may have to wait for a grant.
@@ -22,6 +23,32 @@ pub enum Unverified {
     Batch(Batch),
     /// A TxnOffsetCommit for this partition of `__consumer_offsets`.
     Offsets(Caller, PartitionId, Arc<Request>),
+}
+
+impl Unverified {
+    /// This request as the write of a TxnOffsetCommit.
+    pub fn of_commit(self, commit: &TxnOffsetCommitRequest) -> Result<Write<Self>, ErrorCode> {
+        if commit.group_id.is_empty() {
+            return Err(ErrorCode::InvalidGroupId);
+        }
+        Ok(Write {
+            transaction: TransactionRef {
+                id: commit.transactional_id.as_str().into(),
+                adds: commit.adds_partition,
+                knows_abortable: commit.knows_abortable,
+            },
+            producer: ProducerIdAndEpoch::new(commit.producer_id, commit.producer_epoch),
+            request: self,
+        })
+    }
+}
+
+impl Batch {
+    /// The header, if the batch can open a transaction. The log refuses the other kinds of transactional batch.
+    pub fn header_in_transaction(&self) -> Option<BatchHeader> {
+        let header = parse_header(&self.records).ok();
+        header.filter(|it| it.is_transactional() && !it.is_control() && it.has_producer())
+    }
 }
 
 /// Who waits for a transaction coordinator's decision.

@@ -50,18 +50,9 @@ impl Shard {
             Input::Neighbour { from, message } => self.receive_message(now, from, message, out),
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
-            Input::Peer(datagram) if datagram.is_of_transactions() => {
-                self.receive_of_transactions(now, *datagram, out)
-            }
-            Input::Peer(datagram) => {
-                let other = self.replication.receive(turn, *datagram);
-                if let (Some(datagram), Some(member)) = (other, &mut self.member) {
-                    let heard = member.receive(turn, datagram);
-                    heard.unwrap_or_else(|reason| self.storage.fail(turn, reason));
-                }
-            }
-            Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
-            Input::HandOver => match &mut self.member {
+            Input::Peer(datagram) => self.receive_datagram(now, *datagram, out),
+            Input::PeerLost(node) => self.metadata.member.iter_mut().for_each(|it| it.lose(node)),
+            Input::HandOver => match &mut self.metadata.member {
                 Some(member) => {
                     turn.broadcast(&ShardMessage::HandingOver);
                     member.hand_over(turn)
@@ -72,7 +63,10 @@ impl Shard {
                 self.stopping.request();
                 self.storage.stop();
                 self.replication.stop();
-                self.member.iter_mut().for_each(|it| it.leave(turn));
+                self.metadata
+                    .member
+                    .iter_mut()
+                    .for_each(|it| it.leave(turn));
             }
         }
         self.run_pending(now, 0, out);
@@ -94,8 +88,10 @@ impl Shard {
                 self.start_part(now, at, id, what, out);
             } else if let Some(released) = self.storage.next_released() {
                 self.released(now, released, out);
-            } else if let Some((_, event)) = self.controller.next_event() {
-                self.controller_event(now, event, out);
+            } else if let Some((_, event)) = self.metadata.controller.next_event() {
+                let turn = turn!(self, now, out);
+                self.metadata
+                    .controller_event(turn, &mut self.storage, event);
             } else if let Some((id, event)) = self.groups.next_event() {
                 send_group_event(turn!(self, now, out), id, event);
             } else if let Some((id, event)) = self.transactions.next_event() {
@@ -109,8 +105,8 @@ impl Shard {
                 self.requests
                     .continue_lookup(turn!(self, now, out), lookup, replica);
             } else if calls < REQUESTS_AT_ONCE
-                && (self.coordinate(now, timers, out)
-                    || self.coordinate_transactions(now, timers, out)
+                && (self.run_groups(now, timers, out)
+                    || self.run_transactions(now, timers, out)
                     || self.start_next_request(now, out))
             {
                 calls += 1;
@@ -143,11 +139,12 @@ impl Shard {
                 self.storage.report_range(id, range, faulty);
             }
         } else if let Some(replica) = self
+            .metadata
             .controller
             .reads(op)
             .and_then(|id| self.storage.replica_mut(id))
         {
-            self.controller.read_done(turn, replica, result);
+            self.metadata.controller.read_done(turn, replica, result);
         } else if let Some(replica) = self
             .groups
             .reads(op)
@@ -163,13 +160,19 @@ impl Shard {
         } else if let Some(id) = self.replication.reads(op) {
             self.replication
                 .read_done(turn, self.storage.replica_mut(id), op, result);
-        } else if self.preview.as_ref().is_some_and(|it| it.reads(op)) {
-            self.check_metadata(now, Some(result), out);
-        } else if self.committed.reads(op) {
-            self.apply_metadata(now, Some(result), out);
-        } else if self.startup.running() != Some(op) {
+        } else if self
+            .metadata
+            .preview
+            .as_ref()
+            .is_some_and(|it| it.reads(op))
+        {
+            self.metadata
+                .check_log(turn, &mut self.storage, Some(result));
+        } else if self.metadata.committed.reads(op) {
+            self.metadata.publish(turn, &mut self.storage, Some(result));
+        } else if self.metadata.startup.running() != Some(op) {
             self.storage.disk_done(turn, op, result);
-        } else if let Some(reason) = self.startup.disk_done(turn, result) {
+        } else if let Some(reason) = self.metadata.startup.disk_done(turn, result) {
             self.storage.fail(turn, reason);
         }
     }
@@ -205,7 +208,7 @@ impl Shard {
             ShardMessage::QuotaUsed(used) => self.gateway.quota_used(turn, from, used),
             ShardMessage::QuotaLevel(bucket, full_at) => self.gateway.quota_level(bucket, full_at),
             ShardMessage::HandingOver => self.replication.hand_over(),
-            ShardMessage::Transaction(it) => self.receive_of_transactions(now, *it, out),
+            ShardMessage::Transaction(it) => self.receive_datagram(now, *it, out),
             ShardMessage::BeginJournal => self.storage.begin_journal(),
             ShardMessage::Published {
                 first,
@@ -217,6 +220,7 @@ impl Shard {
                 self.lease = until;
             }
             ShardMessage::Attested(block) => self
+                .metadata
                 .member
                 .iter_mut()
                 .for_each(|it| it.attested(from, block)),
@@ -232,17 +236,21 @@ impl Shard {
             ShardMessage::Reboot => self.storage.begin_reboot(),
             ShardMessage::Drained => self.stopping.shard_drained(from),
             ShardMessage::Opened { fresh, holds, seen } => {
-                self.startup.shard_opened(from, fresh, holds, seen)
+                self.metadata.startup.shard_opened(from, fresh, holds, seen)
             }
             ShardMessage::Hosts {
                 partitions,
                 uncommitted,
-            } => self.startup.shard_hosts(from, partitions, uncommitted),
+            } => self
+                .metadata
+                .startup
+                .shard_hosts(from, partitions, uncommitted),
             ShardMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
-            ShardMessage::Rehomed => self.startup.shard_resharded(from),
-            ShardMessage::Applied { offset, removing } => {
-                self.publisher.shard_applied(turn, from, offset, removing)
-            }
+            ShardMessage::Rehomed => self.metadata.startup.shard_resharded(from),
+            ShardMessage::Applied { offset, removing } => self
+                .metadata
+                .publisher
+                .shard_applied(turn, from, offset, removing),
         }
     }
 
@@ -250,7 +258,8 @@ impl Shard {
         let turn = turn!(self, now, out);
         match released {
             Released::Visible { id: METADATA, .. } => {
-                self.controller
+                self.metadata
+                    .controller
                     .follow(turn, METADATA, self.storage.replica(METADATA))
             }
             Released::Visible {
@@ -263,7 +272,7 @@ impl Shard {
                 } else if Some(id.topic) == self.transactions_topic {
                     self.transactions.follow(turn, id, self.storage.replica(id));
                 }
-                self.marker_writer.follow(turn, id, watermark);
+                self.participants.follow(turn, id, watermark);
                 self.requests.visible(turn, id, watermark, moved)
             }
             Released::Start {
@@ -280,7 +289,7 @@ impl Shard {
             Released::Gone(id) => {
                 self.groups.follow(turn, id, None);
                 self.transactions.follow(turn, id, None);
-                self.marker_writer.follow(turn, id, Watermark::NONE);
+                self.participants.follow(turn, id, Watermark::NONE);
                 self.requests.gone(turn, id)
             }
         }
@@ -323,15 +332,10 @@ impl Shard {
         self.gateway.note_fencing(turn, first, records);
         self.requests.recheck_shed();
         self.marker_sender.metadata_changed(turn);
-        let released = self.verifier.metadata_changed(turn);
+        let released = self.participants.metadata_changed(turn);
         self.resume_writes(now, released, out);
-        if first
-            || records
-                .iter()
-                .any(|it| matches!(it, Record::RemoveCredential(_)))
-        {
-            self.gateway.close_deleted_users(turn!(self, now, out));
-        }
+        self.gateway
+            .close_deleted_users(turn!(self, now, out), first, records);
         if !planted!(self.config, WaitingRequestsSeeFirstImageOnly) || first {
             for waited in self.requests.take_awaiting() {
                 self.receive_request(

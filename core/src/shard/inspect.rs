@@ -63,12 +63,12 @@ impl Shard {
 
     /// The durable voter set. Only the metadata shard has one.
     pub fn voters(&self) -> Option<&crate::contract::peer::VoterSet> {
-        self.member.as_ref().map(|it| it.voters())
+        self.metadata.member.as_ref().map(|it| it.voters())
     }
 
     /// The quorum as this node sees it. Only the metadata shard knows it, once it has joined.
     pub fn quorum(&self) -> Option<QuorumReport> {
-        self.member.as_ref().map(|it| it.report())
+        self.metadata.member.as_ref().map(|it| it.report())
     }
 
     /// How full the shard's journal is.
@@ -103,9 +103,10 @@ impl Shard {
 
     /// The controller's image, if the controller runs here and all its records are committed.
     pub fn durable_metadata(&self) -> Option<&Image> {
-        self.controller
+        self.metadata
+            .controller
             .hard(METADATA)
-            .filter(|_| self.controller.is_committed(METADATA))
+            .filter(|_| self.metadata.controller.is_committed(METADATA))
     }
 
     /// The groups of this partition, if they are loaded here and all their records are committed.
@@ -168,7 +169,11 @@ impl Shard {
             .pending_counts()
             .into_iter()
             .chain(self.storage.pending_counts());
-        let forwarded = self.member.as_ref().map_or(0, |it| it.unfinished());
+        let forwarded = self
+            .metadata
+            .member
+            .as_ref()
+            .map_or(0, |it| it.unfinished());
         let own = [
             ("requests for the controller", forwarded),
             (
@@ -182,14 +187,10 @@ impl Shard {
                 self.transactions.unfinished(),
             ),
             ("prepared transactions", self.marker_sender.unfinished()),
-            ("uncommitted markers", self.marker_writer.unfinished()),
+            ("markers and grants", self.participants.unfinished()),
             (
-                "producers that wait for a grant",
-                self.verifier.unfinished(),
-            ),
-            (
-                "answers of the controller",
-                self.controller.unfinished() + self.publisher.unfinished(),
+                "responses of the controller",
+                self.metadata.controller.unfinished() + self.metadata.publisher.unfinished(),
             ),
         ];
         let mut all = clients.chain(hosted).chain(own);

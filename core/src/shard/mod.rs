@@ -7,12 +7,12 @@
 //! component calls another. The gateway sends requests as messages, even to its own shard. The last shard of a broker
 //! hosts the metadata log and serves no clients. See "The core's contract" in `docs/architecture.md`.
 
+mod coordinators;
 mod dispatch;
-mod groups;
 mod inspect;
+mod metadata;
 mod participants;
 mod peers;
-mod quorum;
 mod requests;
 mod settle;
 #[cfg(all(test, feature = "work", feature = "planted"))]
@@ -27,22 +27,22 @@ pub use crate::storage::shards_to_run;
 
 use std::collections::VecDeque;
 
-use crate::broker::{Startup, Stopping};
+use metadata::MetadataShard;
+
+use crate::broker::Stopping;
 use crate::config::{ClientListener, Config};
 use crate::contract::{Effects, HaltCause, ShardMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
 use crate::ids::{Caller, Uuid};
 use crate::image::Image;
-use crate::ledger::{Following, Ledgers, Preview};
-use crate::metadata::{Controller, Publisher};
-use crate::quorum::Member;
+use crate::ledger::Ledgers;
 use crate::replication::Replication;
 use crate::requests::{Requester, Requests, Unverified};
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
 use crate::time::{Instant, Now};
-use crate::transaction::{MarkerSender, MarkerWriter, TransactionCoordinator, Verifier};
+use crate::transaction::{MarkerSender, Participants, TransactionCoordinator};
 
 /// One shard of a broker: a pure function of (config, seed, inputs).
 #[derive(Clone, Debug)]
@@ -64,20 +64,10 @@ pub struct Shard {
     /// The id of `__transaction_state`, if there is that topic.
     transactions_topic: Option<Uuid>,
     marker_sender: MarkerSender,
-    marker_writer: MarkerWriter,
-    verifier: Verifier<Unverified>,
+    participants: Participants<Unverified>,
     replication: Replication,
     lease: Instant,
-    /// The remaining components work only on the metadata shard.
-    startup: Startup,
-    /// Set while the startup checks the metadata log.
-    preview: Option<Preview<Controller>>,
-    controller: Ledgers<Controller, Caller>,
-    publisher: Publisher,
-    /// Set once the startup has joined the quorum.
-    member: Option<Member>,
-    committed: Following<Controller>,
-    seed: Seed,
+    metadata: MetadataShard,
 }
 
 /// Borrows the fields that every component needs as a [`crate::turn::Turn`].
@@ -122,28 +112,21 @@ impl Shard {
             gateway: Gateway::new(&config.limits, listeners),
             requests: Requests::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
-            controller: Ledgers::new(seed.stream(Key::Ledger)),
             groups: Ledgers::new(seed.stream(Key::Groups)),
             offsets_topic: None,
             transactions: Ledgers::new(seed.stream(Key::Transactions)),
             transactions_topic: None,
             marker_sender: MarkerSender::default(),
-            marker_writer: MarkerWriter::default(),
-            verifier: Verifier::default(),
-            publisher: Publisher::default(),
-            startup: Startup::default(),
-            preview: None,
+            participants: Participants::new(),
             stopping: Stopping::default(),
             replication: Replication::default(),
             lease: Instant(0),
-            member: None,
-            committed: Following::new(),
-            seed,
+            metadata: MetadataShard::new(seed),
             config,
         };
         shard.storage.begin(turn!(shard, now, out));
         if shard.config.is_quorum() {
-            shard.startup.begin(turn!(shard, now, out));
+            shard.metadata.startup.begin(turn!(shard, now, out));
         }
         shard
     }

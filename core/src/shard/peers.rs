@@ -1,47 +1,91 @@
-//! Runs the cluster's part of a turn: the election, replication, and applying committed metadata.
+//! Routes the datagrams of other brokers, and runs the cluster's part of a turn.
 
 use super::{turn, Shard};
-use crate::contract::{Effects, HaltCause};
-use crate::disk::DiskResult;
-use crate::metadata::METADATA;
+use crate::contract::peer::{Datagram, PeerMessage};
+use crate::contract::Effects;
+use crate::requests::Requester;
 use crate::time::Now;
+use crate::transaction::{coordinator_of, is_for_this_shard, Command};
 
 impl Shard {
-    /// Acts on the messages of other brokers, and sends them this broker's news.
-    pub(super) fn step_cluster(&mut self, now: Now, out: &mut Effects) {
-        self.elect(now, out);
-        self.replicate(now, out);
-        self.apply_metadata(now, None, out);
-        self.run_pending(now, 0, out);
-        if self.member.is_none() || self.storage.is_halted() {
-            // The journal may not be open yet.
+    /// Passes a datagram to the component that handles it.
+    pub(super) fn receive_datagram(&mut self, now: Now, datagram: Datagram, out: &mut Effects) {
+        // A shard that stops ignores the datagrams of transactions, and their senders repeat them.
+        let serves = self.is_ready() && !self.stopping.is_requested();
+        let turn = turn!(self, now, out);
+        if datagram.is_of_transactions() && !(serves && is_for_this_shard(turn, &datagram)) {
             return;
         }
-        while let (Some(member), Some(image)) = (&mut self.member, self.controller.hard(METADATA)) {
-            let turn = turn!(self, now, out);
-            let room = self.storage.admin_space(false);
-            match member.next_command(turn, image, room.map(|it| self.publisher.space(it))) {
-                Some((caller, command)) => self.command(now, caller, command, out),
-                None => break,
+        match datagram.message {
+            PeerMessage::Enlist(request) => {
+                let id = coordinator_of(turn.image, &request.transactional_id);
+                if let Some(id) = id.filter(|_| turn.has_lease()) {
+                    let leader = Requester::Leader(datagram.from);
+                    self.transactions
+                        .submit(id, Command::Enlist(request), leader);
+                }
+            }
+            PeerMessage::Enlisted(response) => {
+                let released = self.participants.receive_grants(turn, &response);
+                self.resume_writes(now, released, out);
+            }
+            PeerMessage::Markers(all) => {
+                for marker in all.markers {
+                    self.receive_marker(now, datagram.from, marker, out);
+                }
+            }
+            PeerMessage::Marked(all) => {
+                for marker in &all.markers {
+                    self.marker_sender.marked(turn, marker);
+                }
+            }
+            PeerMessage::Pull(_)
+            | PeerMessage::Pulled(_)
+            | PeerMessage::CopyWanted(_)
+            | PeerMessage::Copied(_)
+            | PeerMessage::Status(_)
+            | PeerMessage::Leaving(_)
+            | PeerMessage::Request(_)
+            | PeerMessage::Response(_)
+            | PeerMessage::AlterIsr(_)
+            | PeerMessage::HighWatermarksWanted(_)
+            | PeerMessage::HighWatermarks(_)
+            | PeerMessage::Proxied(_)
+            | PeerMessage::ProxiedResponse(_) => {
+                let other = self.replication.receive(turn, datagram);
+                if let (Some(datagram), Some(member)) = (other, &mut self.metadata.member) {
+                    let received = member.receive(turn, datagram);
+                    received.unwrap_or_else(|reason| self.storage.fail(turn, reason));
+                }
             }
         }
+    }
+
+    /// Runs the election, replication and the controller, and publishes the committed metadata.
+    pub(super) fn step_cluster(&mut self, now: Now, out: &mut Effects) {
         let turn = turn!(self, now, out);
-        let published = self.publisher.published();
-        let answers = self.member.as_mut().map(|it| it.published(turn, published));
-        for (caller, response) in answers.into_iter().flatten() {
-            self.publisher.answer(turn, caller, published, response);
+        self.metadata
+            .elect(turn, &mut self.storage, &mut self.replication);
+        self.replicate(now, out);
+        let turn = turn!(self, now, out);
+        self.metadata.publish(turn, &mut self.storage, None);
+        self.run_pending(now, 0, out);
+        // Before the node has joined the quorum, the journal may not be open.
+        if self.metadata.member.is_some() && !self.storage.is_halted() {
+            let turn = turn!(self, now, out);
+            self.metadata.run_commands(turn, &mut self.storage);
         }
     }
 
     fn replicate(&mut self, now: Now, out: &mut Effects) {
         let turn = turn!(self, now, out);
         let mut changed = self.storage.take_changed();
-        for (id, learned) in self.replication.begin(turn, &self.storage, &mut changed) {
-            self.storage.apply_update(id, learned);
+        for (id, update) in self.replication.begin(turn, &self.storage, &mut changed) {
+            self.storage.apply_update(id, update);
         }
-        while let Some(mut answer) = self.replication.next_response() {
-            let stop = answer.apply(turn, &mut self.storage).err();
-            self.replication.response_applied(turn, answer, stop);
+        while let Some(mut response) = self.replication.next_response() {
+            let stop = response.apply(turn, &mut self.storage).err();
+            self.replication.response_applied(turn, response, stop);
         }
         for copy in self.replication.take_copies() {
             self.storage.take_copy(turn, &copy);
@@ -51,59 +95,14 @@ impl Shard {
         }
         while !changed.is_empty() || self.storage.has_changed() {
             for id in changed {
-                for learned in self.replication.poll(turn, &self.storage, id) {
-                    self.storage.apply_update(id, learned);
+                for update in self.replication.poll(turn, &self.storage, id) {
+                    self.storage.apply_update(id, update);
                 }
             }
             changed = self.storage.take_changed();
         }
-        for (ask, part) in self.replication.send(turn, &self.storage) {
-            self.requests.done(turn, ask, part);
+        for (at, part) in self.replication.send(turn, &self.storage) {
+            self.requests.done(turn, at, part);
         }
-    }
-
-    fn elect(&mut self, now: Now, out: &mut Effects) {
-        let (Some(member), Some(replica)) = (&mut self.member, self.storage.replica(METADATA))
-        else {
-            return;
-        };
-        let turn = turn!(self, now, out);
-        member.set_unhealthy(turn, self.storage.is_unhealthy(METADATA));
-        let (facts, quorum) = member.advance(turn, replica, self.startup.durable());
-        facts
-            .into_iter()
-            .for_each(|it| self.startup.store(turn, it));
-        if let Some(quorum) = quorum {
-            self.replication.set_quorum(quorum);
-            match member.leadership(turn) {
-                Some(leadership) => self.storage.lead(METADATA, leadership),
-                None => self.storage.resign(METADATA, quorum.epoch),
-            }
-        }
-    }
-
-    /// Applies newly committed metadata, or the result of reading it, and publishes it to all shards.
-    pub(super) fn apply_metadata(&mut self, now: Now, read: Option<DiskResult>, out: &mut Effects) {
-        let (Some(member), Some(replica)) = (&mut self.member, self.storage.replica_mut(METADATA))
-        else {
-            return;
-        };
-        let turn = turn!(self, now, out);
-        let outcome = self
-            .committed
-            .step(turn, replica, read)
-            .map_err(HaltCause::Metadata)
-            .and_then(|(from, records)| {
-                if records.is_empty() {
-                    return Ok(());
-                }
-                member.observe(turn, from, &records);
-                if member.applied(turn, self.committed.hard())? {
-                    self.publisher
-                        .follow(turn, from, records, self.committed.hard());
-                }
-                Ok(())
-            });
-        outcome.unwrap_or_else(|reason| self.storage.fail(turn, reason));
     }
 }

@@ -1,36 +1,18 @@
-//! Connects `requests/` to `storage/`: starts each part of a request, and blocks writes while the journal is full.
+//! Connects `requests/` to `storage/`: starts each part of a request, and runs the writes that are admitted.
 
 use super::{turn, Shard};
 use crate::api::{Request, Response};
-use crate::batch::{is_transactional, HEADER_LEN};
+use crate::batch::is_transactional;
 use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
 use crate::quorum::lease;
 use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requester, Requests};
-use crate::storage::{AppendOutcome, Storage};
+use crate::storage::Storage;
 use crate::time::Now;
+use crate::transaction::check_abort;
 use crate::work::WorkResult;
-
-/// The partitions whose commits must wake a fetch that waits for `enough` bytes. If one batch is enough and is there,
-/// this round ends the wait, and watching hundreds of partitions would cost more than reading them.
-fn watched_partitions(
-    storage: &Storage,
-    parts: &[(u32, PartitionId, PartitionRequest)],
-    enough: u64,
-    isolation: Isolation,
-) -> Vec<PartitionId> {
-    let has_batch = |(_, id, what): &(u32, PartitionId, PartitionRequest)| {
-        let end = storage.replica(*id).map(|it| isolation.visible(it).end());
-        matches!(what, PartitionRequest::Fetch(it) if Some(it.fetch_offset) < end)
-    };
-    if enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
-        Vec::new()
-    } else {
-        parts.iter().map(|(_, id, _)| *id).collect()
-    }
-}
 
 impl Shard {
     /// Takes a request from a gateway. It waits if it was routed by newer metadata than this shard has.
@@ -92,9 +74,8 @@ impl Shard {
             } => {
                 if let Some(enough) = interest {
                     let storage = &self.storage;
-                    let ids = watched_partitions(storage, &parts, enough, isolation);
+                    let ids = isolation.watched(storage, &parts, enough);
                     let replica = |id| storage.replica(id);
-                    let turn = turn!(self, now, out);
                     self.requests
                         .register_fetch(turn, caller, ids, enough, isolation, replica);
                 }
@@ -113,7 +94,7 @@ impl Shard {
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
-        match &mut self.member {
+        match &mut self.metadata.member {
             Some(member) if !member.is_sole_voter() => {
                 member.forward(turn, caller, &client, &request)
             }
@@ -169,7 +150,13 @@ impl Shard {
                 self.requests
                     .replica_status(turn, at, replica, &self.storage)
             }
-            PartitionRequest::Abort(marker) => self.abort_for_operator(now, at, id, marker, out),
+            PartitionRequest::Abort(marker) => {
+                let outcome = check_abort(replica, marker)
+                    .and_then(|()| self.append_marker(now, id, marker, out))
+                    .inspect(|_| self.participants.revoke(id, marker.producer_id));
+                let turn = turn!(self, now, out);
+                self.requests.aborted(turn, at, id, outcome)
+            }
             PartitionRequest::Size => self.requests.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.requests.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {
@@ -259,78 +246,35 @@ impl Shard {
         }
     }
 
-    /// Whether the write must wait until the journal has grown or freed space.
-    fn must_block(&self, what: &Blocked) -> bool {
-        match what {
-            Blocked::Batch(batch) => {
-                self.lacks_journal_space(batch, self.requests.is_from_large_request(batch))
-            }
-            Blocked::DeleteRecords { .. } | Blocked::Admin(..) => {
-                self.storage.admin_space(what.frees_space()).is_none()
-            }
+    fn run_or_block(&mut self, now: Now, write: Blocked, out: &mut Effects) {
+        if let Some(write) = self.requests.admit(&self.config, &self.storage, write) {
+            self.run(now, write, out)
         }
-    }
-
-    fn lacks_journal_space(&self, batch: &Batch, large: bool) -> bool {
-        let large = large && !self.requests.is_large_batch_due();
-        self.storage
-            .batch_must_wait(&self.config, batch.records.len(), large)
-    }
-
-    fn run_or_block(&mut self, now: Now, what: Blocked, out: &mut Effects) {
-        let is_behind =
-            self.requests.is_behind(&what) && !planted!(self.config, SmallBatchOvertakesBlocked);
-        if is_behind || self.must_block(&what) {
-            return self.requests.block(what);
-        }
-        if let Blocked::Batch(batch) = &what {
-            self.requests.batch_passed(batch);
-        }
-        self.run(now, what, out)
     }
 
     /// Runs the blocked writes that now fit in the journal.
     pub(super) fn resume_blocked(&mut self, now: Now, out: &mut Effects) {
-        while let (Some(frees_space), _) = self.may_resume() {
-            if let Some(next) = self.requests.pop_blocked(frees_space) {
-                self.run(now, next, out);
-            }
+        while let Some(write) = self.requests.resume_admin(&self.storage) {
+            self.run(now, write, out);
         }
-        while let (_, Some(large)) = self.may_resume() {
-            if let Some(next) = self.requests.pop_batch(large) {
-                self.run(now, Blocked::Batch(next), out);
-            }
+        while let Some(batch) = self.requests.resume_batch(&self.config, &self.storage) {
+            self.run(now, Blocked::Batch(batch), out);
             planted!(self.config, OneBlockedBatchPerTurn => break);
         }
     }
 
     /// Whether a write needs a checkpoint to free journal space, and not only the end of the running sync.
     pub fn waits_for_journal_space(&self) -> bool {
-        let lacks = |(large, batch): (bool, &Batch)| {
-            !self.storage.has_space_for(batch.records.len(), large)
-        };
-        self.requests.first_blocked().next().is_some()
-            || self.requests.first_batches().any(lacks)
-            || self.groups_wait()
-            || self.transactions_wait()
+        self.requests.waits_for_journal_space(&self.storage)
+            || self.is_held(&self.groups)
+            || self.is_held(&self.transactions)
             || self.replication.waits_for_journal_space()
-    }
-
-    /// Returns the admin queue and the class of batches whose first write now fits in the journal, if any.
-    fn may_resume(&self) -> (Option<bool>, Option<bool>) {
-        let mut first = self.requests.first_blocked();
-        let next = first.find(|next| !self.must_block(next));
-        let next = next.map(Blocked::frees_space);
-        let mut batches = self.requests.first_batches();
-        let fits = batches.find(|(large, batch)| !self.lacks_journal_space(batch, *large));
-        (next, fits.map(|(large, _)| large))
     }
 
     /// For checkers: whether a blocked write would fit now. Space that the end of a turn frees is used in the next
     /// turn.
     pub fn waits_in_vain(&self) -> bool {
-        let (next, batch) = self.may_resume();
-        next.is_some() || batch.is_some()
+        self.requests.can_resume(&self.config, &self.storage)
     }
 
     fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
@@ -342,24 +286,16 @@ impl Shard {
         let turn = turn!(self, now, out);
         match what {
             Blocked::Admin(caller, client, request) => {
-                self.decide_own(now, caller, &client, &request, out)
+                let storage = &mut self.storage;
+                self.metadata
+                    .decide_own(turn, storage, caller, &client, &request)
             }
             Blocked::Batch(batch) => {
-                let Batch { id, records, .. } = &batch;
-                let admitted = batch.admitted.clone();
-                match self.storage.produce(turn, *id, records, admitted) {
-                    // The retries of a batch that cannot commit would fill the pool again.
-                    Some(AppendOutcome::Appended(it))
-                        if !it.fresh && !it.visible && self.storage.is_under_min_isr(*id) =>
-                    {
-                        self.requests.time_out_uncommitted(turn, batch.at, *id)
-                    }
-                    Some(appending) => self.requests.produced(turn, &batch, appending),
-                    None => {
-                        let gone = PartitionRequest::Produce(bytes::Bytes::new());
-                        self.requests.unknown(turn, batch.at, *id, &gone);
-                    }
-                }
+                let validated = batch.admitted.clone();
+                let outcome = self
+                    .storage
+                    .produce(turn, batch.id, &batch.records, validated);
+                self.requests.produced(turn, &self.storage, &batch, outcome);
             }
             Blocked::DeleteRecords { at, id, offset } => {
                 let replica = self.storage.replica(id);

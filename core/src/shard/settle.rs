@@ -22,7 +22,9 @@ impl Shard {
 
     fn run_turn(&mut self, now: Now, out: &mut Effects) {
         if self.config.is_quorum() && !self.stopping.is_requested() {
-            self.advance_startup(now, out);
+            let turn = turn!(self, now, out);
+            self.metadata
+                .advance_startup(turn, &mut self.storage, &self.gateway);
         }
         self.load_coordinators(now, out);
         self.gateway.expire_requests(turn!(self, now, out));
@@ -71,9 +73,13 @@ impl Shard {
             return None;
         }
         let runs = self.accepts_requests() && self.gateway.has_runnable();
-        let loads = self.controller.to_load().is_some() && !self.stopping.is_requested();
-        let metadata = self.member.as_ref().and_then(|_| self.metadata_replica());
-        let loads = loads || metadata.is_some_and(|it| self.committed.is_behind(it));
+        let loads = self.metadata.controller.to_load().is_some() && !self.stopping.is_requested();
+        let metadata = self
+            .metadata
+            .member
+            .as_ref()
+            .and_then(|_| self.metadata_replica());
+        let loads = loads || metadata.is_some_and(|it| self.metadata.committed.is_behind(it));
         if runs
             || loads
             || self.requests.has_parts()
@@ -84,14 +90,24 @@ impl Shard {
         let drains = self.stopping.is_requested() && !self.stopping.is_drained();
         let clients = self.gateway.next_deadline(&self.config.limits, drains);
         let storage = self.storage.next_deadline(self.image.is_some());
-        let resumes = self.groups.held_bytes().is_some() && !self.groups_wait();
-        let groups = resumes
-            .then_some(Instant(0))
-            .or(self.groups.next_deadline(!self.stopping.is_requested()));
-        let member = self.member.as_ref().and_then(|it| it.next_deadline());
+        let groups = self.deadline(&self.groups);
+        let member = self
+            .metadata
+            .member
+            .as_ref()
+            .and_then(|it| it.next_deadline());
         let peers = self.replication.next_deadline();
-        let transactions = self.transactions_deadline();
-        let all = [clients, storage, groups, transactions, member, peers];
+        let transactions = self.deadline(&self.transactions);
+        let datagrams = self.next_datagram_at();
+        let all = [
+            clients,
+            storage,
+            groups,
+            transactions,
+            datagrams,
+            member,
+            peers,
+        ];
         all.into_iter().flatten().min()
     }
 
@@ -111,7 +127,7 @@ impl Shard {
         let idle = unasked
             && self.storage.is_at_rest()
             && self.requests.is_idle()
-            && self.startup.running().is_none();
+            && self.metadata.startup.running().is_none();
         if idle && self.storage.try_finish_stop() {
             out.halt = Some(Halt::Clean);
         }

@@ -1,60 +1,20 @@
-//! Connects the transaction coordinator to `storage/`, to its callers and to the sender of its markers.
+//! Connects the transaction coordinator to its callers, to the sender of its markers, and to the participants.
 
 use super::{turn, Shard};
-use crate::contract::peer::{CoordinatorPosition, Datagram, PeerMessage};
+use crate::contract::peer::{CoordinatorPosition, PeerMessage};
 use crate::contract::{Effects, ShardEvent, ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId};
 use crate::ledger::Event;
 use crate::requests::{send_coordinator_response, Requester};
 use crate::time::{Instant, Now};
-use crate::transaction::{self, Command, Record, Reply, TransactionCoordinator};
+use crate::transaction::{self, Record, Reply, TransactionCoordinator};
 
 impl Shard {
-    /// Takes a datagram of a coordinator or a leader. A shard that stops ignores them, and their senders repeat them.
-    pub(super) fn receive_of_transactions(
-        &mut self,
-        now: Now,
-        datagram: Datagram,
-        out: &mut Effects,
-    ) {
-        let serves = self.is_ready() && !self.stopping.is_requested();
-        let turn = turn!(self, now, out);
-        if !serves || !transaction::is_for_this_shard(turn, &datagram) {
-            return;
-        }
-        match datagram.message {
-            PeerMessage::Enlist(question) if turn.has_lease() => {
-                if let Some(id) =
-                    transaction::coordinator_of(turn.image, &question.transactional_id)
-                {
-                    let requester = Requester::Leader(datagram.from);
-                    self.transactions
-                        .submit(id, Command::Enlist(question), requester);
-                }
-            }
-            PeerMessage::Enlisted(response) => {
-                let released = self.verifier.answered(turn, &response);
-                self.resume_writes(now, released, out);
-            }
-            PeerMessage::Markers(all) => {
-                for marker in all.markers {
-                    self.receive_marker(now, datagram.from, marker, out);
-                }
-            }
-            PeerMessage::Marked(all) => {
-                for marker in &all.markers {
-                    self.marker_sender.marked(turn, marker);
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// Sends this turn's questions, markers and confirmations, and runs what follows from them on this shard.
+    /// Sends this turn's requests for grants, markers and confirmations, and runs what follows from them on this shard.
     pub(super) fn step_transactions(&mut self, now: Now, out: &mut Effects) {
         if self.stopping.is_requested() {
-            let released = self.verifier.stop();
+            let released = self.participants.stop();
             return self.resume_writes(now, released, out);
         }
         // A confirmation to this shard leads to a Complete record in the second round, and so in the same journal block.
@@ -63,84 +23,23 @@ impl Shard {
                 return;
             }
             let turn = turn!(self, now, out);
-            self.marker_writer.send(turn);
+            self.participants.send_confirmations(turn);
             for (id, position, command) in self.marker_sender.send(turn) {
                 self.transactions
                     .submit(id, command, Requester::Markers(position));
             }
-            let released = self.verifier.send(turn);
+            let released = self.participants.request_grants(turn);
             self.resume_writes(now, released, out);
             self.run_pending(now, 1, out);
         }
     }
 
-    fn next_datagram_at(&self) -> Option<Instant> {
-        let confirmations = self.marker_writer.has_confirmations().then_some(Instant(0));
-        let all = [
-            self.marker_sender.next_deadline(),
-            self.verifier.next_deadline(),
-            confirmations,
-        ];
-        all.into_iter().flatten().min()
-    }
-
-    /// When transactions need a turn without input.
-    pub(super) fn transactions_deadline(&self) -> Option<Instant> {
+    /// When a datagram of transactions is due. A broker that stops only has waiting writes to fail.
+    pub(super) fn next_datagram_at(&self) -> Option<Instant> {
         let runs = !self.stopping.is_requested();
-        let resumes = self.transactions.held_bytes().is_some() && !self.transactions_wait();
-        let decisions = resumes
-            .then_some(Instant(0))
-            .or(self.transactions.next_deadline(runs));
-        let datagrams = if runs {
-            self.next_datagram_at()
-        } else {
-            self.verifier.next_deadline()
-        };
-        decisions.into_iter().chain(datagrams).min()
-    }
-
-    /// Whether a decision waits for journal space. That blocks all transactional ids of the shard.
-    pub(super) fn transactions_wait(&self) -> bool {
-        let held = self.transactions.held_bytes();
-        held.is_some_and(|bytes| self.storage.must_wait(&self.config, bytes, false))
-    }
-
-    /// Decides the next request, or a due timer if `timers`, and appends the records. Returns false if there was none.
-    pub(super) fn coordinate_transactions(
-        &mut self,
-        now: Now,
-        timers: bool,
-        out: &mut Effects,
-    ) -> bool {
-        if self.transactions_topic.is_none() || self.transactions_wait() {
-            return false;
-        }
-        let turn = turn!(self, now, out);
-        let Some((id, proposal)) = self.transactions.next_proposal(turn, timers) else {
-            return self.transactions.has_events();
-        };
-        let bytes = proposal.bytes();
-        if bytes > 0 && self.storage.must_wait(turn.config, bytes, false) {
-            self.transactions.hold(id, proposal);
-            return true;
-        }
-        let appended = if proposal.records().iter().any(Record::ends_transaction) {
-            self.storage.append_outcome(turn, id, proposal.batches())
-        } else {
-            self.storage.append_decided(turn, id, proposal.batches())
-        };
-        match appended {
-            Err(code) => self.transactions.refused(turn, id, proposal, code),
-            Ok(()) => {
-                self.requests.appended(id, bytes);
-                self.transactions.appended(turn, id, proposal);
-            }
-        }
-        if let Some(soft) = self.transactions.soft_mut(id) {
-            let events = soft.take_events().into_iter();
-            turn.out.notes.extend(events.map(ShardEvent::Transaction));
-        }
-        true
+        let markers = self.marker_sender.next_deadline().filter(|_| runs);
+        let others = self.participants.next_deadline(runs);
+        markers.into_iter().chain(others).min()
     }
 
     pub(super) fn transaction_event(
@@ -198,9 +97,10 @@ impl Shard {
             Some(records) => Vec::from_iter(records.iter().map(|it| &*it.id)),
             None => Vec::from_iter(hard.all().map(|(id, _)| id)),
         };
+        let committed = replica.high_watermark();
         for transactional_id in ids {
             let prepared = hard.prepared(transactional_id);
-            if let Some((offset, value)) = prepared.filter(|it| it.0 < replica.high_watermark()) {
+            if let Some((offset, value)) = prepared.filter(|(offset, _)| *offset < committed) {
                 let position = CoordinatorPosition {
                     index: id.index,
                     epoch: replica.leader_epoch(),

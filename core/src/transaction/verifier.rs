@@ -97,8 +97,8 @@ pub struct Verifier<T> {
     next_token: u64,
 }
 
-impl<T> Default for Verifier<T> {
-    fn default() -> Self {
+impl<T> Verifier<T> {
+    pub fn new() -> Self {
         Verifier {
             grants: BTreeMap::new(),
             waits: BTreeMap::new(),
@@ -106,9 +106,7 @@ impl<T> Default for Verifier<T> {
             next_token: 0,
         }
     }
-}
 
-impl<T> Verifier<T> {
     fn grant(&self, replica: &Replica, producer_id: i64) -> Option<&Grant> {
         let grant = self.grants.get(&(replica.log().id(), producer_id));
         grant.filter(|it| it.leader_epoch == replica.leader_epoch())
@@ -228,7 +226,7 @@ impl<T> Verifier<T> {
     }
 
     /// Takes a coordinator's response.
-    pub fn answered(&mut self, turn: &mut Turn, response: &Enlisted) -> Released<T> {
+    pub fn receive(&mut self, turn: &mut Turn, response: &Enlisted) -> Released<T> {
         let mut released = Vec::new();
         let position = response.position;
         if !is_current(turn.image, position) {

@@ -79,18 +79,13 @@ fn two_components(sources: &[File]) -> Vec<String> {
         .iter()
         .filter(|it| component_of(&it.0).is_some())
         .partition(|it| component_of(&it.0) == Some("shard"));
-    let shard = inside
-        .iter()
-        .flat_map(|it| items(&it.1, "struct"))
-        .find(|it| it.0 == "Shard")
-        .expect("the shard");
-    let types = shard
-        .1
-        .iter()
-        .filter_map(|line| words(line.split_once(": ")?.1).next());
+    let structs = inside.iter().flat_map(|it| items(&it.1, "struct"));
+    let shards = structs.filter(|(name, _)| ["Shard", "MetadataShard"].contains(name));
+    let fields = shards.flat_map(|(_, fields)| fields);
+    let types = fields.filter_map(|line| words(line.split_once(": ")?.1).next());
     let components: Vec<&str> = types.filter(|it| !NO_COMPONENTS.contains(it)).collect();
     let weight = |name: &str| {
-        if name == "Shard" {
+        if ["Shard", "MetadataShard"].contains(&name) {
             components.len()
         } else {
             usize::from(components.contains(&name))

@@ -10,6 +10,7 @@ use crate::error_code::ErrorCode;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
 use crate::ids::ConnId;
+use crate::image::Record;
 use crate::principal::Identity;
 use crate::sasl::Mechanism;
 use crate::turn::Turn;
@@ -220,8 +221,12 @@ impl Gateway {
         });
     }
 
-    /// Closes the connections of the users that the metadata no longer has.
-    pub fn close_deleted_users(&mut self, turn: &mut Turn) {
+    /// Closes the connections of the users that these metadata records have deleted. With `first` they are a whole image.
+    pub fn close_deleted_users(&mut self, turn: &mut Turn, first: bool, records: &[Record]) {
+        let deletes = |it: &Record| matches!(it, Record::RemoveCredential(_));
+        if !first && !records.iter().any(deletes) {
+            return;
+        }
         let all = self.conns.iter_mut();
         let deleted = all.filter(|(_, it)| it.login.is_deleted(turn.image.security()));
         let deleted = Vec::from_iter(deleted.map(|(conn, connection)| {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+
 use super::validation::{shed_error, QueuedBatch, ToCheck};
 use crate::api::{PartitionProduced, RecordError};
 use crate::batch::{is_compressed, parse_header};
@@ -12,7 +14,7 @@ use crate::log::{validate_checked, AppendError};
 use crate::partition::{Replica, Watermark};
 use crate::requests::pending::Batch;
 use crate::requests::Requests;
-use crate::storage::AppendOutcome;
+use crate::storage::{AppendOutcome, Storage};
 use crate::turn::Turn;
 use crate::work::WorkResult;
 
@@ -134,16 +136,26 @@ impl Requests {
         self.validator.pop(id)
     }
 
-    /// Responds with the result of an append, once the batch is committed.
-    pub fn produced(&mut self, turn: &mut Turn, batch: &Batch, appending: AppendOutcome) {
-        let id = batch.id;
-        let at = batch.at;
-        let appended = match appending {
-            AppendOutcome::Appended(appended) => appended,
-            AppendOutcome::Refused(error, log_start) => {
+    /// Responds with the result of [`Storage::produce`], once the batch is committed.
+    pub fn produced(
+        &mut self,
+        turn: &mut Turn,
+        storage: &Storage,
+        batch: &Batch,
+        outcome: Option<AppendOutcome>,
+    ) {
+        let Batch { id, at, .. } = *batch;
+        let appended = match outcome {
+            Some(AppendOutcome::Appended(appended)) => appended,
+            Some(AppendOutcome::Refused(error, log_start)) => {
                 return self.refused(turn, batch, error, log_start);
             }
+            None => return self.unknown(turn, at, id, &PartitionRequest::Produce(Bytes::new())),
         };
+        // The retries of a batch that cannot commit would fill the pool again.
+        if !appended.fresh && !appended.visible && storage.is_under_min_isr(id) {
+            return self.time_out_uncommitted(turn, at, id);
+        }
         if appended.fresh {
             let bytes = batch.records.len() as u64;
             self.fetch_waiters.appended(id, bytes);
@@ -200,7 +212,7 @@ impl Requests {
     }
 
     /// Responds for a batch that is in the log of a partition below its min ISR. The error leaves its outcome open.
-    pub fn time_out_uncommitted(&mut self, turn: &mut Turn, at: PartId, id: PartitionId) {
+    fn time_out_uncommitted(&mut self, turn: &mut Turn, at: PartId, id: PartitionId) {
         let text = "the batch is appended, but fewer replicas are in sync than min.insync.replicas";
         let result = PartitionRequest::Produce(Default::default()).failed(
             id.index as i32,
