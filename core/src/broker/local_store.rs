@@ -35,8 +35,8 @@ schema! {
         vote_epoch: i32;
         /// The candidate of that vote.
         voted_for: NodeId = NodeId(-1);
-        /// The checksum of [`crate::config::Config::voters`], or 0 in a standalone directory. Older builds left zeros from
-        /// this field on.
+        /// The checksum of [`crate::config::Config::voters`], or 0 in a standalone directory. Older builds left zeros
+        /// from this field on.
         voters: u32;
         /// Whether this node's vote counts.
         is_voter: bool;

@@ -66,6 +66,7 @@ impl Takeover {
         lost.extend(also_lost);
         lost.sort();
         lost.dedup();
+        let (last_epoch, end) = log;
         let epoch = before.vote_epoch.saturating_add(EPOCH_MARGIN);
         let state = NodeState {
             vote_epoch: epoch,
@@ -81,8 +82,8 @@ impl Takeover {
                 previous_epoch: before.recovery.epoch,
                 survivor: node,
                 directory,
-                last_epoch: log.0,
-                end: log.1,
+                last_epoch,
+                end,
                 lost: lost.clone(),
             },
             ..before

@@ -1,8 +1,8 @@
 //! The gateway: serves the client connections of one shard.
 //!
 //! It splits each request over the shards that host its partitions, or passes it to the controller, and joins the
-//! results into a response. It alone knows connections and their logins, owns the deadlines of requests, and accounts for the memory
-//! that clients hold. It never touches a log: it sends messages, even to its own shard.
+//! results into a response. It alone knows connections and their logins, owns the deadlines of requests, and accounts
+//! for the memory that clients hold. It never touches a log: it sends messages, even to its own shard.
 
 mod connection;
 mod fanout;
@@ -14,6 +14,7 @@ mod recent;
 mod request;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use connection::state::{is_produce, Connection};
 use connection::work_list::WorkList;
@@ -45,8 +46,8 @@ pub(crate) struct Gateway {
     purgatory: Purgatory,
     sessions: Sessions,
     shedding: Shedding,
-    /// The next producer id to issue, and the end of its block.
-    producer_ids: (i64, i64),
+    /// The ids of this shard's block that are not issued yet.
+    producer_ids: Range<i64>,
     /// Empty if the driver names none.
     listeners: Vec<ClientListener>,
     buckets: Buckets,
@@ -125,7 +126,7 @@ impl Gateway {
             purgatory: Purgatory::default(),
             sessions: Sessions::default(),
             shedding: Shedding::default(),
-            producer_ids: (0, 0),
+            producer_ids: 0..0,
             listeners,
             buckets: Buckets::default(),
             pauses: Timers::default(),
@@ -148,10 +149,10 @@ impl Gateway {
             let replies: u64 = connections()
                 .map(|connection| connection.unsent[lane])
                 .sum();
-            assert_eq!(replies, pool.held(), "answers are miscounted");
+            assert_eq!(replies, pool.held(), "responses are miscounted");
         }
         let waiting = connections().flat_map(Connection::waiting);
-        let waiting = waiting.map(|(_, request, held)| (is_produce(request), *held));
+        let waiting = waiting.map(|it| (is_produce(&it.request), it.held));
         let in_flight = self.in_flight.iter();
         let in_flight = in_flight.filter(|(token, _)| !self.purgatory.contains(**token));
         let in_flight = in_flight.map(|(_, in_flight)| (in_flight.produce, in_flight.held));
@@ -229,15 +230,15 @@ impl Gateway {
                 "sessions of no connection",
                 sessions.connections().filter(has_ended).count(),
             ),
-            ("parked calls", purgatory.len()),
-            ("connections with calls", work.len()),
+            ("parked requests", purgatory.len()),
+            ("connections with requests", work.len()),
             ("deadlines of no connection", leaked),
             (
                 "pauses of no connection",
                 pauses.len().saturating_sub(conns.len()),
             ),
-            ("calls", in_flight.len()),
-            ("deadlines of calls", request_deadlines.len()),
+            ("requests in flight", in_flight.len()),
+            ("deadlines of requests", request_deadlines.len()),
         ]
     }
 

@@ -8,22 +8,20 @@
 use super::Log;
 use crate::contract::peer::AppendAge;
 
-/// The bounds of [`Log::negligible_age_ms`].
-const NEGLIGIBLE_MS: (i64, i64) = (1_000, 3_600_000);
-
 impl Log {
     /// Records that the leader had appended everything in this log by this wall time.
     pub(crate) fn backdate(&mut self, at_ms: i64) {
         self.tail.backdate(self.log_end, at_ms);
     }
 
-    /// A hundredth of the shortest duration in the topic's config. Newer batches are not backdated, so a follower that
-    /// was away for a moment need not write all its partitions behind.
+    /// A hundredth of the shortest duration in the topic's config, between a second and an hour. Newer batches are not
+    /// backdated, so a follower that was away for a moment need not write all its partitions behind.
     fn negligible_age_ms(&self) -> i64 {
         let config = &self.config;
-        let times = [config.retention().0, config.segment_ms, config.min_lag_ms];
+        let (retention_ms, _) = config.retention();
+        let times = [retention_ms, config.segment_ms, config.min_lag_ms];
         let shortest = times.into_iter().filter(|it| *it > 0).min();
-        (shortest.unwrap_or(i64::MAX) / 100).clamp(NEGLIGIBLE_MS.0, NEGLIGIBLE_MS.1)
+        (shortest.unwrap_or(i64::MAX) / 100).clamp(1_000, 3_600_000)
     }
 
     /// The ages of the batches in one read of `bytes` from offset `from`. No age is overstated.

@@ -6,7 +6,7 @@ use crate::error_code::ErrorCode;
 impl Log {
     /// The end of the prefix that this log may share with a leader whose `epoch` ends at `end` (KIP-279).
     pub(crate) fn shared_end(&self, epoch: i32, end: i64) -> i64 {
-        let later = self.epochs().iter().find(|it| it.0 > epoch);
+        let later = self.epochs().iter().find(|(it, _)| *it > epoch);
         later.map_or(end, |(_, start)| end.min(*start))
     }
 
@@ -99,7 +99,7 @@ impl Log {
         self.epochs
             .iter()
             .rfind(|(_, start)| *start < end)
-            .map_or(-1, |it| it.0)
+            .map_or(-1, |(epoch, _)| *epoch)
     }
 }
 

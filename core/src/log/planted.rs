@@ -9,7 +9,7 @@ use crate::format::batch_index::BatchEntry;
 
 /// For `IgnoreIdentityChecksum` and `ScrubberIgnoresIdentityChecksum`: checks only the CRC of each batch.
 pub(crate) fn batches_ignoring_identity(entries: &[BatchEntry], bytes: &Bytes) -> Vec<Bytes> {
-    intact_batches(entries, bytes).map(|it| it.2).collect()
+    Vec::from_iter(intact_batches(entries, bytes).map(|(.., batch)| batch))
 }
 
 impl Log {

@@ -62,7 +62,7 @@ impl Replica {
 
     /// The epoch in which this broker leads, or -1.
     pub fn leader_epoch(&self) -> i32 {
-        self.role.leads().map_or(-1, |(epoch, _)| epoch)
+        self.role.leader().map_or(-1, |it| it.epoch)
     }
 
     /// The leader epoch and the high watermark.
@@ -75,22 +75,22 @@ impl Replica {
 
     /// Whether this broker leads and the partition has other replicas.
     pub fn leads_others(&self) -> bool {
-        self.role.leads().is_some_and(|(_, only)| !only)
+        self.role.leader().is_some_and(|it| !it.only)
     }
 
     /// Whether this broker leads and the partition has no other replica.
     pub(crate) fn is_only(&self) -> bool {
-        self.role.leads().is_some_and(|(_, only)| only)
+        self.role.leader().is_some_and(|it| it.only)
     }
 
     /// See [`Leadership::is_under_min_isr`].
     pub fn is_under_min_isr(&self) -> bool {
-        self.role.is_under_min_isr()
+        self.role.leader().is_some_and(|it| it.is_under_min_isr)
     }
 
     /// The log end when this leadership began, or 0 on a follower.
     pub fn epoch_start(&self) -> i64 {
-        self.role.progress().map_or(0, |it| it.0)
+        self.role.leader().map_or(0, |it| it.start)
     }
 
     /// Whether the previous leader may have reported a higher high watermark (KIP-207).
@@ -100,7 +100,7 @@ impl Replica {
 
     /// The other replicas that the commit rule counts, with their durable end offsets.
     pub fn counted(&self) -> &[(NodeId, i64)] {
-        self.role.progress().map_or(&[], |it| it.1)
+        self.role.leader().map_or(&[], |it| &it.progress)
     }
 
     /// Counts a replica that is proposed for the ISR, until the partition epoch changes (Kafka's maximal ISR).
@@ -121,7 +121,7 @@ impl Replica {
     /// Makes this broker the leader. Returns whether the high watermark moved.
     pub(crate) fn lead(&mut self, leadership: Leadership) -> bool {
         self.log.set_cleaned_by_all((!leadership.only).then_some(0));
-        self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());
+        self.role.lead(leadership, self.log.end());
         self.commit()
     }
 
@@ -129,7 +129,7 @@ impl Replica {
     pub(crate) fn follow(&mut self, epoch: i32) {
         self.log.set_cleaned_by_all(Some(0));
         self.log.follow();
-        self.role = std::mem::take(&mut self.role).follow(epoch);
+        self.role.follow(epoch);
     }
 
     /// Records a follower's durable end on a leader, or the leader's high watermark on a follower. Both count only as
@@ -153,7 +153,7 @@ impl Replica {
 
     /// See [`Replica::is_quarantined`].
     pub(crate) fn quarantine(&mut self) {
-        self.role = std::mem::take(&mut self.role).quarantine();
+        self.role.quarantine();
     }
 
     /// Records that the log is durable below `end`. Returns whether the high watermark moved.
@@ -173,30 +173,28 @@ impl Replica {
     pub(crate) fn append(
         &mut self,
         records: &Bytes,
-        admitted: &ValidatedBatch,
+        validated: &ValidatedBatch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        let Some(leads) = self.role.leads() else {
+        let Some(leader) = self.role.leader() else {
             return Err(AppendError::of_request(
                 ErrorCode::NotLeaderOrFollower,
                 "another broker leads",
             ));
         };
-        self.log.append(records, admitted, leads, now_ms)
+        let leads = (leader.epoch, leader.only);
+        self.log.append(records, validated, leads, now_ms)
     }
 
     /// Returns the result of [`Log::epoch_end`] for the leader's response to a client.
-    pub(crate) fn epoch_end(&self, asked: i32) -> (i32, i64) {
-        let meant = self.meant_epoch(asked);
+    pub(crate) fn epoch_end(&self, requested: i32) -> (i32, i64) {
+        let meant = self.meant_epoch(requested);
         let (epoch, end) = self.log.epoch_end(meant, self.leader_epoch());
-        (
-            if meant == asked {
-                epoch
-            } else {
-                epoch.min(asked)
-            },
-            end,
-        )
+        if meant == requested {
+            (epoch, end)
+        } else {
+            (epoch.min(requested), end)
+        }
     }
 
     /// Returns the result of [`Log::diverging`] for the leader's response to a client.
@@ -216,10 +214,10 @@ impl Replica {
 
     /// Maps epoch 0 to the log's first epoch, because Kafka's partitions start in epoch 0 and ours later. Some Go
     /// clients commit every offset with epoch 0, and a Java consumer would rewind if that epoch ended at offset 0.
-    fn meant_epoch(&self, asked: i32) -> i32 {
+    fn meant_epoch(&self, requested: i32) -> i32 {
         match self.log.epochs().first() {
-            Some((first, _)) if asked == 0 => *first,
-            _ => asked,
+            Some((first, _)) if requested == 0 => *first,
+            _ => requested,
         }
     }
 

@@ -52,6 +52,26 @@ impl Leadership {
     }
 }
 
+/// The state of one leadership.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    pub epoch: i32,
+    /// See [`Leadership::only`].
+    pub only: bool,
+    pub partition_epoch: i32,
+    pub is_under_min_isr: bool,
+    /// The log end when this leadership began.
+    pub start: i64,
+    /// The durable ends of the other replicas that count for a commit.
+    pub progress: Vec<(NodeId, i64)>,
+}
+
+impl Leader {
+    fn ends(&self) -> impl Iterator<Item = i64> + '_ {
+        self.progress.iter().map(|(_, end)| *end)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum State {
     #[default]
@@ -62,19 +82,10 @@ enum State {
         /// The leader's high watermark, up to where this log is verified to match the leader's.
         verified: i64,
     },
-    Leader {
-        epoch: i32,
-        only: bool,
-        partition_epoch: i32,
-        is_under_min_isr: bool,
-        /// The log end when this leadership began.
-        start: i64,
-        /// The durable ends of the other replicas that count for a commit.
-        progress: Vec<(NodeId, i64)>,
-    },
+    Leader(Leader),
 }
 
-/// A replica's role. A transition consumes it.
+/// A replica's role.
 #[derive(Clone, Debug, Default)]
 pub struct Role {
     state: State,
@@ -83,93 +94,49 @@ pub struct Role {
 }
 
 impl Role {
-    pub fn lead(self, leadership: Leadership, end: i64) -> Role {
-        let Leadership {
-            epoch,
-            rule,
-            others,
-            only,
-            partition_epoch,
-            is_under_min_isr,
-        } = leadership;
-        let (start, mut progress, was) = match self.state {
-            State::Leader {
-                epoch: same,
-                start,
-                progress,
-                partition_epoch,
-                ..
-            } if same == epoch => (start, progress, Some(partition_epoch)),
-            _ => (end, Vec::new(), None),
+    pub fn lead(&mut self, terms: Leadership, end: i64) {
+        let before = self.leader().filter(|it| it.epoch == terms.epoch);
+        let known = before.map_or(&[][..], |it| &it.progress);
+        let progress_of = |node| {
+            let found = known.iter().find(|(of, _)| *of == node);
+            found.copied().unwrap_or((node, 0))
         };
         // In the same partition epoch, a pending ISR proposal may still be granted, so its replica keeps counting.
-        if was != Some(partition_epoch) {
-            let known = |node| {
-                progress
-                    .iter()
-                    .copied()
-                    .find(|it| it.0 == node)
-                    .unwrap_or((node, 0))
-            };
-            progress = others.into_iter().map(known).collect();
-        }
-        Role {
-            state: State::Leader {
-                epoch,
-                only,
-                partition_epoch,
-                is_under_min_isr,
-                start,
-                progress,
-            },
-            rule,
-            ..self
-        }
+        let progress = if before.is_some_and(|it| it.partition_epoch == terms.partition_epoch) {
+            known.to_vec()
+        } else {
+            terms.others.into_iter().map(progress_of).collect()
+        };
+        self.state = State::Leader(Leader {
+            epoch: terms.epoch,
+            only: terms.only,
+            partition_epoch: terms.partition_epoch,
+            is_under_min_isr: terms.is_under_min_isr,
+            start: before.map_or(end, |it| it.start),
+            progress,
+        });
+        self.rule = terms.rule;
     }
 
-    pub fn follow(self, epoch: i32) -> Role {
-        let state = match self.state {
-            State::Follower { epoch: same, .. } if same == epoch => self.state,
-            _ => State::Follower { epoch, verified: 0 },
-        };
-        Role { state, ..self }
+    pub fn follow(&mut self, epoch: i32) {
+        if !matches!(self.state, State::Follower { epoch: same, .. } if same == epoch) {
+            self.state = State::Follower { epoch, verified: 0 };
+        }
     }
 
     pub fn count_in(&mut self, node: NodeId) {
-        if let State::Leader { progress, .. } = &mut self.state {
-            progress.push((node, 0));
+        if let State::Leader(leader) = &mut self.state {
+            leader.progress.push((node, 0));
         }
     }
 
-    /// For a leader: the start of its epoch, and the other replicas that count.
-    pub fn progress(&self) -> Option<(i64, &[(NodeId, i64)])> {
+    pub fn quarantine(&mut self) {
+        self.state = State::Quarantined;
+    }
+
+    pub fn leader(&self) -> Option<&Leader> {
         match &self.state {
-            State::Leader {
-                start, progress, ..
-            } => Some((*start, progress)),
-            State::Offline | State::Quarantined | State::Follower { .. } => None,
-        }
-    }
-
-    pub fn is_under_min_isr(&self) -> bool {
-        matches!(
-            self.state,
-            State::Leader {
-                is_under_min_isr: true,
-                ..
-            }
-        )
-    }
-
-    pub fn quarantine(self) -> Role {
-        let state = State::Quarantined;
-        Role { state, ..self }
-    }
-
-    /// For a leader: its epoch, and whether it is the only replica.
-    pub fn leads(&self) -> Option<(i32, bool)> {
-        match self.state {
-            State::Leader { epoch, only, .. } => Some((epoch, only)),
+            State::Leader(leader) => Some(leader),
             State::Offline | State::Quarantined | State::Follower { .. } => None,
         }
     }
@@ -193,18 +160,15 @@ impl Role {
     /// See [`Replica::receive_watermark`](super::Replica::receive_watermark).
     pub fn receive_watermark(&mut self, from: NodeId, in_epoch: i32, offset: i64) {
         match &mut self.state {
-            State::Leader {
-                epoch, progress, ..
-            } if *epoch == in_epoch => {
-                for (_, end) in progress.iter_mut().filter(|(node, _)| *node == from) {
+            State::Leader(leader) if leader.epoch == in_epoch => {
+                for (_, end) in leader.progress.iter_mut().filter(|(node, _)| *node == from) {
                     *end = offset.max(*end);
                 }
             }
             State::Follower { epoch, verified } if *epoch == in_epoch => {
                 *verified = offset.max(*verified)
             }
-            State::Leader { .. } | State::Follower { .. } | State::Offline | State::Quarantined => {
-            }
+            State::Leader(_) | State::Follower { .. } | State::Offline | State::Quarantined => {}
         }
     }
 
@@ -218,23 +182,15 @@ impl Role {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {
             (State::Offline | State::Quarantined, _) => 0,
-            _ if self.is_under_min_isr() && !planted!(own, CommitUnderMinIsr) => 0,
             (State::Follower { verified, .. }, _) => held.min(*verified),
-            (State::Leader { progress, .. }, CommitRule::InSync) => {
-                progress.iter().map(|(_, end)| *end).fold(held, i64::min)
-            }
-            (
-                State::Leader {
-                    progress, start, ..
-                },
-                CommitRule::Majority,
-            ) => {
-                let mut ends: Vec<i64> =
-                    progress.iter().map(|(_, end)| *end).chain([held]).collect();
+            (State::Leader(it), _) if it.is_under_min_isr && !planted!(own, CommitUnderMinIsr) => 0,
+            (State::Leader(leader), CommitRule::InSync) => leader.ends().fold(held, i64::min),
+            (State::Leader(leader), CommitRule::Majority) => {
+                let mut ends = Vec::from_iter(leader.ends().chain([held]));
                 ends.sort();
-                let most = ends[(ends.len() - 1) / 2];
-                if most > *start || planted!(own, CommitOldEpochByMajority) {
-                    most
+                let majority = ends[(ends.len() - 1) / 2];
+                if majority > leader.start || planted!(own, CommitOldEpochByMajority) {
+                    majority
                 } else {
                     0
                 }

@@ -1,4 +1,4 @@
-//! Turns what a coordinator's ledger reports into messages for the shard that asked.
+//! Turns the events of a coordinator's ledger into messages for the shard that sent the request.
 
 use crate::api::Response;
 use crate::contract::{ShardEvent, ShardMessage, ShardResponse};

@@ -23,8 +23,8 @@ impl Isolation {
         }
     }
 
-    /// The partitions whose commits must wake a fetch that waits for `enough` bytes. If one batch is enough and is there,
-    /// this round ends the wait, and watching hundreds of partitions would cost more than reading them.
+    /// The partitions whose commits must wake a fetch that waits for `enough` bytes. If one batch is enough and is
+    /// there, this round ends the wait, and watching hundreds of partitions would cost more than reading them.
     pub fn watched(
         self,
         storage: &Storage,

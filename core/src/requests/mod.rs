@@ -357,20 +357,23 @@ impl Requests {
         } = self;
         [
             ("reads", reads.len()),
-            ("batches looked into", validator.len() + search_jobs.len()),
+            ("batches in validation", validator.len() + search_jobs.len()),
             ("lookups", lookups.len()),
             (
-                "asks",
+                "requests of gateways",
                 awaiting_metadata.len() + pending.len() + queue.len(),
             ),
-            ("numbers of asks", by_caller.len()),
-            ("waits", commit_waiters.count() + parked_deletes.len()),
+            ("callers", by_caller.len()),
             (
-                "stalled calls",
+                "waiting responses",
+                commit_waiters.count() + parked_deletes.len(),
+            ),
+            (
+                "blocked admin writes",
                 blocked_admin.iter().map(VecDeque::len).sum::<usize>() + blocked_callers.len(),
             ),
-            ("stalled batches", blocked_batches.len()),
-            ("interests", fetch_waiters.len()),
+            ("blocked batches", blocked_batches.len()),
+            ("waiting fetches", fetch_waiters.len()),
         ]
     }
 }

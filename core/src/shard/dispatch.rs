@@ -78,7 +78,7 @@ impl Shard {
     /// At most `parts` request parts start. If that is 0, no lookup starts either, since a turn may have many inputs.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
         // The timers of coordinators fire only after all inputs of the turn.
-        let mut calls = 0;
+        let mut started = 0;
         let timers = parts > 0 && !self.stopping.is_requested();
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
@@ -104,12 +104,12 @@ impl Shard {
                 batches = batches.saturating_sub(1 + listed);
                 self.requests
                     .continue_lookup(turn!(self, now, out), lookup, replica);
-            } else if calls < REQUESTS_AT_ONCE
+            } else if started < REQUESTS_AT_ONCE
                 && (self.run_groups(now, timers, out)
                     || self.run_transactions(now, timers, out)
                     || self.start_next_request(now, out))
             {
-                calls += 1;
+                started += 1;
             } else {
                 return;
             }
@@ -280,10 +280,10 @@ impl Shard {
                 ask: (request, slot),
                 start,
             } => {
-                let ask = PartId { request, slot };
+                let at = PartId { request, slot };
                 let is_only = self.storage.replica(id).is_some_and(Replica::is_only);
-                if let Some(part) = self.replication.started(turn, id, ask, start, is_only) {
-                    self.requests.done(turn, ask, part);
+                if let Some(part) = self.replication.started(turn, id, at, start, is_only) {
+                    self.requests.done(turn, at, part);
                 }
             }
             Released::Gone(id) => {

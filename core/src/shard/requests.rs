@@ -22,7 +22,7 @@ impl Shard {
         caller: Caller,
         conn: ConnId,
         metadata: i64,
-        ask: ShardRequest,
+        request: ShardRequest,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
@@ -32,14 +32,14 @@ impl Shard {
                 caller,
                 conn,
                 metadata,
-                request: ask,
+                request,
             });
         }
-        let isolation = match ask {
+        let isolation = match request {
             ShardRequest::ReadCommitted { .. } => Isolation::ReadCommitted,
             _ => Isolation::ReadUncommitted,
         };
-        match ask {
+        match request {
             ShardRequest::Admin(request) => {
                 self.receive_admin(now, caller, Identity::BROKER.into(), *request, out)
             }
@@ -159,8 +159,8 @@ impl Shard {
             }
             PartitionRequest::Size => self.requests.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.requests.producers(turn, at, replica.log()),
-            PartitionRequest::Epoch(current, asked) => {
-                let part = Requests::epoch_end(replica, current, asked);
+            PartitionRequest::Epoch(current, requested) => {
+                let part = Requests::epoch_end(replica, current, requested);
                 self.requests.done(turn, at, part);
             }
         }
@@ -211,8 +211,8 @@ impl Shard {
                 let checked = self.requests.batch_checked(turn, id, result);
                 let blocking =
                     checked.map(|(id, heavy)| self.requests.blocking_others(turn, id, heavy));
-                for ask in blocking.into_iter().flatten() {
-                    self.refuse_unvalidated(now, ask, false, out);
+                for request in blocking.into_iter().flatten() {
+                    self.refuse_unvalidated(now, request, false, out);
                 }
                 self.requests.start_checks(turn!(self, now, out));
                 if let Some((partition, _)) = checked {
@@ -230,15 +230,15 @@ impl Shard {
             turn!(self, now, out)
                 .send_to_shard(caller.shard, ShardMessage::Answer { token, answer });
         }
-        let Some(ask) = self.requests.shed(turn!(self, now, out), caller, all) else {
+        let Some(request) = self.requests.shed(turn!(self, now, out), caller, all) else {
             return;
         };
-        self.refuse_unvalidated(now, ask, all, out);
+        self.refuse_unvalidated(now, request, all, out);
     }
 
     /// Refuses the request's batches that wait for a heavy job, or for any job if `all`.
-    fn refuse_unvalidated(&mut self, now: Now, ask: u64, all: bool, out: &mut Effects) {
-        for batch in self.requests.shed_batches(ask, all) {
+    fn refuse_unvalidated(&mut self, now: Now, request: u64, all: bool, out: &mut Effects) {
+        for batch in self.requests.shed_batches(request, all) {
             self.storage.refuse(batch.id, &batch.records);
             let turn = turn!(self, now, out);
             self.requests.refused(turn, &batch, shed_error(), -1);

@@ -17,7 +17,8 @@ impl Shard {
             let released = self.participants.stop();
             return self.resume_writes(now, released, out);
         }
-        // A confirmation to this shard leads to a Complete record in the second round, and so in the same journal block.
+        // A confirmation to this shard leads to a Complete record in the second round, and so in the same journal
+        // block.
         for _ in 0..2 {
             if self.next_datagram_at().is_none_or(|at| at > now.mono) {
                 return;

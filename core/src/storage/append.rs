@@ -123,8 +123,8 @@ impl Storage {
         self.append(turn, id, records, &validated)
     }
 
-    /// Appends a marker, also if its producer has no open transaction here. It may use the journal's reserve, because an
-    /// open transaction holds back retention.
+    /// Appends a marker, also if its producer has no open transaction here. It may use the journal's reserve, because
+    /// an open transaction holds back retention.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS, or KAFKA_STORAGE_ERROR without space. Nothing is appended then.
@@ -167,7 +167,7 @@ impl Storage {
         let is_of_coordinator = || {
             turn.image
                 .transactions_topic()
-                .is_some_and(|it| it.0 == id.topic)
+                .is_some_and(|(topic, _)| topic == id.topic)
         };
         self.has_space_for_batch(batch)
             || (is_of_coordinator() && self.has_reserve_for(batch.len()))

@@ -145,7 +145,10 @@ impl Storage {
         };
         let record = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
         let change = Change::Truncated(log.position().generation);
-        assert!(self.has_space_to_truncate(), "a truncation without room");
+        assert!(
+            self.has_space_to_truncate(),
+            "a truncation without journal space"
+        );
         self.stage_record(id, change, |_| Some(record));
         Ok(())
     }

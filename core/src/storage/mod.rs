@@ -61,7 +61,7 @@ use write_behind::WriteBehind;
 
 use crate::config::Config;
 use crate::contract::{DiskAction, HaltCause, JournalReport};
-use crate::disk::{DiskDone, DiskError, DiskResult};
+use crate::disk::{DiskDone, DiskError, DiskResult, Path};
 use crate::format::ring::PAGE;
 use crate::ids::{OpId, PartitionId};
 use crate::log::Log;
@@ -152,16 +152,17 @@ impl Storage {
         self.lifecycle.halt_cause()
     }
 
+    fn disk_failed(&mut self, turn: &mut Turn, path: Path, action: DiskAction, error: DiskError) {
+        let cause = HaltCause::Disk {
+            path,
+            action,
+            error,
+        };
+        self.fail(turn, cause);
+    }
+
     fn journal_failed(&mut self, turn: &mut Turn, action: DiskAction, error: DiskError) {
-        let path = self.journal.path().clone();
-        self.fail(
-            turn,
-            HaltCause::Disk {
-                path,
-                action,
-                error,
-            },
-        );
+        self.disk_failed(turn, self.journal.path().clone(), action, error);
     }
 
     /// The driver has broken its contract, for example by answering a read with a listing.
@@ -360,11 +361,11 @@ impl Storage {
             ("manifests owed", checkpoints.pending()),
             ("moves", reshard.pending()),
             (
-                "partitions to look at or remove",
+                "partitions to clean up or remove",
                 cleanup.pending_partitions() + cleaner.pending(),
             ),
             ("files to unlink", cleanup.pending_files()),
-            ("things to tell", replicas.unreported()),
+            ("unreported events", replicas.unreported()),
         ]
     }
 

@@ -138,21 +138,21 @@ impl Deciding<'_> {
                 }
                 Ok(Reply::Client(response))
             }
-            Command::Enlist(question) => Ok(Reply::Enlisted(Enlisted {
-                token: question.token,
-                producer_id: question.producer_id,
+            Command::Enlist(request) => Ok(Reply::Enlisted(Enlisted {
+                token: request.token,
+                producer_id: request.producer_id,
                 position: CoordinatorPosition {
                     offset: self.hard.last_offset(),
                     ..CoordinatorPosition::default()
                 },
-                partitions: self.apply(id, resumed, |it| requests::enlist(it, image, question))?,
+                partitions: self.apply(id, resumed, |it| requests::enlist(it, image, request))?,
             })),
             Command::Complete(..) | Command::Due(_) | Command::Sweep => Ok(Reply::Done),
         }
     }
 
     /// Answers a request about one id, or parks it.
-    fn answer_or_park(&mut self, id: &Arc<str>, request: Parked, resumed: bool) {
+    fn respond_or_park(&mut self, id: &Arc<str>, request: Parked, resumed: bool) {
         let mut outcome = self.try_command(id, &request.command, resumed);
         if planted!(self.context.turn, AddAnsweredBeforeCommit)
             && self.state(id) == TransactionState::Ongoing
@@ -197,7 +197,7 @@ impl Deciding<'_> {
                 Some(it) if it.abandoned_at <= self.context.turn.now.mono => {
                     self.decision.replies.push((it.ticket, Reply::Done))
                 }
-                Some(request) => self.answer_or_park(id, request, true),
+                Some(request) => self.respond_or_park(id, request, true),
                 None => self.apply(id, true, |it| it.time_out()),
             },
             command => {
@@ -209,7 +209,7 @@ impl Deciding<'_> {
                     until,
                     abandoned_at: self.context.turn.now.mono.plus_millis(wait_ms),
                 };
-                self.answer_or_park(id, request, false);
+                self.respond_or_park(id, request, false);
             }
         }
         let state = self.state(id);
@@ -253,13 +253,13 @@ impl Deciding<'_> {
             .now
             .wall_ms_believed_since(swept)
             .saturating_sub(kept_ms as i64);
-        let mut room = EXPIRED_BYTES_MAX.min(turn.config.batch_bytes_max() / 2);
+        let mut bytes_left = EXPIRED_BYTES_MAX.min(turn.config.batch_bytes_max() / 2);
         for id in self.hard.idle_since(before_ms) {
-            if room == 0 {
+            if bytes_left == 0 {
                 self.soft.sweep_at = Some(self.context.now.plus_millis(1));
                 return;
             }
-            room = room.saturating_sub(id.len() as u64 + 32);
+            bytes_left = bytes_left.saturating_sub(id.len() as u64 + 32);
             let id = id.clone();
             let value = None;
             self.decision.records.push(Record { id, value });
@@ -310,7 +310,7 @@ impl Ledger for TransactionCoordinator {
         let now = turn.now.mono;
         for (id, value) in hard
             .all()
-            .filter(|it| it.1.state == TransactionState::Ongoing)
+            .filter(|(_, it)| it.state == TransactionState::Ongoing)
         {
             let id = id.into();
             activity.begin(&id, now.plus_millis(value.timeout_ms as u64));

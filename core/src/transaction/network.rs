@@ -15,8 +15,9 @@ use crate::turn::Turn;
 
 /// The most partitions that one datagram names.
 pub const PARTITIONS_PER_DATAGRAM: usize = 1_000;
-/// The first and the longest wait for a response, ms.
-const RESEND_MS: (u64, u64) = (50, 1_000);
+/// The first and the longest wait for a response.
+const RESEND_MIN_MS: u64 = 50;
+const RESEND_MAX_MS: u64 = 1_000;
 
 /// The growing waits between the copies of a datagram.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,7 +28,7 @@ pub struct Backoff {
 impl Backoff {
     /// Returns the time of the next retry, for a message that is sent now.
     pub fn next(&mut self, now: Instant) -> Instant {
-        self.wait_ms = (2 * self.wait_ms).clamp(RESEND_MS.0, RESEND_MS.1);
+        self.wait_ms = (2 * self.wait_ms).clamp(RESEND_MIN_MS, RESEND_MAX_MS);
         now.plus_millis(self.wait_ms)
     }
 }

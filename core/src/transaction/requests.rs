@@ -153,12 +153,12 @@ fn add_partitions(
 pub fn enlist(
     transition: &mut Transition,
     image: &Image,
-    question: &Enlist,
+    request: &Enlist,
 ) -> Result<Vec<EnlistPartition>, ErrorCode> {
-    let producer = ProducerIdAndEpoch::new(question.producer_id, question.producer_epoch);
-    let asked = question.partitions.iter().map(|it| it.id);
-    let known = Vec::from_iter(asked.filter(|id| image.partition(*id).is_some()));
-    let added = match question.adds.then(|| transition.add(producer, &known)) {
+    let producer = ProducerIdAndEpoch::new(request.producer_id, request.producer_epoch);
+    let requested = request.partitions.iter().map(|it| it.id);
+    let known = Vec::from_iter(requested.filter(|id| image.partition(*id).is_some()));
+    let added = match request.adds.then(|| transition.add(producer, &known)) {
         Some(Err(
             error @ (ErrorCode::ConcurrentTransactions | ErrorCode::CoordinatorNotAvailable),
         )) => return Err(error),

@@ -47,7 +47,7 @@ impl Transactions {
 
     /// The ids that have had no transaction since this time, the oldest first.
     pub(super) fn idle_since(&self, time_ms: i64) -> impl Iterator<Item = &Arc<str>> {
-        let old = self.idle.iter().take_while(move |it| it.0 <= time_ms);
+        let old = self.idle.iter().take_while(move |(ms, _)| *ms <= time_ms);
         old.map(|(_, id)| id)
     }
 

@@ -51,8 +51,8 @@ struct Wait<T> {
     covered: Option<usize>,
     /// The newest marker of this producer that was appended since the request was sent.
     marker: Option<CoordinatorPosition>,
-    /// The coordinator that was asked last, and its epoch.
-    asked: Option<(Address, i32)>,
+    /// The coordinator of the last request, and its epoch.
+    sent_to: Option<(Address, i32)>,
     backoff: Backoff,
     due: Instant,
     until: Instant,
@@ -71,11 +71,11 @@ impl<T> Wait<T> {
             .first()
             .map(|it| (it.producer, it.transaction.id.clone()));
         let each = self.writes.into_iter().enumerate().map(|(nth, write)| {
-            let is_asked = self.covered.is_some_and(|it| nth < it)
+            let is_covered = self.covered.is_some_and(|it| nth < it)
                 && first == Some((write.producer, write.transaction.id.clone()));
             let error = match error {
                 Some(ErrorCode::CoordinatorNotAvailable) => error,
-                _ if !is_asked => None,
+                _ if !is_covered => None,
                 Some(ErrorCode::ProducerFenced) => Some(ErrorCode::InvalidProducerEpoch),
                 Some(ErrorCode::InvalidTxnState) if write.transaction.knows_abortable => {
                     Some(ErrorCode::TransactionAbortable)
@@ -149,7 +149,7 @@ impl<T> Verifier<T> {
             first_token: self.next_token,
             covered: None,
             marker: None,
-            asked: None,
+            sent_to: None,
             backoff: Backoff::default(),
             due: Instant(0),
             until: turn.now.mono.plus_millis(turn.config.limits.timeout_min_ms),
@@ -159,7 +159,7 @@ impl<T> Verifier<T> {
         None
     }
 
-    fn ask_again(&mut self, key: Key) {
+    fn request_again(&mut self, key: Key) {
         if let Some(wait) = self.waits.get_mut(&key) {
             let before = std::mem::replace(&mut wait.due, Instant(0));
             self.timers.shift(Some(before), Some(wait.due), key);
@@ -179,7 +179,7 @@ impl<T> Verifier<T> {
     /// have waited too long, and all writes if `__transaction_state` does not exist.
     pub fn send(&mut self, turn: &mut Turn) -> Released<T> {
         let mut released = Vec::new();
-        let mut questions = BTreeMap::<_, Vec<_>>::new();
+        let mut requests = BTreeMap::<_, Vec<_>>::new();
         while let Some(key @ (id, _)) = self.timers.pop_due(turn.now.mono) {
             let has_coordinators = turn.image.transactions_topic().is_some();
             let Some(wait) = self
@@ -190,10 +190,10 @@ impl<T> Verifier<T> {
                 released.extend(self.end_wait(key, Some(ErrorCode::CoordinatorNotAvailable)));
                 continue;
             };
-            wait.asked = wait.coordinator(turn);
+            wait.sent_to = wait.coordinator(turn);
             wait.due = wait.backoff.next(turn.now.mono).min(wait.until);
             self.timers.set(wait.due, key);
-            if let Some(((to, _), first)) = wait.asked.zip(wait.writes.first()) {
+            if let Some(((to, _), first)) = wait.sent_to.zip(wait.writes.first()) {
                 wait.covered.get_or_insert(wait.writes.len());
                 let about = (
                     to,
@@ -202,15 +202,15 @@ impl<T> Verifier<T> {
                     first.transaction.adds,
                 );
                 let error = ErrorCode::None;
-                questions
+                requests
                     .entry(about)
                     .or_default()
                     .push(EnlistPartition { id, error });
             }
         }
-        for ((to, producer, id, adds), all) in questions {
+        for ((to, producer, id, adds), all) in requests {
             for partitions in all.chunks(PARTITIONS_PER_DATAGRAM) {
-                let question = Enlist {
+                let request = Enlist {
                     token: self.next_token,
                     transactional_id: id.to_string(),
                     producer_id: producer.id,
@@ -219,7 +219,7 @@ impl<T> Verifier<T> {
                     partitions: partitions.to_vec(),
                 };
                 self.next_token += 1;
-                network::send(turn, to, PeerMessage::Enlist(question));
+                network::send(turn, to, PeerMessage::Enlist(request));
             }
         }
         released
@@ -248,7 +248,7 @@ impl<T> Verifier<T> {
                     .notes
                     .push(ShardEvent::Transaction(TransactionEvent::VoidGrant));
                 wait.first_token = self.next_token;
-                self.ask_again(key);
+                self.request_again(key);
                 continue;
             }
             if let (ErrorCode::None, Some(first)) = (error, wait.writes.first()) {
@@ -285,8 +285,8 @@ impl<T> Verifier<T> {
             let wait = &self.waits[&key];
             if !leads(turn, key.0, wait.leader_epoch) {
                 released.extend(self.end_wait(key, None));
-            } else if wait.coordinator(turn) != wait.asked {
-                self.ask_again(key);
+            } else if wait.coordinator(turn) != wait.sent_to {
+                self.request_again(key);
             }
         }
         released

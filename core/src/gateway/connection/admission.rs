@@ -9,7 +9,7 @@
 //! Among waiting connections, proven readers alternate with the others. Of the others, the newest and the oldest
 //! alternate, so a client that arrives after a crowd does not wait until the whole crowd has timed out.
 
-use super::state::{is_produce, Connection};
+use super::state::{is_produce, Connection, Queued};
 use super::work_list::{Admission, Capacity, ResponseClass};
 use crate::api::Request;
 use crate::gateway::handlers::metadata::Cluster;
@@ -158,7 +158,7 @@ impl Gateway {
         {
             return self.resume_fetch(turn, token);
         }
-        let Some((_, request, _)) = connection.waiting().front() else {
+        let Some(Queued { request, .. }) = connection.waiting().front() else {
             return self.forget_if_done(conn);
         };
         let produce = is_produce(request);
@@ -173,13 +173,12 @@ impl Gateway {
             return;
         }
         let connection = self.conns.get_mut(&conn);
-        let Some((connection, first)) =
-            connection.and_then(|connection| connection.pop().map(|it| (connection, it)))
+        let Some((Queued { id, request, held }, connection)) =
+            connection.and_then(|it| Some((it.pop()?, it)))
         else {
             return;
         };
         connection.next_response_class = None;
-        let (id, request, held) = first;
         if gone && !produce {
             self.request_pool(produce).give(held);
             return self.schedule_or_forget(conn);
@@ -219,7 +218,7 @@ impl Gateway {
         let Some(connection) = self.conns.get_mut(&conn) else {
             return ResponseClass::Small;
         };
-        let Some((_, request, _)) = connection.waiting().front() else {
+        let Some(Queued { request, .. }) = connection.waiting().front() else {
             return ResponseClass::Small;
         };
         let metadata = turn.image.offset();

@@ -82,11 +82,7 @@ impl Gateway {
         request: Request,
         held: u64,
     ) {
-        let Some(connection) = self
-            .conns
-            .get_mut(&conn)
-            .filter(|connection| !connection.gone)
-        else {
+        let Some(connection) = self.conns.get_mut(&conn).filter(|it| !it.gone) else {
             return;
         };
         connection.heard_at = turn.now.mono;
@@ -104,11 +100,7 @@ impl Gateway {
     /// complete request.
     pub fn receiving(&mut self, turn: &mut Turn, conn: ConnId, bytes: u64, whole: bool) {
         let least = turn.config.limits.pressed_pace_bytes;
-        let Some(connection) = self
-            .conns
-            .get_mut(&conn)
-            .filter(|connection| !connection.gone)
-        else {
+        let Some(connection) = self.conns.get_mut(&conn).filter(|it| !it.gone) else {
             return;
         };
         let receiving = connection.is_receiving();
@@ -168,11 +160,7 @@ impl Gateway {
     ) {
         self.addresses(turn, conn).rewrite(&mut response);
         self.note_added_offsets(turn, conn, &response);
-        let Some(connection) = self
-            .conns
-            .get_mut(&conn)
-            .filter(|connection| !connection.gone)
-        else {
+        let Some(connection) = self.conns.get_mut(&conn).filter(|it| !it.gone) else {
             return;
         };
         if connection.unsent() == 0 {
@@ -226,11 +214,7 @@ impl Gateway {
 
     /// Ends the parked requests of a closed connection. Batches that it has already sent are still appended.
     pub fn hangup(&mut self, turn: &mut Turn, conn: ConnId) {
-        let Some(connection) = self
-            .conns
-            .get_mut(&conn)
-            .filter(|connection| !connection.gone)
-        else {
+        let Some(connection) = self.conns.get_mut(&conn).filter(|it| !it.gone) else {
             return;
         };
         connection.gone = true;

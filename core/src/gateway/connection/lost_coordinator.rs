@@ -2,7 +2,8 @@
 //!
 //! librdkafka drops a broker that Metadata no longer lists, but keeps it as its cached coordinator. It then sends no
 //! TxnOffsetCommit, and looks for the new coordinator only when one of its connections opens or closes. So after a
-//! fencing, the gateway closes a connection that falls silent after AddOffsetsToTxn. Any other producer just reconnects.
+//! fencing, the gateway closes a connection that falls silent after AddOffsetsToTxn. Any other producer just
+//! reconnects.
 
 use crate::api::Response;
 use crate::error_code::ErrorCode;
@@ -35,7 +36,7 @@ impl Gateway {
         }
     }
 
-    /// Looks at a response that leaves.
+    /// Watches the responses of a connection for a successful AddOffsetsToTxn.
     pub(super) fn note_added_offsets(
         &mut self,
         turn: &mut Turn,

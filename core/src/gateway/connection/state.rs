@@ -1,5 +1,6 @@
 //! The state of one client connection: its queued requests, the memory that it holds, and when it last made progress.
 
+use std::cmp::min_by_key;
 use std::collections::{BTreeSet, VecDeque};
 
 use super::work_list::ResponseClass;
@@ -47,6 +48,15 @@ impl Pace {
     }
 }
 
+/// A request that has not started.
+#[derive(Clone, Debug)]
+pub struct Queued {
+    pub id: RequestId,
+    pub request: Request,
+    /// The bytes that it holds in a pool.
+    pub held: u64,
+}
+
 /// A client connection.
 #[derive(Clone, Debug)]
 pub struct Connection {
@@ -58,8 +68,7 @@ pub struct Connection {
     pub(in crate::gateway) granted: Granted,
     /// A quota keeps the driver from reading the connection until then.
     pub(in crate::gateway) paused_until: Option<Instant>,
-    /// Requests that have not started, each with the bytes that it holds in a pool.
-    waiting: VecDeque<(RequestId, Request, u64)>,
+    waiting: VecDeque<Queued>,
     /// The number of Produce requests in `waiting`, and the bytes of all of them.
     waiting_produces: usize,
     waiting_held: u64,
@@ -167,8 +176,8 @@ impl Connection {
 
     /// The latest time at which a steady reader may still be reading what the socket has taken.
     ///
-    /// TCP reports a reader's progress only when a sixteenth of its receive buffer is free. That buffer grows with what the
-    /// client reads, so a client that has read nothing gets no allowance.
+    /// TCP reports a reader's progress only when a sixteenth of its receive buffer is free. That buffer grows with what
+    /// the client reads, so a client that has read nothing gets no allowance.
     fn may_have_read_at(&self) -> Instant {
         let receive_buffer = self
             .sent_bytes
@@ -209,7 +218,7 @@ impl Connection {
     }
 
     /// The queued requests, the next one first.
-    pub fn waiting(&self) -> &VecDeque<(RequestId, Request, u64)> {
+    pub fn waiting(&self) -> &VecDeque<Queued> {
         &self.waiting
     }
 
@@ -218,13 +227,13 @@ impl Connection {
         self.waiting_held += held;
         self.has_added_offsets = false;
         self.idle_at = None;
-        self.waiting.push_back((id, request, held));
+        self.waiting.push_back(Queued { id, request, held });
     }
 
-    pub fn pop(&mut self) -> Option<(RequestId, Request, u64)> {
+    pub fn pop(&mut self) -> Option<Queued> {
         let first = self.waiting.pop_front()?;
-        self.waiting_produces -= usize::from(is_produce(&first.1));
-        self.waiting_held -= first.2;
+        self.waiting_produces -= usize::from(is_produce(&first.request));
+        self.waiting_held -= first.held;
         Some(first)
     }
 
@@ -243,11 +252,8 @@ impl Connection {
             .then_some((request, CloseReason::StalledRequest));
         let reader = (self.unsent() > 0).then_some((reader, CloseReason::StalledReader));
         let early = self.idle_at.map(|at| (at, CloseReason::Idle));
-        let first = [early, login, request, reader].into_iter().flatten();
-        first.fold(
-            idle,
-            |first, next| if next.0 < first.0 { next } else { first },
-        )
+        let others = [early, login, request, reader].into_iter().flatten();
+        others.fold(idle, |first, next| min_by_key(first, next, |(at, _)| *at))
     }
 }
 

@@ -16,8 +16,9 @@ use crate::turn::Turn;
 
 /// When the cache is full, a new session evicts one that was unused for so long, as in Kafka.
 const UNUSED_MS: u64 = 120_000;
-/// A topic weighs as much as 8 partitions, plus one for each 100 bytes of its name.
-const TOPIC_WEIGHT: (u64, u64) = (8, 100);
+/// A topic weighs as much as this many partitions, plus one for each `NAME_BYTES_PER_WEIGHT` of its name.
+const TOPIC_WEIGHT: u64 = 8;
+const NAME_BYTES_PER_WEIGHT: u64 = 100;
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]
@@ -44,9 +45,9 @@ struct Session {
 
 impl Session {
     fn update(&mut self, request: &FetchRequest, forgets: bool) {
-        for asked in request.topics.iter().filter(|it| !it.partitions.is_empty()) {
-            let cached = self.topics.entry(asked.topic.clone()).or_default();
-            for fetch in asked.partitions.iter().copied() {
+        for topic in request.topics.iter().filter(|it| !it.partitions.is_empty()) {
+            let cached = self.topics.entry(topic.topic.clone()).or_default();
+            for fetch in topic.partitions.iter().copied() {
                 self.next_turn += 1;
                 cached
                     .entry(fetch.index)
@@ -67,7 +68,7 @@ impl Session {
         }
         self.topics.retain(|_, cached| !cached.is_empty());
         let each = self.topics.iter().map(|(topic, cached)| {
-            TOPIC_WEIGHT.0 + topic.name.len() as u64 / TOPIC_WEIGHT.1 + cached.len() as u64
+            TOPIC_WEIGHT + topic.name.len() as u64 / NAME_BYTES_PER_WEIGHT + cached.len() as u64
         });
         // A name is repeated for each run of its topic, so one that is too long for any topic must not be cached.
         let is_fit = self.topics.keys().all(|it| it.name.len() <= NAME_MAX);
@@ -82,10 +83,12 @@ impl Session {
             .flat_map(|(topic, cached)| cached.values().map(move |it| (it.turn, topic, it.fetch)));
         let mut each = Vec::from_iter(each);
         each.sort_by_key(|(turn, ..)| *turn);
-        let topics = each.chunk_by(|one, next| one.1 == next.1);
-        topics
-            .map(|run| TopicFetch::new(run[0].1.clone(), run.iter().map(|it| it.2).collect()))
-            .collect()
+        let runs = each.chunk_by(|(_, one, _), (_, next, _)| one == next);
+        let topics = runs.map(|run| {
+            let (_, topic, _) = run[0];
+            TopicFetch::new(topic.clone(), run.iter().map(|(.., it)| *it).collect())
+        });
+        topics.collect()
     }
 
     /// Records what the client receives, and drops the unchanged partitions unless `all`.

@@ -134,8 +134,8 @@ fn cut_aborted(fetched: &mut PartitionFetched) {
 fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
     let mut kept = 0;
     let mut size = 0;
-    while let Some(head) = pieces.get(kept).and_then(|piece| piece.get(8..12)) {
-        let length = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize + 12;
+    while let Some(field) = pieces.get(kept).and_then(|piece| piece.get(8..12)) {
+        let length = u32::from_be_bytes([field[0], field[1], field[2], field[3]]) as usize + 12;
         if size + length > max_bytes {
             break;
         }

@@ -17,7 +17,7 @@ use crate::metadata::{
 
 impl Cluster<'_> {
     /// Answers a request that needs only the image and the broker's settings.
-    pub fn answer(&self, listeners: &[ClientListener], request: Request) -> Response {
+    pub fn respond(&self, listeners: &[ClientListener], request: Request) -> Response {
         let Cluster { image, config } = *self;
         match request {
             Request::DescribeConfigs(it) => {

@@ -74,7 +74,7 @@ impl Gateway {
             .map(|(index, it)| (index, Arc::new(it)))
             .collect();
         let in_flight = self.awaiting_coordinators(turn, in_flight, open, joined, response_bytes);
-        self.ask_coordinators(turn, in_flight, topic, ShardRequest::Groups);
+        self.send_coordinator_parts(turn, in_flight, topic, ShardRequest::Groups);
     }
 
     /// Makes a request wait for the coordinators of these partitions, whose responses are added to `joined`.
@@ -101,7 +101,7 @@ impl Gateway {
     }
 
     /// Sends each part of such a request to the shard that hosts its partition of this topic.
-    pub fn ask_coordinators(
+    pub fn send_coordinator_parts(
         &mut self,
         turn: &mut Turn,
         mut in_flight: InFlight,
@@ -128,8 +128,8 @@ impl Gateway {
     /// Tells all shards whether this one lacks the memory to pass heartbeats. That time must not count against a
     /// member's session.
     pub fn report_congestion(&mut self, turn: &mut Turn) {
-        let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_space();
-        let is_congested = (is_unanswered || !self.pools.requests.has_space())
+        let cannot_respond = !self.work.replies.is_empty() && !self.pools.replies.has_space();
+        let is_congested = (cannot_respond || !self.pools.requests.has_space())
             && turn.image.named(OFFSETS_TOPIC).is_some();
         if std::mem::replace(&mut self.work.is_congested, is_congested) != is_congested {
             turn.broadcast(&ShardMessage::Congested(is_congested));

@@ -1,7 +1,7 @@
-//! Gives each client the addresses of the listener that it asked.
+//! Gives each client the addresses of the listener that it connected to.
 //!
-//! Responses are built with each broker's first address. [`Addresses::rewrite`] is the one place that replaces those, so
-//! no API can send a client to another listener.
+//! Responses are built with each broker's first address. [`Addresses::rewrite`] is the one place that replaces those,
+//! so no API can send a client to another listener.
 
 use crate::api::*;
 use crate::config::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
@@ -31,7 +31,7 @@ pub struct Addresses<'a> {
 }
 
 impl Gateway {
-    /// The addresses that the client of this connection is told.
+    /// The addresses that are advertised to the client of this connection.
     pub(in crate::gateway) fn addresses<'a>(
         &'a self,
         turn: &Turn<'a>,

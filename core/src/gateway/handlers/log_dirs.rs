@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs on a broker with one data folder: nothing can move, but `kafka-reassign-partitions` asks.
+//! AlterReplicaLogDirs on a broker with one log directory: nothing can move, but `kafka-reassign-partitions` sends it.
 
 use super::metadata::Cluster;
 use crate::api::*;
@@ -6,7 +6,7 @@ use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 
 impl Cluster<'_> {
-    /// Confirms each replica that is already in the named folder (`ReplicaManager.alterReplicaLogDirs`).
+    /// Confirms each replica that is already in the named directory (`ReplicaManager.alterReplicaLogDirs`).
     pub fn alter_log_dirs(
         &self,
         request: &AlterReplicaLogDirsRequest,

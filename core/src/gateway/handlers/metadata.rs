@@ -77,7 +77,7 @@ impl<'a> Cluster<'a> {
         names
     }
 
-    /// The topic that must be created before the request can be told a coordinator.
+    /// The topic that must be created before FindCoordinator can name a coordinator.
     pub fn missing_coordinator_topic(
         &self,
         request: &FindCoordinatorRequest,
@@ -179,12 +179,12 @@ impl<'a> Cluster<'a> {
 
     /// Answers Metadata from the image.
     pub fn describe(&self, request: &MetadataRequest) -> MetadataResponse {
-        let as_asked = |topic: &WantedTopic| TopicRef {
+        let as_requested = |topic: &WantedTopic| TopicRef {
             name: topic.name().to_string(),
             id: topic.id,
         };
         let wanted: Vec<TopicRef> = match &request.topics {
-            Some(topics) => topics.iter().map(as_asked).collect(),
+            Some(topics) => topics.iter().map(as_requested).collect(),
             None => {
                 let refs = self.image.names().iter();
                 refs.map(|(name, id)| TopicRef {
@@ -197,8 +197,8 @@ impl<'a> Cluster<'a> {
         // A topic is listed once, even if its id comes with different names.
         let mut reported = BTreeSet::new();
         let by_id = request.is_by_id();
-        let allowed = |asked: bool, all| {
-            if asked && !request.badly_named {
+        let allowed = |requested: bool, all| {
+            if requested && !request.badly_named {
                 all
             } else {
                 OPERATIONS_OMITTED

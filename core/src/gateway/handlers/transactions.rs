@@ -33,13 +33,12 @@ impl Gateway {
         in_flight: InFlight,
         request: Request,
     ) {
-        let (next, end) = self.producer_ids;
         let first = match &request {
             _ if turn.image.transactions_topic().is_none() => None,
             Request::AddOffsetsToTxn(_) if turn.image.named(OFFSETS_TOPIC).is_none() => {
                 Some(Cluster::of(turn).creation([OFFSETS_TOPIC.into()]))
             }
-            _ if next == end && may_need_producer_id(turn, &request) => {
+            _ if self.producer_ids.is_empty() && may_need_producer_id(turn, &request) => {
                 Some(Request::InitProducerId(InitProducerIdRequest::default()))
             }
             _ => None,
@@ -90,7 +89,7 @@ impl Gateway {
         let response_bytes = Cluster::of(turn).response_bytes(&request);
         let (open, joined) = split(request, count);
         let in_flight = self.awaiting_coordinators(turn, in_flight, open, joined, response_bytes);
-        self.ask_coordinators(turn, in_flight, topic, |id, request| {
+        self.send_coordinator_parts(turn, in_flight, topic, |id, request| {
             ShardRequest::Transactions(id, request, client)
         });
     }

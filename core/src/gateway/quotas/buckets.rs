@@ -55,7 +55,7 @@ impl ClientQuotas {
         if security.quotas().all().is_empty() || *principal == Principal::BROKER {
             return None;
         }
-        self.found.take_if(|it| it.0 != offset);
+        self.found.take_if(|(found_at, _)| *found_at != offset);
         let (_, [produce, fetch]) = self.found.get_or_insert_with(|| {
             let of = |kind| {
                 security
@@ -93,7 +93,7 @@ fn owner(turn: &Turn, bucket: &QuotaBucket) -> ShardId {
 }
 
 impl Buckets {
-    /// The bucket that stands in for `bucket`: itself, unless the table has no room for it.
+    /// The bucket that stands in for `bucket`: itself, unless the table is full.
     fn admitted(&self, bucket: &Arc<QuotaBucket>) -> Arc<QuotaBucket> {
         if self.full_at.len() < BUCKETS_MAX || self.full_at.contains_key(bucket) {
             bucket.clone()
@@ -138,7 +138,7 @@ impl Buckets {
         }
     }
 
-    /// Tells the owners what this turn has taken.
+    /// Reports this turn's use to the buckets' owners.
     pub fn report(&mut self, turn: &mut Turn) {
         while let Some((bucket, amount)) = self.unreported.pop_first() {
             let to = owner(turn, &bucket);

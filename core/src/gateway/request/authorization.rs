@@ -1,4 +1,4 @@
-//! The two ends of every request: its check against the login, the ACLs and the quotas, and the same for its response.
+//! Checks every request, and then its response, against the login, the ACLs and the quotas.
 
 use super::in_flight::{Awaited, InFlight, ReplyTo};
 use crate::access::{check, Checked, Filter, Rights};
@@ -31,7 +31,7 @@ impl Gateway {
             pending: 0,
             deadline: None,
             response_reserved: 0,
-            awaits: Awaited::Admin { late: None },
+            awaits: Awaited::Admin { on_timeout: None },
             filter: Filter::default(),
             session: InSession::No,
         };

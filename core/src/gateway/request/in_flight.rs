@@ -22,8 +22,8 @@ pub enum Awaited {
     },
     /// A fetch, which may park.
     Fetch(Box<FetchState>),
-    /// The controller's response. `late` is sent instead if that times out.
-    Admin { late: Option<Box<Response>> },
+    /// The controller's response. `on_timeout` is sent instead if that times out.
+    Admin { on_timeout: Option<Box<Response>> },
     /// The creation of topics, after which Metadata is answered.
     AutoCreate(MetadataRequest),
     /// The creation of `__consumer_offsets`, after which FindCoordinator is answered.
@@ -85,7 +85,7 @@ pub struct ReplyTo {
 }
 
 impl InFlight {
-    /// Takes what the request's one response needs.
+    /// Takes the receiver and the filters of the request's only response.
     pub fn take_reply_to(&mut self) -> ReplyTo {
         ReplyTo {
             conn: self.conn,

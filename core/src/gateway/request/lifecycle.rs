@@ -117,16 +117,15 @@ impl Gateway {
             | Request::DescribeAcls(_)
             | Request::DescribeClientQuotas(_)
             | Request::DescribeUserScramCredentials(_) => {
-                let response = Cluster::of(turn).answer(self.kafka_listeners(), request);
+                let response = Cluster::of(turn).respond(self.kafka_listeners(), request);
                 self.finish(turn, in_flight, response)
             }
         }
     }
 
     fn fan_out(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: Request) {
-        if let Request::DescribeLogDirs(asked) = &mut request {
-            asked
-                .topics
+        if let Request::DescribeLogDirs(it) = &mut request {
+            it.topics
                 .get_or_insert_with(|| Cluster::of(turn).all_partitions());
         }
         let (silent, deadline) = match &request {
@@ -260,7 +259,7 @@ impl Gateway {
 
     /// Sends an admin request to the controller.
     fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
-        // Below that level the controller may not know the API. From it on, the controller's newer metadata decides.
+        // A controller below this feature level may not know the security APIs. Any other checks the level itself.
         let is_old = turn.image.level() < SECURITY_SINCE;
         if let Some(response) = is_old
             .then(|| security::unavailable(turn.image, &request))
@@ -269,25 +268,25 @@ impl Gateway {
             return self.finish(turn, in_flight, response);
         }
         let why = "the request timed out; it may still take effect";
-        let late = Box::new(request.refusal(ErrorCode::RequestTimedOut, why));
-        let late = Some(late).filter(|it| **it != Response::Nothing);
+        let on_timeout = Box::new(request.refusal(ErrorCode::RequestTimedOut, why));
+        let on_timeout = Some(on_timeout).filter(|it| **it != Response::Nothing);
         debug_assert!(
-            late.is_some(),
-            "{} has no answer for a timeout",
+            on_timeout.is_some(),
+            "{} has no response for a timeout",
             request.api().name
         );
         let deadline = self.timeout(turn, request.admin_timeout_ms());
-        let in_flight = in_flight.of(Awaited::Admin { late }, deadline);
+        let in_flight = in_flight.of(Awaited::Admin { on_timeout }, deadline);
         self.send_to_controller(turn, in_flight, request);
     }
 
     pub fn send_to_controller(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         let response_reserved = match &in_flight.awaits {
-            Awaited::AutoCreate(asked) => Cluster::of(turn).metadata_bytes(asked),
+            Awaited::AutoCreate(it) => Cluster::of(turn).metadata_bytes(it),
             _ => Cluster::of(turn).response_bytes(&request),
         };
         self.reserve_response(response_reserved);
-        // Producer ids and the coordinators' topics are the broker's own concern.
+        // The broker requests producer ids and the coordinators' topics under its own principal.
         let is_own = matches!(
             in_flight.awaits,
             Awaited::ProducerIds | Awaited::Coordinators(_) | Awaited::Prerequisite(_)
@@ -340,7 +339,7 @@ impl Gateway {
             let in_flight = in_flight.of(Awaited::ProducerIds, self.timeout(turn, 0));
             return self.send_to_controller(turn, in_flight, request);
         };
-        planted!(turn, ProducerIdIssuedTwice => self.producer_ids.0 = next);
+        planted!(turn, ProducerIdIssuedTwice => self.producer_ids.start = next);
         let response = InitProducerIdResponse {
             error: ErrorCode::None,
             producer_id: next,
@@ -351,21 +350,16 @@ impl Gateway {
 
     /// Takes the next producer id of this shard's block.
     pub fn take_producer_id(&mut self) -> Option<i64> {
-        let (next, end) = self.producer_ids;
-        self.producer_ids.0 = end.min(next + 1);
-        (next < end).then_some(next)
+        self.producer_ids.next()
     }
 
-    /// Keeps a block of producer ids that no client has had an id from, unless the shard has one
-    /// (`RPCProducerIdManager.java`).
+    /// Stores the unused block of producer ids in a response, unless the shard still has ids (`RPCProducerIdManager`).
     fn keep_producer_ids(&mut self, turn: &Turn, response: &Response) {
-        let (next, end) = self.producer_ids;
-        match response {
-            Response::InitProducerId(block) if next == end && block.error == ErrorCode::None => {
+        if let Response::InitProducerId(block) = response {
+            if self.producer_ids.is_empty() && block.error == ErrorCode::None {
                 let end = block.producer_id + turn.config.limits.producer_id_block;
-                self.producer_ids = (block.producer_id, end);
+                self.producer_ids = block.producer_id..end;
             }
-            _ => {}
         }
     }
 
@@ -379,8 +373,8 @@ impl Gateway {
         budget: impl Fn(u16, &Parts) -> (usize, Option<u64>),
     ) {
         let mut by_shard: BTreeMap<u16, Parts> = BTreeMap::new();
-        for part in parts {
-            let parts = by_shard.entry(shard_of(part.1, turn.config.shards));
+        for part @ (_, id, _) in parts {
+            let parts = by_shard.entry(shard_of(id, turn.config.shards));
             parts.or_default().push(part);
         }
         let mut is_read_committed = false;
@@ -430,12 +424,12 @@ impl Gateway {
         turn.send_to_shard(to, message);
     }
 
-    pub fn shard_responded(&mut self, turn: &mut Turn, token: u64, answer: ShardResponse) {
+    pub fn shard_responded(&mut self, turn: &mut Turn, token: u64, response: ShardResponse) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
         in_flight.pending -= 1;
-        match answer {
+        match response {
             ShardResponse::Admin(response) => self.controller_responded(turn, token, response),
             ShardResponse::Groups(index, outcome) => {
                 self.coordinator_responded(turn, token, index, outcome)
@@ -475,8 +469,8 @@ impl Gateway {
                 if block.error == ErrorCode::None =>
             {
                 let end = block.producer_id + turn.config.limits.producer_id_block;
-                self.producer_ids = (block.producer_id + 1, end);
-                planted!(turn, FirstProducerIdIssuedTwice => self.producer_ids.0 -= 1);
+                self.producer_ids = block.producer_id + 1..end;
+                planted!(turn, FirstProducerIdIssuedTwice => self.producer_ids.start -= 1);
                 self.reply(turn, token, response);
             }
             (Awaited::Prerequisite(_), _) => {
@@ -566,9 +560,9 @@ impl Gateway {
             // acks=0 has no response.
             Awaited::Partitions { silent: true, .. } => return,
             Awaited::Partitions { partial, .. } => partial.take(),
-            Awaited::Admin { late } => match late.take() {
+            Awaited::Admin { on_timeout } => match on_timeout.take() {
                 Some(response) => *response,
-                // Closing is then the only way to tell the client.
+                // The API has no field for an error, so the connection closes instead.
                 None => {
                     let conn = in_flight.conn;
                     in_flight.awaits = Awaited::TimedOut;
@@ -581,7 +575,7 @@ impl Gateway {
             Awaited::Coordinators(request) => {
                 Response::FindCoordinator(Cluster::of(turn).coordinators(request))
             }
-            // As Kafka after `offsets.commit.timeout.ms`.
+            // Coordinators that have not responded get a retriable error, as after Kafka's `offsets.commit.timeout.ms`.
             Awaited::Groups(groups) => groups.respond_now(),
             // Clients retry this error (`RPCProducerIdManager.java`).
             Awaited::ProducerIds => Response::InitProducerId(InitProducerIdResponse {

@@ -1,8 +1,9 @@
 //! Gives a retriable error to a batch that is out of order only because the broker refused its predecessor.
 //!
 //! A producer has up to five batches of a partition in flight. If the first gets a retriable error, the log sees a gap
-//! before the second. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and renumber the unacknowledged
-//! batches of all partitions, so that their leaders store them twice. Only the gateway sees every kind of refusal.
+//! before the second. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and renumber the
+//! unacknowledged batches of all partitions, so that their leaders store them twice. Only the gateway sees every kind
+//! of refusal.
 
 use std::collections::BTreeSet;
 

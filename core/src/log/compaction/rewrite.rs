@@ -67,8 +67,8 @@ impl Log {
         ))
     }
 
-    /// Whether this batch's header must stay even without records, because its producer may still retry it. A replica that
-    /// has only the log learns the producer's state from it.
+    /// Whether this batch's header must stay even without records, because its producer may still retry it. A replica
+    /// that has only the log learns the producer's state from it.
     pub(crate) fn keeps_header(&self, header: &BatchHeader) -> bool {
         self.producers().remembers(header) && !planted!(self, CompactionDropsProducersLastBatch)
     }

@@ -1,8 +1,9 @@
 //! Remembers each producer's last batches before a leader change, after later ones have pushed them out of its window.
 //!
 //! The Java client allows five requests in flight on each connection. While it waits for the old leader's response, it
-//! can send any number of batches to the new leader. If its retry were then out of order, it would repeat that retry until
-//! its delivery timeout. This state is not durable, because every replica has it and a retry comes within seconds.
+//! can send any number of batches to the new leader. If its retry were then out of order, it would repeat that retry
+//! until its delivery timeout. This state is not durable, because every replica has it and a retry comes within
+//! seconds.
 
 use std::collections::BTreeMap;
 

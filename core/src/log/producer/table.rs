@@ -233,7 +233,7 @@ impl Producers {
         let mut ends = Vec::from_iter(others.map(|(_, producer)| producer.end()));
         if ends.len() > max {
             let surplus = ends.len() - (max - max / 10);
-            let newest_to_go = *ends.select_nth_unstable(surplus - 1).1;
+            let (_, &mut newest_to_go, _) = ends.select_nth_unstable(surplus - 1);
             self.keep(|id, producer| producer.end() > newest_to_go || is_pinned(id));
         }
         self.marked = marked;

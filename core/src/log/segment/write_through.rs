@@ -94,7 +94,7 @@ impl Log {
     /// Records that a write-behind has ended, and the position of the manifest that will list it.
     pub(crate) fn listed_at(&mut self, position: CheckpointPosition) {
         let base = self.segments.last().map(|it| it.base);
-        if base != self.writer.through.listed_at.map(|it| it.0) {
+        if base != self.writer.through.listed_at.map(|(listed, _)| listed) {
             self.writer.through.listed_at = base.map(|base| (base, position));
         }
     }

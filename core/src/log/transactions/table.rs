@@ -1,4 +1,5 @@
-//! The table of a log's transactions: those that are open at the log end, and those that markers of the tail have ended.
+//! The table of a log's transactions: those that are open at the log end, and those that markers of the tail have
+//! ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -108,7 +109,8 @@ impl Transactions {
         let ended = table.ended.iter().rev();
         let uncommitted = ended.take_while(|it| it.marker_offset >= high_watermark);
         let firsts = uncommitted.map(|it| it.transaction.first_offset);
-        firsts.chain(table.by_offset.first().map(|it| it.0)).min()
+        let open = table.by_offset.first().map(|(first, _)| *first);
+        firsts.chain(open).min()
     }
 
     pub fn has_marker_from(&self, offset: i64) -> bool {

@@ -1,7 +1,7 @@
 //! Adds the aborted transactions to the result of a read_committed fetch. The consumer drops their batches itself.
 //!
-//! As in Kafka, the list has every aborted transaction that overlaps the records. librdkafka before 1.7 drops an entry at
-//! each abort marker, so it needs even those without a batch among them. An index page that cannot be read fails the
+//! As in Kafka, the list has every aborted transaction that overlaps the records. librdkafka before 1.7 drops an entry
+//! at each abort marker, so it needs even those without a batch among them. An index page that cannot be read fails the
 //! fetch: a list that lacked an entry would show aborted records.
 
 use crate::api::{AbortedTransaction, PartitionFetched};

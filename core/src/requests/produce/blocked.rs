@@ -1,8 +1,8 @@
 //! Queues the batches that wait for journal space, in two classes: those of small requests and those of large ones.
 //!
 //! The classes take turns by bytes. Large requests must leave some journal space to small ones, so one class can
-//! proceed while the other is still blocked. A stream of small requests could keep it so for ever. Once they have written
-//! as many bytes as the next large batch has, that batch may use their space, and they wait for it.
+//! proceed while the other is still blocked. A stream of small requests could keep it so for ever. Once they have
+//! written as many bytes as the next large batch has, that batch may use their space, and they wait for it.
 
 use crate::ids::ConnId;
 use crate::requests::fair_queue::{FairQueue, Weighted, QUANTUM_BYTES};

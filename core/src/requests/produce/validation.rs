@@ -154,14 +154,14 @@ impl Validator {
         let queue = self.queues.entry(id).or_default();
         let number = queue.first + queue.batches.len() as u64;
         let request = queued.batch.at.request;
-        let commit_waiters = queued.to_check.is_some();
+        let needs_job = queued.to_check.is_some();
         queue.batches.push_back(queued);
-        if commit_waiters {
-            self.wait(request, (id, number), Weight::Light);
+        if needs_job {
+            self.wait(request, id, number, Weight::Light);
         }
     }
 
-    fn wait(&mut self, request: u64, (id, number): (PartitionId, u64), weight: Weight) {
+    fn wait(&mut self, request: u64, id: PartitionId, number: u64, weight: Weight) {
         self.lanes[weight as usize].push(id, number);
         self.by_request
             .entry(request)
@@ -254,7 +254,7 @@ impl Validator {
             None if queued.is_shed => queued.refuse(shed_error()),
             None => {
                 let request = queued.batch.at.request;
-                self.wait(request, (id, number), Weight::Heavy);
+                self.wait(request, id, number, Weight::Heavy);
             }
         }
         Some((id, weight == Weight::Heavy))
@@ -358,8 +358,8 @@ impl Validator {
         }
         let waiting = self.lanes.iter().flat_map(|lane| lane.waiting.values());
         let waiting: usize = waiting.map(BTreeSet::len).sum();
-        let of_asks: usize = self.by_request.values().map(BTreeSet::len).sum();
-        assert_eq!(waiting, of_asks, "a batch is of no ask");
+        let of_requests: usize = self.by_request.values().map(BTreeSet::len).sum();
+        assert_eq!(waiting, of_requests, "a batch belongs to no request");
         let unchecked = self.queues.values().flat_map(|queue| &queue.batches);
         let unchecked = unchecked.filter(|queued| queued.to_check.is_some());
         assert_eq!(
@@ -394,7 +394,7 @@ mod tests {
 
     fn push(validator: &mut Validator, index: u32) {
         let records = build_batch(BatchSpec::plain(7), &[(None, b"a")]);
-        let header = parse_header(&records).expect("a head");
+        let header = parse_header(&records).expect("a header");
         let batch = Batch {
             at: crate::ids::PartId {
                 request: 0,

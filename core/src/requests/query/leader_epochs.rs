@@ -19,12 +19,12 @@ impl Requests {
     }
 
     /// Answers OffsetForLeaderEpoch.
-    pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> PartitionResult {
+    pub fn epoch_end(replica: &Replica, current: i32, requested: i32) -> PartitionResult {
         let index = replica.log().id().index as i32;
         if let Some(code) = Self::epoch_error(replica.leader_epoch(), current) {
-            return PartitionRequest::Epoch(current, asked).failed(index, code, None);
+            return PartitionRequest::Epoch(current, requested).failed(index, code, None);
         }
-        let (leader_epoch, end_offset) = replica.epoch_end(asked);
+        let (leader_epoch, end_offset) = replica.epoch_end(requested);
         PartitionResult::Epoch(EpochEnd {
             index,
             error: ErrorCode::None,

@@ -2,8 +2,8 @@
 //!
 //! Kafka answers that API only for the metadata log. Here the voters are the replicas that a commit waits for, with
 //! their durable ends. The only observer is the responding replica, with its log end. Without a leader, the epoch is
-//! that of the replica's last batch. The error message has one line per reason, after a line that starts with [`UNHEALTHY_PREFIX`]
-//! if the replica is unhealthy.
+//! that of the replica's last batch. The error message has one line per reason, after a line that starts with
+//! [`UNHEALTHY_PREFIX`] if the replica is unhealthy.
 
 use crate::api::{DescribedQuorum, QuorumReplica, UNHEALTHY_PREFIX};
 use crate::contract::{PartitionRequest, PartitionResult};
@@ -93,7 +93,7 @@ fn held_back_by(
     });
     let behind = ends
         .iter()
-        .filter(|it| it.1 < end)
+        .filter(|(_, at)| *at < end)
         .map(|&(node, at)| match node.0 {
             id if node == state.leader => {
                 format!("the disk of broker {id}, the leader, has synced up to {at} of {end}")

@@ -4,7 +4,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::checkpoint_path;
-use crate::contract::{DiskAction, HaltCause};
+use crate::contract::DiskAction;
 use crate::disk::{DiskError, DiskResult};
 use crate::format::ring::PAGE;
 use crate::ids::PartitionId;
@@ -201,14 +201,7 @@ impl Storage {
             }
             Err(error) => {
                 let path = checkpoint_path(turn.config, file);
-                self.fail(
-                    turn,
-                    HaltCause::Disk {
-                        path,
-                        action: DiskAction::Write,
-                        error,
-                    },
-                );
+                self.disk_failed(turn, path, DiskAction::Write, error);
             }
         }
     }

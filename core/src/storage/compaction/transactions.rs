@@ -1,8 +1,8 @@
 //! What a pass does with transactions. It ends at the last stable offset, so all that it reads are decided.
 //!
 //! A pass empties aborted batches, and its CPU job clears the transactional bit of the others. Compacted batches
-//! therefore need no marker. A marker goes in a later pass, once every replica has compacted past it. Kafka goes by time
-//! instead, so a replica that was away for long can keep aborted batches and miss their marker.
+//! therefore need no marker. A marker goes in a later pass, once every replica has compacted past it. Kafka goes by
+//! time instead, so a replica that was away for long can keep aborted batches and miss their marker.
 
 use bytes::Bytes;
 

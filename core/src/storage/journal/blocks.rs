@@ -47,7 +47,7 @@ impl Storage {
             || (wanted && planted!(turn, JournalReserveSpent));
         let must_announce = needed || self.checkpoints.log().owes_proof();
         if let Some(frames) = self.journal.take_frames(self.frames_ready()) {
-            let sync = self.must_sync(turn, frames.changes()) || must_announce;
+            let sync = self.must_sync(turn, &frames.changes) || must_announce;
             return self.put_block(turn, frames, sync);
         }
         match self.journal.empty_block(needed).filter(|_| must_announce) {
@@ -80,7 +80,7 @@ impl Storage {
     fn put_block(&mut self, turn: &mut Turn, frames: Frames, sync: bool) {
         self.clock.read(turn.now, turn.knobs());
         let seq = self.journal.ring().next_seq();
-        for (id, change) in frames.changes() {
+        for (id, change) in &frames.changes {
             match (self.replicas.log_mut(id), *change) {
                 (Some(log), Change::Batches(to) | Change::Restarted(to)) => {
                     log.place_batches(seq, to);

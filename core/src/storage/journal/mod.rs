@@ -117,12 +117,6 @@ struct Frames {
     changes: Vec<(PartitionId, Change)>,
 }
 
-impl Frames {
-    fn changes(&self) -> &[(PartitionId, Change)] {
-        &self.changes
-    }
-}
-
 /// The write side of a shard's journal.
 #[derive(Clone, Debug)]
 pub struct Journal {
@@ -344,7 +338,8 @@ impl Journal {
     fn pages_to_take(&self, kept: u64) -> u64 {
         let first = pages_for(self.changes.front().map_or(0, |it| it.bytes) as u64);
         let at_head = self.ring.largest_block(kept);
-        let at_start = self.ring.free_runs().1.saturating_sub(kept);
+        let (_, at_start) = self.ring.free_runs();
+        let at_start = at_start.saturating_sub(kept);
         let wanted = self.wanted_pages();
         // Wrapping to the ring's start saves a sync, and wastes the pages before its end.
         let is_spacious = self

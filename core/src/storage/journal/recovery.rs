@@ -64,14 +64,7 @@ impl Storage {
                 }
             }
             Ok(done) => self.unexpected_result(turn, done),
-            Err(error) => self.fail(
-                turn,
-                HaltCause::Disk {
-                    path: "journal".into(),
-                    action: DiskAction::List,
-                    error,
-                },
-            ),
+            Err(error) => self.disk_failed(turn, "journal".into(), DiskAction::List, error),
         }
     }
 
@@ -169,11 +162,7 @@ impl Storage {
                 path,
                 journal: self.journal.path().clone(),
             },
-            Err(error) => HaltCause::Disk {
-                path,
-                action: DiskAction::Read,
-                error,
-            },
+            Err(error) => return self.disk_failed(turn, path, DiskAction::Read, error),
         };
         self.fail(turn, damage);
     }

@@ -32,8 +32,11 @@ const READ_BYTES_MIN: u64 = 32 << 10;
 /// Why a range is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
+    /// A client's read has failed there.
     Suspicion,
+    /// The range is marked as faulty.
     Mark,
+    /// The periodic scan of all segments.
     Round,
 }
 
@@ -67,10 +70,13 @@ pub struct Scrubber {
     unmarked: BTreeSet<PartitionId>,
     suspicions_at: Instant,
     /// The partition and offset at which the sweep continues.
-    sweep: (PartitionId, i64),
+    sweep_id: PartitionId,
+    sweep_offset: i64,
     sweep_at: Instant,
     fruitless_sweeps: u32,
-    round: (PartitionId, SegmentVerifier),
+    /// The partition of the round, and the position in it.
+    round_id: PartitionId,
+    round_verifier: SegmentVerifier,
     round_at: Instant,
     /// Where the segments of the round's current log ended when the round reached it. The log may grow faster than it
     /// is read.
@@ -140,6 +146,7 @@ impl Scrubber {
             .filter(|_| self.task.is_none());
     }
 
+    /// The next faulty range to read again, at most to the end of its segment.
     fn next_mark(
         &mut self,
         config: &Config,
@@ -148,40 +155,42 @@ impl Scrubber {
     ) -> Option<(PartitionId, Check)> {
         logs.faulty_from(PartitionId::default())
             .filter(|_| self.sweep_at <= now)?;
-        while let Some(id) = logs.faulty_from(self.sweep.0) {
+        while let Some(id) = logs.faulty_from(self.sweep_id) {
             let log = logs.log(&id)?;
-            let offset = log
-                .start()
-                .max(if id == self.sweep.0 { self.sweep.1 } else { 0 });
+            let resumed = if id == self.sweep_id {
+                self.sweep_offset
+            } else {
+                0
+            };
+            let offset = log.start().max(resumed);
             // A mark stays until its repair is proved. Otherwise a crash could bring back the faulty files without it.
             let Some(range) = log
                 .faulty()
                 .iter()
                 .find(|it| it.to > offset && !log.has_unproved_swap())
             else {
-                self.sweep = (
-                    PartitionId {
-                        index: id.index + 1,
-                        ..id
-                    },
-                    0,
-                );
+                self.sweep_id = id;
+                self.sweep_id.index += 1;
+                self.sweep_offset = 0;
                 continue;
             };
             let from = range.from.max(offset);
             let to = log
                 .segment_at(from)
                 .map_or(range.to, |it| it.end.min(range.to));
-            self.sweep = (id, to);
+            self.sweep_id = id;
+            self.sweep_offset = to;
             return Some((id, check(config, Cause::Mark, OffsetRange { from, to })));
         }
-        self.sweep = Default::default();
+        self.sweep_id = PartitionId::default();
+        self.sweep_offset = 0;
         self.sweep_at = now.plus_millis(PAUSE_MS << self.fruitless_sweeps);
         self.fruitless_sweeps = (self.fruitless_sweeps + 1).min(5);
         None
     }
 
-    /// A check of the round is a single read, so that suspicions and sweeps never wait for a whole round.
+    /// The next read of the periodic scan of all segments. It is a single read, so that the checks of failed reads and
+    /// of faulty ranges do not wait for the scan.
     fn next_of_round(
         &mut self,
         config: &Config,
@@ -191,13 +200,12 @@ impl Scrubber {
         if now < self.round_at {
             return None;
         }
-        let (at, mut verifier) = std::mem::take(&mut self.round);
+        let at = std::mem::take(&mut self.round_id);
+        let mut verifier = std::mem::take(&mut self.round_verifier);
         for log in logs.logs_from(Included(at)) {
             if log.id() != at || self.round_to == 0 {
-                (verifier, self.round_to) = (
-                    SegmentVerifier::new(0, piece_bytes(config)),
-                    log.tail_start(),
-                );
+                verifier = SegmentVerifier::new(0, piece_bytes(config));
+                self.round_to = log.tail_start();
             }
             if let Some(read) = verifier
                 .next_read(log)
@@ -206,16 +214,14 @@ impl Scrubber {
                 let bytes = read.index_bytes() + read.expected_bytes(0) as u64;
                 self.round_at = throttled_until(config, now, bytes.max(READ_BYTES_MIN));
                 planted!(config, ScrubberUnthrottled => self.round_at = now);
-                self.round.0 = log.id();
-                return Some((
-                    log.id(),
-                    Check {
-                        cause: Cause::Round,
-                        verifier,
-                        to: i64::MAX,
-                        read: None,
-                    },
-                ));
+                self.round_id = log.id();
+                let check = Check {
+                    cause: Cause::Round,
+                    verifier,
+                    to: i64::MAX,
+                    read: None,
+                };
+                return Some((log.id(), check));
             }
         }
         (self.round_at, self.round_to) = (now.plus_millis(config.settings.scrub_interval_ms), 0);
@@ -235,7 +241,8 @@ impl Scrubber {
                 {
                     check.verifier.skip_to(segment.end);
                 }
-                self.round = (log.id(), check.verifier);
+                self.round_id = log.id();
+                self.round_verifier = check.verifier;
             }
         }
     }
@@ -245,7 +252,7 @@ impl Scrubber {
         self.task.take_if(|(of, _)| *of == id);
         self.reported.remove(&id);
         self.unmarked.remove(&id);
-        if self.round.0 == id {
+        if self.round_id == id {
             self.round_to = 0;
         }
     }

@@ -18,8 +18,8 @@ pub struct Index {
     pub(super) uncheckpointed: ByBlock,
     pub(super) unwritten: ByBlock,
     pub(super) uncommitted: ByBlock,
-    pub(super) suspected: BTreeSet<((), PartitionId)>,
-    pub(super) faulty: BTreeSet<((), PartitionId)>,
+    pub(super) suspected: BTreeSet<PartitionId>,
+    pub(super) faulty: BTreeSet<PartitionId>,
     pub(super) writing: usize,
     pub(super) closed_segments: usize,
     pub(super) tail_batches: usize,
@@ -83,16 +83,13 @@ impl Index {
         self.producers.shift(id, summaries.map(|it| it.producers));
         self.retries.shift(id, summaries.map(|it| it.retries));
         add(&mut self.cached, summaries.map(|it| it.cached));
-        shift(
-            &mut self.suspected,
-            id,
-            summaries.map(|it| it.is_suspected.then_some(())),
-        );
-        shift(
-            &mut self.faulty,
-            id,
-            summaries.map(|it| it.is_faulty.then_some(())),
-        );
+        let flag = |set: &mut BTreeSet<_>, flags: [bool; 2]| match flags {
+            [false, true] => drop(set.insert(id)),
+            [true, false] => drop(set.remove(&id)),
+            _ => {}
+        };
+        flag(&mut self.suspected, summaries.map(|it| it.is_suspected));
+        flag(&mut self.faulty, summaries.map(|it| it.is_faulty));
         shift(&mut self.needed, id, summaries.map(|it| it.needed));
         shift(
             &mut self.uncheckpointed,

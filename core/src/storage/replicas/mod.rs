@@ -222,23 +222,23 @@ impl Replicas {
         let is_carried = |id| self.log(id).is_some_and(Log::is_carrying);
         let mut needed = self.index.needed.iter();
         needed
-            .find(|it| !tails.contains(it) && !is_carried(&it.1))
+            .find(|it @ (_, id)| !tails.contains(it) && !is_carried(id))
             .copied()
     }
 
     /// A partition in which a read has failed.
     pub fn first_suspected(&mut self) -> Option<PartitionId> {
-        self.index().suspected.first().map(|it| it.1)
+        self.index().suspected.first().copied()
     }
 
     /// Partitions that have a faulty range.
     pub fn faulty(&mut self) -> Vec<PartitionId> {
-        self.index().faulty.iter().map(|it| it.1).collect()
+        self.index().faulty.iter().copied().collect()
     }
 
     /// The first partition at or after `id` that has a faulty range.
     pub fn faulty_from(&mut self, id: PartitionId) -> Option<PartitionId> {
-        self.index().faulty.range(((), id)..).next().map(|it| it.1)
+        self.index().faulty.range(id..).next().copied()
     }
 
     /// Whether a write-behind has writes in flight or is scanning for orphan files.

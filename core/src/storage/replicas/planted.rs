@@ -16,5 +16,5 @@ pub fn with_whole_name(nameless_dir: &str, name: &str) -> String {
 
 /// For `LeaderKeepsEpochAfterRestart`.
 pub fn last_epoch_or(log: &Log, epoch: i32) -> i32 {
-    log.epochs().last().map_or(epoch, |last| last.0)
+    log.epochs().last().map_or(epoch, |(last, _)| *last)
 }

@@ -9,6 +9,7 @@ use super::planted::ends_after;
 use crate::batch::parse_header;
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::error_code::ErrorCode;
+use crate::log::Committed;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
@@ -18,7 +19,7 @@ pub enum Stall {
     NoSpace,
     /// The follower fetches again after a pause.
     Later,
-    /// Like `Later`, and the operator is told this reason.
+    /// Like `Later`, with a reason that is logged.
     Refused(String),
 }
 
@@ -149,10 +150,9 @@ impl FetchedBatches {
             return Err(Stall::NoSpace);
         }
         let cut = storage.truncate(turn, self.response.position.id, offset);
-        cut.map_err(|it| {
+        cut.map_err(|Committed(end)| {
             Stall::Refused(format!(
-                "it has committed up to {}, but its leader asks to truncate at {offset}",
-                it.0
+                "it has committed up to {end}, but its leader asks to truncate at {offset}"
             ))
         })
     }

@@ -46,7 +46,7 @@ struct Outgoing {
     remaining: BTreeSet<PartitionId>,
     /// Those whose manifest was sent to the new shard.
     sent: BTreeSet<PartitionId>,
-    /// The quorum's shard was told that all have left.
+    /// The quorum's shard has been notified that all partitions have left.
     is_reported: bool,
 }
 
@@ -69,7 +69,7 @@ enum Reboot {
 }
 
 impl Reshard {
-    /// Whether this shard was told to move its partitions.
+    /// Whether this shard has begun to move its partitions.
     pub fn is_active(&self) -> bool {
         self.outgoing.is_some()
     }
