@@ -40,6 +40,7 @@ impl Log {
         self.persisted.begin_truncation(needed);
         self.generation += 1;
         self.cut_tail(end);
+        assert!(self.committed <= self.log_end, "committed records are cut");
         self.clear_marks_from(end);
         if !planted!(self, TruncationKeepsEpochs) {
             self.epochs.retain(|(_, start)| *start < end);

@@ -126,6 +126,9 @@ impl Role {
 
     pub fn count_in(&mut self, node: NodeId) {
         if let State::Leader(leader) = &mut self.state {
+            assert_eq!(self.rule, CommitRule::InSync, "a quorum has no ISR");
+            let is_new = leader.progress.iter().all(|(it, _)| *it != node);
+            assert!(is_new, "a replica is counted twice");
             leader.progress.push((node, 0));
         }
     }
@@ -179,6 +182,12 @@ impl Role {
     /// restart shows everything that was acknowledged. For that replica this floor decides, and not the arms below. The
     /// simulator's model restates the rule (`sim/src/replicas/model.rs`).
     pub fn commit(&mut self, own: &Log) -> bool {
+        if let Some(leader) = self.leader() {
+            // A leader never truncates, so all that it has counted is still in its log.
+            assert!(leader.start <= own.end(), "a leader's log has shrunk");
+            let is_in_log = leader.ends().all(|end| end <= own.end());
+            assert!(is_in_log, "a follower counts beyond the leader's log end");
+        }
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {
             (State::Offline | State::Quarantined, _) => 0,
@@ -198,6 +207,7 @@ impl Role {
         };
         let before = self.high_watermark;
         self.high_watermark = before.max(by_role).max(held.min(own.committed()));
+        assert!(self.high_watermark <= own.end(), "a commit beyond the log");
         planted!(own, DurableEndGoesBack => self.high_watermark = held);
         self.high_watermark != before
     }

@@ -75,6 +75,8 @@ impl Deciding<'_> {
         resumed: bool,
         act: impl FnOnce(&mut Transition) -> T,
     ) -> T {
+        // The hard state lacks the records of this decision.
+        assert!(self.decision.records.is_empty(), "a second transition");
         let current = self.hard.get(id);
         let is_behind = !resumed && self.soft.activity.has_parked(id);
         let mut transition = Transition::new(self.context, id, current, is_behind);
@@ -259,6 +261,8 @@ impl Deciding<'_> {
                 self.soft.sweep_at = Some(self.context.now.plus_millis(1));
                 return;
             }
+            let is_idle = self.hard.get(id).is_some_and(|it| it.state.is_idle());
+            assert!(is_idle, "an id expires during its transaction");
             bytes_left = bytes_left.saturating_sub(id.len() as u64 + 32);
             let id = id.clone();
             let value = None;

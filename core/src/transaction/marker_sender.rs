@@ -38,6 +38,7 @@ pub struct MarkerSender {
 impl MarkerSender {
     /// Takes on a transaction whose Prepare record is committed at this position.
     pub fn begin(&mut self, position: CoordinatorPosition, id: &str, value: &TransactionValue) {
+        assert!(value.state.is_prepared(), "markers without an outcome");
         if self.prepared.contains_key(&position) {
             return;
         }
@@ -87,6 +88,7 @@ impl MarkerSender {
     /// Forgets a transaction whose Complete record is committed.
     pub fn completed(&mut self, position: CoordinatorPosition) {
         if let Some(prepared) = self.prepared.remove(&position) {
+            assert!(prepared.unmarked.is_empty(), "a partition lacks its marker");
             self.timers.shift(prepared.due, None, position);
         }
     }

@@ -143,7 +143,9 @@ impl<T> Participants<T> {
     /// Ends the producer's grant, and confirms the marker once its partition is committed so far.
     pub fn marker_appended(&mut self, from: Address, marker: PartitionMarker, until: Watermark) {
         self.verifier.marked(&marker);
-        self.uncommitted.insert((marker.id, marker.position));
+        assert_eq!(until.epoch, marker.leader_epoch, "a marker's wrong leader");
+        let is_new = self.uncommitted.insert((marker.id, marker.position));
+        assert!(is_new, "a marker is appended again before its commit");
         self.waiters
             .park(marker.id, until, OnCommit::Confirm(from, marker));
     }

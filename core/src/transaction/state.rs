@@ -75,5 +75,6 @@ impl Transactions {
             }
             self.ids.insert(id.clone(), (offset, value.clone()));
         }
+        assert_eq!(self.ids.is_empty(), self.bytes == 0, "ids are miscounted");
     }
 }

@@ -314,6 +314,16 @@ impl<'a> Transition<'a> {
         state: TransactionState,
         mut value: TransactionValue,
     ) -> ProducerIdAndEpoch {
+        let from = self.current.map(|it| it.state).unwrap_or_default();
+        match state {
+            _ if from.is_prepared() => {
+                assert!(state.is_idle(), "a transaction begins before the markers");
+                assert_eq!(state.is_commit(), from.is_commit(), "an outcome changes");
+            }
+            PrepareCommit | PrepareAbort => assert_eq!(from, Ongoing, "no transaction is open"),
+            CompleteCommit => unreachable!("a commit without markers"),
+            Empty | Ongoing | CompleteAbort => {}
+        }
         let next = value.next_producer();
         value.state = state;
         if state.is_idle() {

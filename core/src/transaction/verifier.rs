@@ -208,6 +208,7 @@ impl<T> Verifier<T> {
                     .push(EnlistPartition { id, error });
             }
         }
+        assert_eq!(self.timers.len(), self.waits.len(), "a wait has no timer");
         for ((to, producer, id, adds), all) in requests {
             for partitions in all.chunks(PARTITIONS_PER_DATAGRAM) {
                 let request = Enlist {

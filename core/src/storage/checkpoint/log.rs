@@ -180,6 +180,8 @@ impl CheckpointLog {
         let mut proof = self.synced;
         let mut bytes = std::mem::take(&mut self.staged);
         if proof.file != self.file {
+            let is_free = self.proved.file == 0 || self.proved.older.len == 0;
+            assert!(is_free, "a file that recovery reads is overwritten");
             proof = Proof {
                 file: self.file,
                 older: proof.newer,
@@ -216,6 +218,7 @@ impl CheckpointLog {
     /// The last operation has succeeded. Returns the next one, if the write needs another.
     pub fn done(&mut self, config: &Config) -> Option<DiskRequest> {
         let write = self.write.as_mut()?;
+        assert_ne!(write.step, Step::ToWrite, "no write was in flight");
         if write.offset == 0
             && write.step == Step::Writing
             && !planted!(config, CheckpointFileNameNotSynced)
@@ -249,6 +252,9 @@ impl CheckpointLog {
 
     /// Records that a block with this proof is durable.
     pub fn proved(&mut self, proof: Proof) {
+        let end = |it: Proof| (it.file, it.newer.len);
+        assert!(end(proof) >= end(self.proved), "a proof goes back");
+        assert!(end(proof) <= end(self.synced), "a proof before its sync");
         self.proved = proof;
     }
 

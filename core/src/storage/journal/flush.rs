@@ -54,10 +54,11 @@ impl Storage {
         changes: Vec<(PartitionId, Change)>,
     ) {
         for (id, change) in changes {
-            if let Change::Batches(to) = change {
-                self.schedule_flush(turn, id, to);
-                self.change_replica(id, |replica| replica.made_written(to));
-            }
+            let Change::Batches(to) = change else {
+                unreachable!("only batches take effect without a sync");
+            };
+            self.schedule_flush(turn, id, to);
+            self.change_replica(id, |replica| replica.made_written(to));
         }
     }
 

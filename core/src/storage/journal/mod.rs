@@ -408,6 +408,8 @@ impl Journal {
         }
         self.staged_bytes -= size;
         let rest = self.staged.split_off(count);
+        let is_owned = self.has_staged() || (rest.is_empty() && self.staged_bytes == 0);
+        assert!(is_owned, "staged frames belong to no change");
         Frames {
             page,
             pieces: std::mem::replace(&mut self.staged, rest),
@@ -445,6 +447,10 @@ impl Journal {
             pieces,
             changes,
         } = frames;
+        assert!(!self.is_writing(), "two blocks in flight");
+        // Recovery must know that acknowledged records may be missing.
+        let is_announced = sync || changes.is_empty() || self.unsynced_acks;
+        assert!(is_announced, "an unsynced block without a warning");
         let tail = self.tail;
         self.attest_at = None;
         self.attested = self.ring.durable_seq();
@@ -458,7 +464,11 @@ impl Journal {
         if pieces.iter().any(|it| may_be_extent(it)) {
             self.record_extent(self.ring.next_seq());
         }
+        let oldest = self.ring.live().front().map(|it| it.page);
         let (seq, pieces) = self.ring.next_block(page, pieces, spec);
+        let overwrites = oldest.is_some_and(|it| (page..self.ring.next_page()).contains(&it));
+        assert!(!overwrites, "a live block is overwritten");
+        assert!(tail <= seq, "a block frees itself");
         self.in_flight = Some(Block {
             seq,
             tail,
@@ -476,7 +486,9 @@ impl Journal {
 
     /// Takes the block in flight, whose write has completed.
     fn block_done(&mut self) -> Option<Block> {
-        self.in_flight.take()
+        let block = self.in_flight.take()?;
+        assert_eq!(block.seq + 1, self.ring.next_seq(), "blocks out of order");
+        Some(block)
     }
 
     /// Records that block `seq` is durable, and frees the blocks before the `tail` that it names.

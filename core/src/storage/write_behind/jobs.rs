@@ -63,6 +63,7 @@ impl Storage {
         log.advance_job(&turn.config.knobs);
         match log.job() {
             Some(&Job::Synced { end }) => {
+                assert!(end <= log.committed(), "a segment has uncommitted batches");
                 log.job_done(end);
                 log.listed_at(position);
                 // A segment may have been closed. A fast producer would be seconds ahead of retention's next scan.
