@@ -130,7 +130,19 @@ impl Replication {
             PeerMessage::Pulled(pulled) => self.fetcher.receive(turn, datagram.from, pulled),
             PeerMessage::CopyWanted(it) => self.copy_server.receive(turn, datagram.from, it),
             PeerMessage::Copied(it) => self.copy_fetcher.receive(turn, datagram.from.node, it),
-            _ => {
+            PeerMessage::Status(_)
+            | PeerMessage::Leaving(_)
+            | PeerMessage::Request(_)
+            | PeerMessage::Response(_)
+            | PeerMessage::AlterIsr(_)
+            | PeerMessage::HighWatermarksWanted(_)
+            | PeerMessage::HighWatermarks(_)
+            | PeerMessage::Enlist(_)
+            | PeerMessage::Enlisted(_)
+            | PeerMessage::Markers(_)
+            | PeerMessage::Marked(_)
+            | PeerMessage::Proxied(_)
+            | PeerMessage::ProxiedResponse(_) => {
                 self.copy_fetcher.add_quorum_node(datagram.from.node);
                 return Some(datagram);
             }

@@ -54,7 +54,7 @@ fn open_matches(path: &str, text: &str) -> Vec<String> {
         let code = line.trim_start();
         let indent = line.len() - code.len();
         closed_at.retain(|at| *at <= indent);
-        if ["Input::", "ShardMessage::", "Released::"]
+        if ["Input::", "ShardMessage::", "PeerMessage::", "Released::"]
             .iter()
             .any(|of| code.starts_with(of))
         {
