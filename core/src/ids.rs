@@ -4,6 +4,7 @@
 pub use crate::legacy::ids::*;
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 /// A shard of one broker. The last one hosts the metadata log, and the others host partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,8 +19,57 @@ pub struct ConnId(pub u64);
 pub struct RequestId(pub u64);
 
 /// One disk operation of one shard; unique for the life of the shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+///
+/// The top byte names the component that gets the result. The rest is a number, which alone identifies the operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpId(pub u64);
+
+/// The component that gets the result of a disk operation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OpOwner {
+    Storage,
+    Requests,
+    Replication,
+    Groups,
+    Transactions,
+    Controller,
+    Preview,
+    Following,
+    LocalStore,
+}
+
+impl OpId {
+    const NUMBER_BITS: u32 = 56;
+
+    pub(crate) fn new(owner: OpOwner, number: u64) -> OpId {
+        OpId((owner as u64) << Self::NUMBER_BITS | number)
+    }
+
+    /// `None` for an id that no shard has issued.
+    pub(crate) fn owner(self) -> Option<OpOwner> {
+        use OpOwner::*;
+        let all = [
+            Storage,
+            Requests,
+            Replication,
+            Groups,
+            Transactions,
+            Controller,
+            Preview,
+            Following,
+            LocalStore,
+        ];
+        all.into_iter()
+            .find(|it| *it as u64 == self.0 >> Self::NUMBER_BITS)
+    }
+}
+
+impl Hash for OpId {
+    /// Hashes only the number, so that a trace's hash does not depend on how a shard is divided into components.
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.0 % (1 << Self::NUMBER_BITS)).hash(state);
+    }
+}
 
 /// One CPU job of one shard; unique for the life of the shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

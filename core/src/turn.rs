@@ -7,7 +7,7 @@ use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::contract::{Effects, ShardMessage};
 use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
-use crate::ids::{OpId, PartitionId, ShardId};
+use crate::ids::{OpId, OpOwner, PartitionId, ShardId};
 use crate::image::Image;
 use crate::planted::Knobs;
 use crate::time::{Instant, Now};
@@ -68,7 +68,12 @@ impl Turn<'_> {
 
     /// Requests a disk operation.
     pub fn disk(&mut self, request: DiskRequest) -> OpId {
-        let op = OpId(*self.next_op);
+        self.disk_for(OpOwner::Storage, request)
+    }
+
+    /// Requests a disk operation whose result goes to this component.
+    pub(crate) fn disk_for(&mut self, owner: OpOwner, request: DiskRequest) -> OpId {
+        let op = OpId::new(owner, *self.next_op);
         *self.next_op += 1;
         self.out.disk.push(DiskOp { op, request });
         op

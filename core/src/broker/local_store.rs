@@ -13,7 +13,7 @@ use crate::contract::peer::{Recovery, VoterSet};
 use crate::contract::{DiskAction, HaltCause, LOCAL_STORE};
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::format::ring::PAGE;
-use crate::ids::{NodeId, OpId, Uuid};
+use crate::ids::{NodeId, OpId, OpOwner, Uuid};
 use crate::schema;
 use crate::turn::Turn;
 
@@ -146,7 +146,8 @@ impl LocalStore {
     }
 
     fn submit_next(&mut self, turn: &mut Turn) {
-        self.running = self.requests.pop_front().map(|request| turn.disk(request));
+        let next = self.requests.pop_front();
+        self.running = next.map(|it| turn.disk_for(OpOwner::LocalStore, it));
     }
 
     /// The operation in flight. Without one, the state is durable.

@@ -4,7 +4,7 @@
 use super::loading::{Loading, Progress};
 use super::rules::Ledger;
 use crate::disk::DiskResult;
-use crate::ids::OpId;
+use crate::ids::{OpId, OpOwner};
 use crate::log::ColdRead;
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -68,7 +68,7 @@ impl<L: Ledger> Following<L> {
             if let Progress::Read(read) =
                 self.loading.read_to(replica, replica.log().stable_end())?
             {
-                self.read = Some((turn.disk(read.request()), read));
+                self.read = Some((turn.disk_for(OpOwner::Following, read.request()), read));
             }
         }
         Ok((from, self.loading.take_applied()))

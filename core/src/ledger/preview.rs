@@ -3,7 +3,7 @@
 use super::loading::{Loading, Progress};
 use super::rules::Ledger;
 use crate::disk::DiskResult;
-use crate::ids::OpId;
+use crate::ids::{OpId, OpOwner};
 use crate::log::ColdRead;
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -45,7 +45,7 @@ impl<L: Ledger> Preview<L> {
             match self.loading.step(replica)? {
                 Progress::More => {}
                 Progress::Read(read) => {
-                    self.read = Some((turn.disk(read.request()), read));
+                    self.read = Some((turn.disk_for(OpOwner::Preview, read.request()), read));
                     return Ok(None);
                 }
                 Progress::Done => return Ok(Some(self.loading.applied().hard())),

@@ -19,7 +19,7 @@ use super::rules::{Ledger, Reads, Ticket};
 use crate::batch::Marker;
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
-use crate::ids::{OpId, PartitionId, ShardId};
+use crate::ids::{OpId, OpOwner, PartitionId, ShardId};
 use crate::log::ColdRead;
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
 use crate::seed::Stream;
@@ -92,11 +92,17 @@ pub struct Ledgers<L: Ledger, C> {
     waiters: Waiters<(C, L::Reply)>,
     events: VecDeque<(PartitionId, Event<L, C>)>,
     draws: Stream,
+    owner: OpOwner,
 }
 
 impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Creates a runtime with no ledger loaded.
     pub fn new(draws: Stream) -> Self {
+        Self::owned_by(OpOwner::Controller, draws)
+    }
+
+    /// [`Ledgers::new`] for a shard with several runtimes. Its disk reads name this owner.
+    pub(crate) fn owned_by(owner: OpOwner, draws: Stream) -> Self {
         Ledgers {
             coordinators: BTreeMap::new(),
             wakes: Timers::default(),
@@ -110,6 +116,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             waiters: Waiters::default(),
             events: VecDeque::new(),
             draws,
+            owner,
         }
     }
 
@@ -266,7 +273,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         };
         match loading.step(replica) {
             Ok(Progress::More) => return true,
-            Ok(Progress::Read(read)) => *out = Some((turn.disk(read.request()), read)),
+            Ok(Progress::Read(read)) => {
+                *out = Some((turn.disk_for(self.owner, read.request()), read))
+            }
             Ok(Progress::Done) => {
                 let loaded = std::mem::replace(loading, Loading::new(replica.log()));
                 let (mut applied, bytes) = loaded.finish();

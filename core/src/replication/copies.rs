@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::contract::peer::*;
 use crate::disk::DiskResult;
-use crate::ids::{NodeId, OpId, PartitionId};
+use crate::ids::{NodeId, OpId, OpOwner, PartitionId};
 use crate::log::{ColdRead, ReadPlan, SegmentVerifier, Verified};
 use crate::metadata::{shard_of, METADATA};
 use crate::partition::Replica;
@@ -154,7 +154,7 @@ impl CopyRequest {
             Verified::Whole(_, batches) => copy.batches = batches,
             Verified::Nothing => {
                 if let Some(read) = self.verifier.next_read(log) {
-                    self.read = Some((turn.disk(read.request()), read));
+                    self.read = Some((turn.disk_for(OpOwner::Replication, read.request()), read));
                     return None;
                 }
                 let tail = log.below(log.end()).read(

@@ -11,7 +11,7 @@ use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::ShardEvent;
 use crate::disk::{DiskDone, DiskResult};
-use crate::ids::{NodeId, OpId, PartitionId};
+use crate::ids::{NodeId, OpId, OpOwner, PartitionId};
 use crate::image::ThrottleKeys;
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::metadata::{shard_of, METADATA};
@@ -411,7 +411,7 @@ impl Server {
                 {
                     session.is_reading = true;
                     self.reads.insert(
-                        turn.disk(read.request()),
+                        turn.disk_for(OpOwner::Replication, read.request()),
                         PendingRead {
                             follower: *follower,
                             session: session.number,
@@ -499,7 +499,7 @@ impl Server {
             if let Some((response, read)) = session.serve(turn, replica.as_deref(), id, true) {
                 session.is_reading = true;
                 self.reads.insert(
-                    turn.disk(read.request()),
+                    turn.disk_for(OpOwner::Replication, read.request()),
                     PendingRead {
                         follower,
                         session: number,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::isolation::Isolation;
 use super::query::lookups::Lookup;
 use crate::api::PartitionFetched;
-use crate::ids::{OpId, PartId, PartitionId};
+use crate::ids::{OpId, OpOwner, PartId, PartitionId};
 use crate::log::{AbortSearch, ColdRead};
 use crate::turn::Turn;
 
@@ -89,7 +89,7 @@ impl DiskReads {
 
     fn run(&mut self, turn: &mut Turn, pending: DiskRead) {
         self.row_bytes += pending.read.index_bytes();
-        let op = turn.disk(pending.read.request());
+        let op = turn.disk_for(OpOwner::Requests, pending.read.request());
         self.running.insert(op, pending);
     }
 

@@ -3,14 +3,16 @@
 use super::{turn, Shard};
 use crate::contract::{Effects, HaltCause, Input, Origin, ShardEvent, ShardMessage};
 use crate::disk::DiskResult;
-use crate::ids::{Caller, OpId, PartId, ShardId};
+use crate::ids::{Caller, OpId, OpOwner, PartId, ShardId};
 use crate::image::{AuthorizerMode, Record, OFFSETS_TOPIC};
+use crate::ledger::{Ledger, Ledgers};
 use crate::metadata::{overridden_settings, METADATA};
 use crate::partition::{Replica, Watermark};
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
-use crate::storage::Released;
+use crate::storage::{Released, Storage};
 use crate::time::Now;
+use crate::turn::Turn;
 
 /// The most client requests that one input, or the end of a turn, starts. The rest start in the next turn.
 const REQUESTS_AT_ONCE: usize = 1_024;
@@ -20,6 +22,19 @@ pub(super) const PARTS_IN_TURN: usize = 5_120;
 /// The most batch headers that timestamp lookups scan in one turn, about 10 ms of work. One request of 100 bytes can
 /// scan the 600,000 headers that a partition may have in memory.
 const BATCHES_IN_TURN: usize = 1 << 20;
+
+/// Continues the load that waits for this read, unless its ledger is unloaded.
+fn load_on<L: Ledger, C: Clone>(
+    turn: &mut Turn,
+    ledgers: &mut Ledgers<L, C>,
+    storage: &mut Storage,
+    op: OpId,
+    result: DiskResult,
+) {
+    if let Some(replica) = ledgers.reads(op).and_then(|id| storage.replica_mut(id)) {
+        ledgers.read_done(turn, replica, result);
+    }
+}
 
 impl Shard {
     /// Takes one input. Its effects are appended to `out`; writes to the journal wait for [`Shard::settle`].
@@ -63,10 +78,8 @@ impl Shard {
                 self.stopping.request();
                 self.storage.stop();
                 self.replication.stop();
-                self.metadata
-                    .member
-                    .iter_mut()
-                    .for_each(|it| it.leave(turn));
+                let member = self.metadata.member.iter_mut();
+                member.for_each(|it| it.leave(turn));
             }
         }
         self.run_pending(now, 0, out);
@@ -129,51 +142,44 @@ impl Shard {
         self.is_ready() && !self.stopping.is_drained()
     }
 
+    /// Passes a result to the component that has requested the operation, which ignores it if it no longer waits.
     fn disk_done(&mut self, now: Now, op: OpId, result: DiskResult, out: &mut Effects) {
         let turn = turn!(self, now, out);
-        if let Some(id) = self.requests.reads(op) {
-            if let Some((range, faulty)) =
-                self.requests
-                    .read_done(turn, op, result, self.storage.replica_mut(id))
-            {
-                self.storage.report_range(id, range, faulty);
+        let storage = &mut self.storage;
+        let metadata = &mut self.metadata;
+        let Some(owner) = op.owner() else {
+            return;
+        };
+        match owner {
+            OpOwner::Storage => storage.disk_done(turn, op, result),
+            OpOwner::Requests => {
+                let id = self.requests.reads(op);
+                let replica = id.and_then(|id| storage.replica_mut(id));
+                let read = self.requests.read_done(turn, op, result, replica);
+                if let Some((id, (range, faulty))) = id.zip(read) {
+                    storage.report_range(id, range, faulty);
+                }
             }
-        } else if let Some(replica) = self
-            .metadata
-            .controller
-            .reads(op)
-            .and_then(|id| self.storage.replica_mut(id))
-        {
-            self.metadata.controller.read_done(turn, replica, result);
-        } else if let Some(replica) = self
-            .groups
-            .reads(op)
-            .and_then(|id| self.storage.replica_mut(id))
-        {
-            self.groups.read_done(turn, replica, result);
-        } else if let Some(replica) = self
-            .transactions
-            .reads(op)
-            .and_then(|id| self.storage.replica_mut(id))
-        {
-            self.transactions.read_done(turn, replica, result);
-        } else if let Some(id) = self.replication.reads(op) {
-            self.replication
-                .read_done(turn, self.storage.replica_mut(id), op, result);
-        } else if self
-            .metadata
-            .preview
-            .as_ref()
-            .is_some_and(|it| it.reads(op))
-        {
-            self.metadata
-                .check_log(turn, &mut self.storage, Some(result));
-        } else if self.metadata.committed.reads(op) {
-            self.metadata.publish(turn, &mut self.storage, Some(result));
-        } else if self.metadata.startup.running() != Some(op) {
-            self.storage.disk_done(turn, op, result);
-        } else if let Some(reason) = self.metadata.startup.disk_done(turn, result) {
-            self.storage.fail(turn, reason);
+            OpOwner::Replication => {
+                let id = self.replication.reads(op);
+                let replica = id.and_then(|id| storage.replica_mut(id));
+                self.replication.read_done(turn, replica, op, result);
+            }
+            OpOwner::Groups => load_on(turn, &mut self.groups, storage, op, result),
+            OpOwner::Transactions => load_on(turn, &mut self.transactions, storage, op, result),
+            OpOwner::Controller => load_on(turn, &mut metadata.controller, storage, op, result),
+            OpOwner::Preview if metadata.preview.as_ref().is_some_and(|it| it.reads(op)) => {
+                metadata.check_log(turn, storage, Some(result))
+            }
+            OpOwner::Following if metadata.committed.reads(op) => {
+                metadata.publish(turn, storage, Some(result))
+            }
+            OpOwner::LocalStore if metadata.startup.running() == Some(op) => {
+                if let Some(reason) = metadata.startup.disk_done(turn, result) {
+                    storage.fail(turn, reason);
+                }
+            }
+            OpOwner::Preview | OpOwner::Following | OpOwner::LocalStore => {}
         }
     }
 
@@ -185,6 +191,8 @@ impl Shard {
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
+        let startup = &mut self.metadata.startup;
+        let member = &mut self.metadata.member;
         let caller = |token| Caller { shard: from, token };
         match message {
             ShardMessage::Ask {
@@ -219,11 +227,7 @@ impl Shard {
                 lease::attest(turn, self.storage.writing());
                 self.lease = until;
             }
-            ShardMessage::Attested(block) => self
-                .metadata
-                .member
-                .iter_mut()
-                .for_each(|it| it.attested(from, block)),
+            ShardMessage::Attested(seq) => member.iter_mut().for_each(|it| it.attested(from, seq)),
             ShardMessage::Rehome => self.storage.begin_reshard(turn),
             ShardMessage::Move {
                 partition,
@@ -236,17 +240,14 @@ impl Shard {
             ShardMessage::Reboot => self.storage.begin_reboot(),
             ShardMessage::Drained => self.stopping.shard_drained(from),
             ShardMessage::Opened { fresh, holds, seen } => {
-                self.metadata.startup.shard_opened(from, fresh, holds, seen)
+                startup.shard_opened(from, fresh, holds, seen)
             }
             ShardMessage::Hosts {
                 partitions,
                 uncommitted,
-            } => self
-                .metadata
-                .startup
-                .shard_hosts(from, partitions, uncommitted),
+            } => startup.shard_hosts(from, partitions, uncommitted),
             ShardMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
-            ShardMessage::Rehomed => self.metadata.startup.shard_resharded(from),
+            ShardMessage::Rehomed => startup.shard_resharded(from),
             ShardMessage::Applied { offset, removing } => self
                 .metadata
                 .publisher

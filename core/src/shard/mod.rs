@@ -34,7 +34,7 @@ use crate::config::{ClientListener, Config};
 use crate::contract::{Effects, HaltCause, ShardMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
-use crate::ids::{Caller, Uuid};
+use crate::ids::{Caller, OpOwner, Uuid};
 use crate::image::Image;
 use crate::ledger::Ledgers;
 use crate::replication::Replication;
@@ -112,9 +112,9 @@ impl Shard {
             gateway: Gateway::new(&config.limits, listeners),
             requests: Requests::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
-            groups: Ledgers::new(seed.stream(Key::Groups)),
+            groups: Ledgers::owned_by(OpOwner::Groups, seed.stream(Key::Groups)),
             offsets_topic: None,
-            transactions: Ledgers::new(seed.stream(Key::Transactions)),
+            transactions: Ledgers::owned_by(OpOwner::Transactions, seed.stream(Key::Transactions)),
             transactions_topic: None,
             marker_sender: MarkerSender::default(),
             participants: Participants::new(),
