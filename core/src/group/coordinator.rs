@@ -182,6 +182,10 @@ impl<'a> PendingDecision<'a> {
         } else {
             *soft = SoftState::default();
         }
+        assert!(
+            self.soft.bytes == 0 || !self.soft.groups.is_empty(),
+            "memory of no group"
+        );
         outcome
     }
 

@@ -71,6 +71,11 @@ impl<L: Ledger> Following<L> {
                 self.read = Some((turn.disk_for(OpOwner::Following, read.request()), read));
             }
         }
+        let committed = from.max(replica.log().committed());
+        assert!(
+            self.loading.applied().end() <= committed,
+            "an uncommitted record is applied"
+        );
         Ok((from, self.loading.take_applied()))
     }
 }

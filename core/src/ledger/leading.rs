@@ -167,6 +167,9 @@ impl<L: Ledger> Leading<L> {
         if !decision.records.is_empty() {
             decision.reads = Reads::All;
         }
+        let producers = || decision.records.iter().map(L::producer);
+        let is_of_one = producers().zip(producers().skip(1)).all(|(a, b)| a == b);
+        assert!(is_of_one, "one batch for two transactions");
         Proposal {
             batches: batches::<L>(&decision.records, u64::MAX, turn),
             decision,
@@ -216,7 +219,12 @@ impl<L: Ledger> Leading<L> {
         } else {
             (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
         }
-        (decision.replies, self.applied.awaited(&decision.reads))
+        let awaited = self.applied.awaited(&decision.reads);
+        assert!(
+            end == from || awaited == Some(end),
+            "a response before its commit"
+        );
+        (decision.replies, awaited)
     }
 
     /// Applies a transaction marker that was appended at this offset.

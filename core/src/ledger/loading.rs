@@ -75,6 +75,8 @@ impl<L: Ledger> AppliedState<L> {
                 self.uncommitted.remove(&key);
             }
         }
+        let is_settled = !self.pending.is_empty() || self.uncommitted.is_empty();
+        assert!(is_settled, "a key waits for no batch");
         Some((end, records))
     }
 

@@ -244,6 +244,10 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.bytes -= coordinator.bytes;
         self.wakes.shift(coordinator.wake_at, None, id);
         self.loading.remove(&id);
+        assert!(
+            self.bytes == 0 || !self.coordinators.is_empty(),
+            "memory of no ledger"
+        );
         self.held.take_if(|(of, _)| *of == id);
         self.events.extend(
             coordinator
@@ -508,6 +512,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// Holds a proposal until the journal has space for it.
     pub fn hold(&mut self, id: PartitionId, proposal: Proposal<L>) {
+        assert!(self.held.is_none(), "a held proposal is lost");
         self.held = Some((id, proposal));
     }
 

@@ -395,6 +395,9 @@ impl Election {
             self.role = self.prospective(turn);
         }
         self.role = self.next_role(turn, durable);
+        if matches!(self.role, Role::Candidate { .. } | Role::Leader { .. }) {
+            assert_eq!(self.vote.voted_for, self.me.node, "two votes in one epoch");
+        }
         self.record_bootstrap(turn, durable);
     }
 
@@ -459,6 +462,7 @@ impl Election {
                         || planted!(turn, WinByVotersOfRival))
                     && self.has_majority(turn, SESSION_MS, |it| it.status.voted_for == me) =>
             {
+                assert!(is_durable, "a leader whose vote is not durable");
                 // This outdates any voter change that an earlier leader began and this one does not know.
                 if !planted!(turn, NewLeaderSkipsVoterRecord) || self.vote.voters.epoch == 0 {
                     self.vote.voters.epoch = self.vote.epoch;

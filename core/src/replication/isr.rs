@@ -55,6 +55,7 @@ impl Watch {
         late: Option<NodeId>,
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
+        assert!(self.proposal.is_none(), "two ISR changes in flight");
         // A late replica holds back the high watermark. Others that are as late must not join, or they would alternate.
         let overdue = late
             .and(self.awaited)

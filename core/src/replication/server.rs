@@ -133,6 +133,11 @@ impl Session {
     }
 
     fn push(&mut self, response: Continuation) {
+        let may_append = response.diverging_end < 0;
+        assert!(
+            may_append || response.batches.is_empty(),
+            "batches for a diverged log"
+        );
         self.response_bytes +=
             size_of::<Continuation>() + response.batches.iter().map(|it| it.len()).sum::<usize>();
         self.responses.push(response);

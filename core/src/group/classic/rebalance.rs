@@ -41,6 +41,9 @@ impl ClassicGroup {
 
     /// Starts a generation with the members that have joined. Absent static members stay until their sessions expire.
     fn complete_join(&mut self, step: &mut Step) {
+        assert_eq!(self.phase, Phase::PreparingRebalance);
+        let has_syncs = self.members.values().any(|it| it.syncing.is_some());
+        assert!(!has_syncs, "a SyncGroup outlives its generation");
         self.joined_in_delay = None;
         let is_late = |it: &&Member| it.joining.is_none() && it.saved.instance_id.is_none();
         for id in Vec::from_iter(
@@ -74,12 +77,14 @@ impl ClassicGroup {
         if self.has_unsaved_id && !planted!(step, StaticMemberIdNotStored) {
             self.save(step);
         }
-        self.joined = 0;
         let joining = self
             .members
             .iter_mut()
             .filter_map(|(id, it)| Some((id.clone(), it.joining.take()?)));
-        for (id, ticket) in Vec::from_iter(joining) {
+        let joining = Vec::from_iter(joining);
+        assert_eq!(joining.len(), self.joined, "joins are miscounted");
+        self.joined = 0;
+        for (id, ticket) in joining {
             step.reply(ticket, Response::JoinGroup(self.generation_for(&id)));
             self.refresh(step, &id);
         }

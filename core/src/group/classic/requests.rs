@@ -241,6 +241,7 @@ impl ClassicGroup {
         for (id, member) in &mut self.members {
             member.saved.assignment = Bytes::copy_from_slice(of(id));
         }
+        assert_eq!(self.joined, 0, "a stable group has a parked JoinGroup");
         self.phase = Phase::Stable;
         if !planted!(step, AssignmentNotStored) {
             self.save(step);

@@ -245,6 +245,7 @@ impl<'a> Draft<'a> {
             "range" => range(&topics, members.len()),
             _ => uniform(&topics, &Vec::from_iter(before.iter().map(|it| &**it))),
         };
+        assert_eq!(targets.len(), members.len(), "a member has no target");
         let changed = members
             .iter()
             .zip(before)
@@ -319,6 +320,9 @@ impl<'a> Draft<'a> {
                     next.progress = Progress::Unreleased;
                 }
             }
+        }
+        if next.progress == Progress::Stable {
+            assert_eq!(next.assigned.len(), target.len(), "stable off its target");
         }
         (next.epoch, next.previous_epoch) =
             if next.progress == Progress::Unrevoked || epoch == before.epoch {
