@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use crate::config::Config;
 use crate::contract::peer::{Address, Datagram, PeerMessage};
-use crate::contract::{Effects, ShardMessage};
+use crate::contract::{Effects, ShardMessage, ShardResponse};
 use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
-use crate::ids::{OpId, OpOwner, PartitionId, ShardId};
+use crate::ids::{Caller, OpId, OpOwner, PartitionId, ShardId};
 use crate::image::Image;
 use crate::planted::Knobs;
 use crate::time::{Instant, Now};
@@ -44,6 +44,11 @@ impl Turn<'_> {
             }
             false => self.out.neighbours.push((to, message)),
         }
+    }
+
+    /// Sends a response to the shard that has sent the request.
+    pub(crate) fn respond(&mut self, Caller { shard, token }: Caller, answer: ShardResponse) {
+        self.send_to_shard(shard, ShardMessage::Answer { token, answer });
     }
 
     /// The error for a partition that has no replica on this shard.

@@ -70,7 +70,7 @@ struct Purgatory {
 }
 
 /// The timers that close idle and stalled connections.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Timeouts {
     /// When each connection is next checked.
     deadlines: Timers<ConnId>,
@@ -109,17 +109,7 @@ impl Gateway {
             pools: Pools::new(limits),
             conns: BTreeMap::new(),
             work: WorkList::default(),
-            timeouts: Timeouts {
-                deadlines: Timers::default(),
-                pressure_check_at: None,
-                awaited: None,
-                sparing_until: Instant(0),
-                turned_at: Instant(0),
-                recheck_at: Instant(0),
-                spared: false,
-                is_second_stop: false,
-                is_quick: false,
-            },
+            timeouts: Timeouts::default(),
             in_flight: BTreeMap::new(),
             request_deadlines: Timers::default(),
             next_token: 0,

@@ -146,8 +146,7 @@ impl Log {
         }
     }
 
-    /// Whether a batch that is out of order must wait for the retry of one that this leader or its predecessor has
-    /// refused.
+    /// Whether an out-of-order batch must wait for the retry of one that this leader or its predecessor has refused.
     pub(crate) fn is_behind_refusal(&self, validated: &ValidatedBatch) -> bool {
         self.producers
             .is_behind_refusal(validated.header(), self.retained())

@@ -89,9 +89,8 @@ impl Publisher {
         self.deleted
             .drain(..self.deleted.partition_point(|(at, _)| *at <= everywhere));
         let ready = self.answers.partition_point(|(at, ..)| *at <= everywhere);
-        for (_, Caller { shard: to, token }, response) in self.answers.drain(..ready) {
-            let answer = ShardResponse::Admin(response);
-            turn.send_to_shard(to, ShardMessage::Answer { token, answer });
+        for (_, caller, response) in self.answers.drain(..ready) {
+            turn.respond(caller, ShardResponse::Admin(response));
         }
     }
 

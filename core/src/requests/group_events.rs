@@ -26,10 +26,9 @@ pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoor
 /// Sends the response of this partition's coordinator, or its error for the whole request.
 pub fn send_coordinator_response(
     turn: &mut Turn,
-    Caller { shard: to, token }: Caller,
+    caller: Caller,
     id: PartitionId,
     outcome: Result<Response, ErrorCode>,
 ) {
-    let answer = ShardResponse::Groups(id.index, outcome);
-    turn.send_to_shard(to, ShardMessage::Answer { token, answer });
+    turn.respond(caller, ShardResponse::Groups(id.index, outcome));
 }

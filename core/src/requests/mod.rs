@@ -146,7 +146,6 @@ impl Requests {
             return;
         };
         self.grown -= pending.grown;
-        let Caller { shard: to, token } = pending.caller;
         if !planted!(turn, AnsweredRequestsLeak) {
             self.by_caller.remove(&pending.caller);
         }
@@ -154,8 +153,7 @@ impl Requests {
             let bytes = pending.parts.iter().map(|(_, part)| part.counted_bytes());
             (enough, bytes.sum())
         });
-        let answer = ShardResponse::Partitions(pending.parts);
-        turn.send_to_shard(to, ShardMessage::Answer { token, answer });
+        turn.respond(pending.caller, ShardResponse::Partitions(pending.parts));
         if let Some((enough, bytes)) = read {
             self.has_read(turn, pending.caller, enough, bytes);
         }

@@ -132,10 +132,11 @@ impl Shard {
                     dir: replica.log().dir().into(),
                     producer_id: producer.id,
                 };
-                let until = self.append_marker(now, id, marker, out);
-                until
-                    .map(|it| self.participants.report_on_commit(id, it, event))
-                    .is_ok()
+                let Ok(until) = self.append_marker(now, id, marker, out) else {
+                    return false;
+                };
+                self.participants.report_on_commit(id, until, event);
+                true
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::{turn, Shard};
 use crate::api::{Request, Response};
 use crate::batch::is_transactional;
-use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
+use crate::contract::{Effects, PartitionRequest, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
@@ -225,10 +225,7 @@ impl Shard {
     /// Cancels a request's queued heavy jobs, or all of its queued work if `all`.
     pub(super) fn shed(&mut self, now: Now, caller: Caller, all: bool, out: &mut Effects) {
         if all && self.requests.withdraw(caller) {
-            let answer = ShardResponse::Admin(Response::Nothing);
-            let token = caller.token;
-            turn!(self, now, out)
-                .send_to_shard(caller.shard, ShardMessage::Answer { token, answer });
+            turn!(self, now, out).respond(caller, ShardResponse::Admin(Response::Nothing));
         }
         let Some(request) = self.requests.shed(turn!(self, now, out), caller, all) else {
             return;

@@ -73,13 +73,11 @@ impl Shard {
             return None;
         }
         let runs = self.accepts_requests() && self.gateway.has_runnable();
-        let loads = self.metadata.controller.to_load().is_some() && !self.stopping.is_requested();
-        let metadata = self
-            .metadata
-            .member
-            .as_ref()
-            .and_then(|_| self.metadata_replica());
-        let loads = loads || metadata.is_some_and(|it| self.metadata.committed.is_behind(it));
+        let metadata = &self.metadata;
+        let member = metadata.member.as_ref();
+        let loads = metadata.controller.to_load().is_some() && !self.stopping.is_requested();
+        let log = member.and_then(|_| self.metadata_replica());
+        let loads = loads || log.is_some_and(|it| metadata.committed.is_behind(it));
         if runs
             || loads
             || self.requests.has_parts()
@@ -88,25 +86,14 @@ impl Shard {
             return Some(Instant(0));
         }
         let drains = self.stopping.is_requested() && !self.stopping.is_drained();
-        let clients = self.gateway.next_deadline(&self.config.limits, drains);
-        let storage = self.storage.next_deadline(self.image.is_some());
-        let groups = self.deadline(&self.groups);
-        let member = self
-            .metadata
-            .member
-            .as_ref()
-            .and_then(|it| it.next_deadline());
-        let peers = self.replication.next_deadline();
-        let transactions = self.deadline(&self.transactions);
-        let datagrams = self.next_datagram_at();
         let all = [
-            clients,
-            storage,
-            groups,
-            transactions,
-            datagrams,
-            member,
-            peers,
+            self.gateway.next_deadline(&self.config.limits, drains),
+            self.storage.next_deadline(self.image.is_some()),
+            self.deadline(&self.groups),
+            self.deadline(&self.transactions),
+            self.next_datagram_at(),
+            member.and_then(|it| it.next_deadline()),
+            self.replication.next_deadline(),
         ];
         all.into_iter().flatten().min()
     }

@@ -17,8 +17,7 @@ impl Shard {
             let released = self.participants.stop();
             return self.resume_writes(now, released, out);
         }
-        // A confirmation to this shard leads to a Complete record in the second round, and so in the same journal
-        // block.
+        // A confirmation to this shard completes its transaction in the second round, in the same journal block.
         for _ in 0..2 {
             if self.next_datagram_at().is_none_or(|at| at > now.mono) {
                 return;
@@ -67,9 +66,8 @@ impl Shard {
             (Requester::Client(caller), Ok(Reply::Client(response))) => {
                 send_coordinator_response(turn, caller, id, Ok(response))
             }
-            (Requester::Client(Caller { shard, token }), Ok(Reply::LateEndTxn)) => {
-                let answer = ShardResponse::LateEndTxn(id.index);
-                turn.send_to_shard(shard, ShardMessage::Answer { token, answer })
+            (Requester::Client(caller), Ok(Reply::LateEndTxn)) => {
+                turn.respond(caller, ShardResponse::LateEndTxn(id.index))
             }
             (Requester::Client(caller), other) => {
                 let code = other.err().unwrap_or(ErrorCode::CoordinatorNotAvailable);

@@ -2,8 +2,7 @@
 //!
 //! librdkafka drops a broker that Metadata no longer lists, but keeps it as its cached coordinator. It then sends no
 //! TxnOffsetCommit, and looks for the new coordinator only when one of its connections opens or closes. So after a
-//! fencing, the gateway closes a connection that falls silent after AddOffsetsToTxn. Any other producer just
-//! reconnects.
+//! fencing, the gateway closes a connection that falls silent after AddOffsetsToTxn. Other producers just reconnect.
 
 use crate::api::Response;
 use crate::error_code::ErrorCode;

@@ -81,8 +81,7 @@ impl ProducerState {
         self.gap_end = self.gap_end.max(offset);
     }
 
-    /// Whether the producer may have had batches that retention or compaction removed before this replica could copy
-    /// them.
+    /// Whether the producer may have had batches that retention or compaction removed before this replica copied them.
     fn may_be_stale(&self, header: &BatchHeader, kept: OffsetRange) -> bool {
         self.is_shared()
             && self

@@ -15,8 +15,7 @@ use crate::limits::PRODUCERS_MAX;
 /// (`delivery.timeout.ms`).
 pub(super) const TICKS_MAX: u32 = 36;
 
-/// A producer that retries only a later batch for this many scans has had the refused one acknowledged by another
-/// leader.
+/// A producer that retries only a later batch for this many scans got the refused one accepted by another leader.
 const ABANDONED_TICKS: u32 = 2;
 
 /// The first batch that one producer must send again.

@@ -1,5 +1,4 @@
-//! The table of a log's transactions: those that are open at the log end, and those that markers of the tail have
-//! ended.
+//! A log's transactions: those that are open at the log end, and those that markers of the tail have ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

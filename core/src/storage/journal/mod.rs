@@ -308,10 +308,6 @@ impl Journal {
         (before - self.staged_bytes) as u64
     }
 
-    fn record_extent(&mut self, seq: u64) {
-        self.extents_to = seq;
-    }
-
     /// Whether recovery could find an extent.
     fn has_extents(&self) -> bool {
         let oldest = self.ring.live().front();
@@ -462,7 +458,7 @@ impl Journal {
             written_ms,
         };
         if pieces.iter().any(|it| may_be_extent(it)) {
-            self.record_extent(self.ring.next_seq());
+            self.extents_to = self.ring.next_seq();
         }
         let oldest = self.ring.live().front().map(|it| it.page);
         let (seq, pieces) = self.ring.next_block(page, pieces, spec);

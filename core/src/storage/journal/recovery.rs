@@ -248,7 +248,7 @@ impl Storage {
     ) -> Result<(), String> {
         let id = frame.partition;
         if matches!(frame.fact, JournalRecord::Extent { .. }) {
-            self.journal.record_extent(seq);
+            self.journal.extents_to = seq;
         }
         let dropped = self.cleanup.removals().is_dropped_after(id, seq);
         match (frame.fact, self.replicas.log_mut(&id)) {

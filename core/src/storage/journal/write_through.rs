@@ -117,8 +117,7 @@ impl Storage {
         self.release_dropped(id);
     }
 
-    /// Calls [`Log::list_extents`](crate::log::Log::list_extents) and stages the manifest. Returns whether it listed
-    /// any.
+    /// Calls [`Log::list_extents`](crate::log::Log::list_extents) and stages the manifest. Returns false without any.
     pub(in crate::storage) fn list_extents(
         &mut self,
         turn: &Turn,
