@@ -183,7 +183,7 @@ pub fn main() -> ExitCode {
         }
     };
     let done = match cli.command {
-        Command::Run(requested) => campaign::run(&requested),
+        Command::Run(arguments) => campaign::run(&arguments),
         Command::Replay { which, seeds, jobs } => any_world::replay(&which, seeds, jobs),
         Command::Plan { what, shape } => any_world::plan(&Which {
             shape,
@@ -212,7 +212,7 @@ pub fn main() -> ExitCode {
             shrink,
         } => mutate::mutate(only.as_deref(), Duration::from_secs(budget), first, shrink),
         Command::Replicas { first, count } => Ok(replicas(first, count)),
-        Command::Cluster(requested) => cluster::run(&requested),
+        Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Judge { file } => cluster::judge(&file),
         Command::Bench { seeds, against } => bench::bench(seeds, against.as_deref()),
     };

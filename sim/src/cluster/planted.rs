@@ -45,13 +45,8 @@ pub fn seeds(bug: u16) -> Vec<u64> {
     let mut seeds = Vec::from_iter((0..).filter(fits).take(SEEDS_MAX));
     // A single broker meets its local faults more often, so two in three of the first seeds have a single broker.
     if finders.contains(&Finder::Seeds) {
-        seeds.sort_by_cached_key(|it| {
-            it * if Plan::of_seed(*it).brokers == 1 {
-                1
-            } else {
-                8
-            }
-        });
+        let is_single = |seed| Plan::of_seed(seed).brokers == 1;
+        seeds.sort_by_cached_key(|&seed| if is_single(seed) { seed } else { 8 * seed });
     }
     let first = Vec::from_iter(last_found(bug));
     seeds.sort_by_key(|it| !first.contains(it));
@@ -60,16 +55,12 @@ pub fn seeds(bug: u16) -> Vec<u64> {
 
 /// Returns the plan of the first seed that breaks a rule with this bug and none without it, and the broken rule.
 pub fn search(options: Options) -> Option<(Plan, &'static str)> {
-    seeds(options.bug)
-        .into_iter()
-        .map(Plan::of_seed)
-        .find_map(|plan| {
-            let rule = run(&plan, options).rule()?;
-            run(&plan, Options::default())
-                .rule()
-                .is_none()
-                .then_some((plan, rule))
-        })
+    seeds(options.bug).into_iter().find_map(|seed| {
+        let plan = Plan::of_seed(seed);
+        let rule = run(&plan, options).rule()?;
+        let holds_without_bug = run(&plan, Options::default()).rule().is_none();
+        holds_without_bug.then_some((plan, rule))
+    })
 }
 
 /// Whether a planted bug has this number.

@@ -212,10 +212,8 @@ impl SimDisk {
 
     /// Returns this range of a file, cut at the file's end. `None` if the file is absent or the range is unreadable.
     pub fn peek(&self, name: &str, bytes: std::ops::Range<usize>) -> Option<Bytes> {
-        self.store
-            .files
-            .get(name)?
-            .read(bytes.start as u64, bytes.len() as u64, false)
+        let file = self.store.files.get(name)?;
+        file.read(bytes.start as u64, bytes.len() as u64, false)
             .ok()
     }
 
@@ -246,18 +244,12 @@ impl SimDisk {
                 && file.unsynced.is_empty()
                 && !file.device.is_empty()
         };
-        let mut found: Vec<Arc<str>> = self
-            .store
-            .files
-            .iter()
-            .filter(synced)
-            .map(|(path, _)| path.clone())
-            .collect();
+        let found = Vec::from_iter(self.store.files.iter().filter(synced));
         if found.is_empty() {
             return None;
         }
-        let at = choices.below(found.len() as u64) as usize;
-        Some(found.swap_remove(at))
+        let (path, _) = choices.pick(&found);
+        Some(path.clone())
     }
 
     /// Makes one sector of a synced segment unreadable.

@@ -22,10 +22,8 @@ impl super::Machine {
     /// Delays the metadata shard's messages to the first shard until this time.
     pub fn hold_metadata(&mut self, until_us: u64) {
         if let Some(shard) = self.shards.first() {
-            let free_us = self
-                .link_free
-                .entry((link_between(shard.config().quorum(), ShardId(0)), true))
-                .or_default();
+            let link = link_between(shard.config().quorum(), ShardId(0));
+            let free_us = self.link_free.entry((link, true)).or_default();
             *free_us = until_us.max(*free_us);
         }
     }
@@ -77,7 +75,7 @@ pub fn carry_out(host: &mut impl Host, shard: usize, out: Effects) {
         host.noted(shard, &note);
     }
     for (conn, call, response) in out.replies {
-        prompt::check(host, shard, (conn, call), &response);
+        prompt::check(host, shard, conn, call, &response);
         reply(host, conn, call, response);
     }
     for (conn, why) in out.closes {

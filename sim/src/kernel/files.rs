@@ -14,23 +14,16 @@ pub fn unknown_file(
     may_be_unlisted: impl Fn(&str) -> bool,
     is_lost: impl Fn(&str) -> bool,
 ) -> Option<String> {
-    let replicas = || {
-        shards
+    let logs = || {
+        let replicas = shards
             .iter()
-            .flat_map(|it| it.replicas().chain(it.metadata_replica()))
+            .flat_map(|it| it.replicas().chain(it.metadata_replica()));
+        replicas.map(|it| it.log())
     };
     let mut known: BTreeSet<String> = BTreeSet::new();
-    for replica in replicas() {
-        for name in replica
-            .log()
-            .segments()
-            .iter()
-            .map(|segment| segment.name())
-        {
-            let paths = [
-                replica.log().segment_path(name),
-                replica.log().rows_path(name),
-            ];
+    for log in logs() {
+        for name in log.segments().iter().map(|segment| segment.name()) {
+            let paths = [log.segment_path(name), log.rows_path(name)];
             known.extend(paths.map(|path| path.to_string()));
         }
     }
@@ -42,9 +35,9 @@ pub fn unknown_file(
         known.extend(checkpoints.filter(|path| disk.has(path)));
     }
     known.insert(LOCAL_STORE.into());
-    let unlisted: Vec<&str> = replicas()
-        .filter(|replica| !replica.log().listed() && !replica.log().tail().is_empty())
-        .map(|replica| replica.log().dir())
+    let unlisted: Vec<&str> = logs()
+        .filter(|log| !log.listed() && !log.tail().is_empty())
+        .map(|log| log.dir())
         .collect();
     let found: BTreeSet<&str> = disk.paths().collect();
     let excused = |path: &str| {

@@ -10,7 +10,7 @@ use crate::choices::Choices;
 
 /// The most response bytes that a client's socket holds.
 pub const SOCKET_BYTES: usize = 16 << 10;
-/// The time without a read after which a connection loses its `ReadPermit` permit to another (see `sockets.rs`).
+/// The time without a read after which a connection loses its `ReadPermit` to another (see `sockets.rs`).
 pub const READ_PERMIT_US: u64 = 500_000;
 
 /// The permit for one connection to finish reading its request although its shard has no budget for more bytes.
@@ -140,13 +140,13 @@ impl Link {
                 .extend_from_slice(&response.bytes.split_to(taken));
             self.unsent -= taken;
             let whole = response.bytes.is_empty();
-            let returned = if whole {
+            let released = if whole {
                 response.held
             } else {
                 response.held.min(taken as u64)
             };
-            response.held -= returned;
-            *sent.get_or_insert(0) += returned;
+            response.held -= released;
+            *sent.get_or_insert(0) += released;
             if whole {
                 self.responses.pop_front();
             }

@@ -61,9 +61,7 @@ impl PendingRequests {
     pub fn gone(&mut self, conn: ConnId) {
         self.moved.remove(&conn);
         self.produces.retain(|(of, _), _| *of != conn);
-        let calls = (conn, CallId(0))..=(conn, CallId(u64::MAX));
-        let open: Vec<_> = self.open.range(calls).map(|(call, _)| *call).collect();
-        open.iter().for_each(|call| drop(self.open.remove(call)));
+        self.open.retain(|(of, _), _| *of != conn);
     }
 
     /// Forgets all requests, because the broker has died with its connections.
@@ -73,19 +71,18 @@ impl PendingRequests {
 
     /// Returns the earliest time at which the shard could have begun a request that it received at `given_us`.
     pub fn begun(&self, shard: usize, conn: ConnId, given_us: u64) -> u64 {
-        let waits = self
-            .moved
-            .get(&conn)
-            .into_iter()
-            .chain(self.full.get(&shard));
-        waits.copied().fold(given_us, u64::max)
+        let moved_us = self.moved.get(&conn).copied().unwrap_or(0);
+        let full_us = self.full.get(&shard).copied().unwrap_or(0);
+        given_us.max(moved_us).max(full_us)
     }
 
     /// Records a response. For a Fetch, returns the earliest time at which it could have begun, and its request.
     pub fn answered(
         &mut self,
         now_us: u64,
-        (shard, conn, call): (usize, ConnId, CallId),
+        shard: usize,
+        conn: ConnId,
+        call: CallId,
     ) -> Option<(u64, FetchRequest)> {
         let open = self.open.remove(&(conn, call));
         let open = open.map(|(given, request)| (self.begun(shard, conn, given), request));

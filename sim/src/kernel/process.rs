@@ -88,10 +88,8 @@ pub fn take(host: &mut impl Host, event: Event) {
         Event::Turn { life, shard } if life == present => turn_or_owe(host, shard),
         Event::Timer { life, shard, at_us } if life == present => {
             let thread = host.parts().machine.threads.get_mut(shard);
-            if thread
-                .and_then(|it| it.timer_us.take_if(|it| *it == at_us))
-                .is_some()
-            {
+            let timer = thread.and_then(|it| it.timer_us.take_if(|it| *it == at_us));
+            if timer.is_some() {
                 turn_or_owe(host, shard);
             }
         }
@@ -203,10 +201,8 @@ fn check(host: &mut impl Host, index: usize, out: &Effects) {
             0
         };
         if thread.in_vain == 3 {
-            host.violate(
-                "waits-in-vain",
-                format!("shard {index}: something waits for room that is there"),
-            );
+            let text = format!("shard {index}: something waits for room that is there");
+            host.violate("waits-in-vain", text);
         }
     }
     host.settled(index, out);
@@ -223,10 +219,8 @@ fn schedule_next(host: &mut impl Host, shard: usize, was_idle: bool) {
     let spins = was_idle && deadline_us.is_some_and(|at| at < now_us + SPIN_US);
     thread.spins = if spins { thread.spins + 1 } else { 0 };
     if thread.spins == SPINS_MAX {
-        return host.violate(
-            "busy-loop",
-            format!("shard {shard} takes turn after turn, and does nothing"),
-        );
+        let text = format!("shard {shard} takes turn after turn, and does nothing");
+        return host.violate("busy-loop", text);
     }
     let timer_us = deadline_us.filter(|at| thread.timer_us.is_none_or(|it| *at < it));
     thread.timer_us = timer_us.or(thread.timer_us);

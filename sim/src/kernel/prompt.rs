@@ -3,6 +3,7 @@
 //! partitions is removed (`DelayedFetch.scala`). A broker that misses the wake-up responds at `max_wait_ms`, which
 //! clients notice only as slowness.
 
+use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
@@ -86,11 +87,7 @@ fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> 
         .zip(returned)
         .filter(|(_, returned)| !returned.records.is_empty());
     rows.find_map(|(requested, returned)| {
-        let bytes: u64 = returned
-            .records
-            .iter()
-            .map(|piece| piece.len() as u64)
-            .sum();
+        let bytes = returned.records.iter().map(Bytes::len).sum::<usize>() as u64;
         let of = |max: i32| u64::try_from(max).unwrap_or(0);
         let over = bytes > of(requested.max_bytes) || total + bytes > of(request.max_bytes);
         let before = total;
@@ -212,29 +209,17 @@ fn due_since(
         .filter(|(topic, _)| host.created_us(topic) <= Some(begun))
         .filter_map(|(topic, index)| host.removed_us(topic, index).filter(|at| *at > begun));
     // A slow or stalled disk excuses the delay until its queued operations have completed.
-    let is_disk_well = |since: &u64| {
-        *since
-            >= machine
-                .slow_end
-                .max(machine.stalled_until + machine.disk_us)
-    };
-    removed.chain(visible).min().filter(is_disk_well)
+    let stall_end = machine.stalled_until + machine.disk_us;
+    let well_since = machine.slow_end.max(stall_end);
+    removed.chain(visible).min().filter(|it| *it >= well_since)
 }
 
 /// Checks that an outgoing response is neither too late nor too large.
-pub fn check(
-    host: &mut impl Host,
-    shard: usize,
-    (conn, call): (ConnId, CallId),
-    response: &Response,
-) {
+pub fn check(host: &mut impl Host, shard: usize, conn: ConnId, call: CallId, response: &Response) {
     check_timeout(host, shard, conn, call);
     let now_us = host.now_us();
-    let found = host
-        .parts()
-        .machine
-        .prompt
-        .answered(now_us, (shard, conn, call));
+    let pending = &mut host.parts().machine.prompt;
+    let found = pending.answered(now_us, shard, conn, call);
     let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {
         return;
     };
@@ -308,7 +293,7 @@ mod tests {
         };
         (1..=4).for_each(|call| prompt.given(10 * call, &given(call)));
         let begun = |prompt: &mut PendingRequests, now, call| {
-            let found = prompt.answered(now, (shard, conn, CallId(call)));
+            let found = prompt.answered(now, shard, conn, CallId(call));
             found.map(|(begun, _)| begun)
         };
         assert_eq!(begun(&mut prompt, 50, 1), Some(10));

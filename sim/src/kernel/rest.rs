@@ -36,14 +36,11 @@ pub fn unrest(machine: &Machine) -> Option<String> {
         }
     }
     for log in machine.topic_replicas().map(Replica::log) {
-        if log
-            .tail()
-            .front()
-            .is_some_and(|it| it.row.next <= log.start())
-        {
+        let first = log.tail().front();
+        if first.is_some_and(|it| it.row.next <= log.start()) {
+            let id = log.id();
             return Some(format!(
-                "{:?} keeps a batch that its log start has passed",
-                log.id()
+                "{id:?} keeps a batch that its log start has passed"
             ));
         }
     }

@@ -211,8 +211,8 @@ fn poll(host: &mut impl Host, conn: ConnId) -> Option<()> {
             .lent
             .take_if(|it| it.to == conn && it.whole);
     }
-    let returned = std::mem::replace(&mut link.reported_bytes, buffered);
-    if std::mem::replace(&mut link.reported_whole, whole) != whole || returned != buffered {
+    let before = std::mem::replace(&mut link.reported_bytes, buffered);
+    if std::mem::replace(&mut link.reported_whole, whole) != whole || before != buffered {
         let bytes = buffered as u64;
         host.deliver(shard, Input::Receiving { conn, bytes, whole });
     }

@@ -160,7 +160,7 @@ impl Campaign<'_> {
         let (first, end) = flags
             .seeds
             .unwrap_or((resumed.unwrap_or_else(fresh_seed), u64::MAX));
-        let parts = flags.part.map_or(1, |it| it.1);
+        let parts = flags.part.map_or(1, |(_, count)| count);
         let length = flags
             .time
             .map_or((end - first).div_ceil(parts), |it| it.as_secs());
@@ -221,12 +221,8 @@ impl Campaign<'_> {
             return Some((small.plan.to_text(), format!("FAIL {}\n", small.signature)));
         }
         let (small, text) = one::small_scenario(&self.plan(seed), self.options, SHRINK_BUDGET)?;
-        Some((
-            text,
-            cluster::explain(&small, self.options)
-                .card()
-                .unwrap_or_default(),
-        ))
+        let card = cluster::explain(&small, self.options).card();
+        Some((text, card.unwrap_or_default()))
     }
 
     fn next_seed(&self, progress: &Progress) -> Option<u64> {
@@ -301,7 +297,7 @@ impl Campaign<'_> {
         let seen = found
             .violation
             .as_ref()
-            .map_or_else(|| unmet.join("; "), |it| it.1.clone());
+            .map_or_else(|| unmet.join("; "), |(_, text)| text.clone());
         if let Some(rule) = failure {
             tally.failed.entry(rule).or_default().push(seed);
             let text = if rule == UNMET {
@@ -342,33 +338,25 @@ impl Campaign<'_> {
             Shape::Cluster => self.plan(seed).to_scenario(),
             Shape::Alone => self.single_broker(seed).plan.to_text(),
         };
-        let folder = self
-            .flags
-            .out
-            .as_deref()
-            .unwrap_or(Path::new(DEFAULT_OUT))
-            .join("seeds");
+        let out = self.flags.out.as_deref();
+        let folder = out.unwrap_or(Path::new(DEFAULT_OUT)).join("seeds");
         let file = folder.join(format!("{seed}.sim"));
         let text = format!("# {failure:.200}\n{plan}");
         // A failed write, as in a read-only directory, does not stop the campaign.
-        self.tell(
-            &match std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&file, &text)) {
-                Ok(()) => format!("  plan     {}", file.display()),
-                Err(error) => format!("  cannot write {}: {error}\n{text}", file.display()),
-            },
-        );
+        match std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&file, &text)) {
+            Ok(()) => self.tell(&format!("  plan     {}", file.display())),
+            Err(error) => self.tell(&format!(
+                "  cannot write {}: {error}\n{text}",
+                file.display()
+            )),
+        }
     }
 
     /// Shrinks the first failure of a rule, prints its card, and writes the small scenario. Returns that scenario.
     fn keep(&self, rule: &str, seed: u64) -> Result<Option<String>, String> {
         let default = self.flags.time.map(|_| Path::new(DEFAULT_OUT));
-        let Some(folder) = self
-            .flags
-            .out
-            .as_deref()
-            .or(default)
-            .filter(|_| rule != UNMET)
-        else {
+        let folder = self.flags.out.as_deref().or(default);
+        let Some(folder) = folder.filter(|_| rule != UNMET) else {
             return Ok(None);
         };
         // Silence panic messages: hundreds of the shrinker's runs may panic.
@@ -393,11 +381,8 @@ impl Campaign<'_> {
             self.tell(&format!(
                 "{rule}: {count} failed, the first is seed {first}"
             ));
-            let scenario = self.keep(rule, seeds[0])?;
-            by_rule.insert(
-                rule.to_string(),
-                json!({ "seeds": seeds, "scenario": scenario }),
-            );
+            let entry = json!({ "seeds": seeds, "scenario": self.keep(rule, first)? });
+            by_rule.insert(rule.to_string(), entry);
         }
         // The coverage floors assume the usual mix of plans, which `--part` and `--with` do not give.
         let is_judged = self.story.is_none()
@@ -405,15 +390,11 @@ impl Campaign<'_> {
             && self.flags.part.is_none()
             && self.flags.with.is_empty()
             && tally.ran >= JUDGED_FROM;
-        let short = Vec::from_iter(
-            is_judged
-                .then(|| cluster::too_few(&tally.counters, tally.ran))
-                .into_iter()
-                .flatten(),
-        );
-        short
-            .iter()
-            .for_each(|it| self.tell(&format!("TOO FEW {it}")));
+        let short = is_judged.then(|| cluster::too_few(&tally.counters, tally.ran));
+        let short = short.unwrap_or_default();
+        for line in &short {
+            self.tell(&format!("TOO FEW {line}"));
+        }
         let Tally {
             ran,
             held_before,

@@ -66,10 +66,8 @@ fn known_bug(text: &str) -> Result<u16, String> {
 }
 
 fn trace_kinds(text: &str) -> Result<String, String> {
-    match text
-        .split(',')
-        .find(|it| *it != "all" && !TRACE_KINDS.contains(it))
-    {
+    let mut kinds = text.split(',');
+    match kinds.find(|it| *it != "all" && !TRACE_KINDS.contains(it)) {
         Some(kind) => Err(format!(
             "'{kind}' is no kind of event: one of {}, all",
             TRACE_KINDS.join(", ")
@@ -88,23 +86,23 @@ pub fn judge(file: &Path) -> Result<ExitCode, String> {
     Ok(ExitCode::from(u8::from(found.violation.is_some())))
 }
 
-pub fn run(requested: &Arguments) -> Result<ExitCode, String> {
+pub fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let options = Options {
-        bug: requested.bug,
-        trace: requested.trace.is_some(),
-        clients_only: requested.clients_only,
+        bug: arguments.bug,
+        trace: arguments.trace.is_some(),
+        clients_only: arguments.clients_only,
     };
-    let Some(what) = &requested.what else {
-        if requested.planted {
-            return Ok(search(requested, options));
+    let Some(what) = &arguments.what else {
+        if arguments.planted {
+            return Ok(search(arguments, options));
         }
         let campaign = Campaign {
-            flags: &requested.campaign,
+            flags: &arguments.campaign,
             story: None,
             shape: Shape::Cluster,
             options,
-            no_madsim: requested.no_madsim,
-            jobs: requested.jobs,
+            no_madsim: arguments.no_madsim,
+            jobs: arguments.jobs,
         };
         return campaign.run();
     };
@@ -114,23 +112,21 @@ pub fn run(requested: &Arguments) -> Result<ExitCode, String> {
             .parse()
             .map_err(|why| format!("{what}: {why}"))?,
     };
-    if requested.plan {
+    if arguments.plan {
         say(&plan.to_string());
         return Ok(ExitCode::SUCCESS);
     }
-    if requested.shrink {
+    if arguments.shrink {
         let small = cluster::shrink_failure(plan, options).ok_or("it does not fail")?;
-        say(&format!(
-            "# {}\n{small}",
-            outcome(&cluster::run(&small, options))
-        ));
+        let found = cluster::run(&small, options);
+        say(&format!("# {}\n{small}", outcome(&found)));
         return Ok(ExitCode::SUCCESS);
     }
-    let found = one::run(&plan, options, requested.no_madsim);
-    let kinds = requested.trace.as_deref().unwrap_or_default();
+    let found = one::run(&plan, options, arguments.no_madsim);
+    let kinds = arguments.trace.as_deref().unwrap_or_default();
     for line in found.trace.iter().flat_map(|it| it.split_inclusive('\n')) {
         let kind = line.split(' ').nth(1).unwrap_or_default();
-        let is_meant = line.contains(&requested.only) || ["phase", "fault", "life"].contains(&kind);
+        let is_meant = line.contains(&arguments.only) || ["phase", "fault", "life"].contains(&kind);
         if is_meant && kinds.split(',').any(|it| it == kind || it == "all") {
             say(line);
         }
@@ -165,8 +161,8 @@ pub fn replay_seeds(
     campaign.run()
 }
 
-fn search(requested: &Arguments, one: Options) -> ExitCode {
-    let bugs = match requested.tenth {
+fn search(arguments: &Arguments, one: Options) -> ExitCode {
+    let bugs = match arguments.tenth {
         _ if one.bug != 0 => vec![one],
         Some(first) => planted::all()
             .into_iter()
@@ -175,16 +171,11 @@ fn search(requested: &Arguments, one: Options) -> ExitCode {
             .collect(),
         None => planted::all(),
     };
-    let found = side_by_side(&bugs, requested.jobs, |&options| {
-        let name = format!(
-            "{}{}",
-            options.bug,
-            if options.clients_only {
-                ", clients alone"
-            } else {
-                ""
-            }
-        );
+    let found = side_by_side(&bugs, arguments.jobs, |&options| {
+        let mut name = options.bug.to_string();
+        if options.clients_only {
+            name += ", clients alone";
+        }
         let Some((plan, rule)) = planted::search(options) else {
             say(&format!("| {name} | NO |\n"));
             return false;
@@ -197,7 +188,7 @@ fn search(requested: &Arguments, one: Options) -> ExitCode {
                 options.bug, plan.seed
             );
         }
-        let small = requested
+        let small = arguments
             .shrink
             .then(|| cluster::shrink_failure(plan, options))
             .flatten();

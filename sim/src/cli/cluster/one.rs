@@ -48,10 +48,8 @@ pub fn conclude(plan: &Plan, found: &Findings) -> ExitCode {
         say(&format!("NOT AS PLANNED {fault}\n"));
     }
     let unmet = plan.unmet(found);
-    for line in unmet
-        .iter()
-        .filter(|it| plan.has_expectations() && !found.not_as_planned.contains(it))
-    {
+    let is_new = |it: &&String| plan.has_expectations() && !found.not_as_planned.contains(it);
+    for line in unmet.iter().filter(is_new) {
         say(&format!("UNMET {line}\n"));
     }
     say(&format!("{}\n{}\n", found.records, outcome(found)));
@@ -116,11 +114,8 @@ pub fn diff(plans: [&Plan; 2]) -> ExitCode {
 pub fn small_scenario(plan: &Plan, options: Options, budget: Duration) -> Option<(Plan, String)> {
     let started = Instant::now();
     let small = cluster::shrink_while(plan.clone(), options, || started.elapsed() < budget)?;
-    let text = format!(
-        "# {:.200}\n{}",
-        outcome(&cluster::run(&small, options)),
-        small.to_scenario()
-    );
+    let found = cluster::run(&small, options);
+    let text = format!("# {:.200}\n{}", outcome(&found), small.to_scenario());
     Some((small, text))
 }
 
@@ -154,10 +149,8 @@ pub fn shrink(
         });
     }
     if let Some(file) = out {
-        say(&format!(
-            "# next: seedlog-sim show {}\n",
-            which.of_file(file).words()
-        ));
+        let words = which.of_file(file).words();
+        say(&format!("# next: seedlog-sim show {words}\n"));
     }
     Ok(ExitCode::from(1))
 }

@@ -63,12 +63,12 @@ impl World {
         for node in &self.nodes {
             // A file that a power cut has filled with garbage looks like a foreign segment, and is set aside.
             let is_torn = |path: &str| {
-                path.contains(SET_ASIDE)
-                    && node
-                        .disk
-                        .garbage
-                        .iter()
-                        .any(|it| it.rsplit_once('.').is_some_and(|it| path.starts_with(it.0)))
+                let mut stems = node
+                    .disk
+                    .garbage
+                    .iter()
+                    .filter_map(|it| it.rsplit_once('.'));
+                path.contains(SET_ASIDE) && stems.any(|(stem, _)| path.starts_with(stem))
             };
             // A broker scans a directory for foreign segments only before it writes there.
             let is_scanned = |path: &str| {
@@ -82,27 +82,13 @@ impl World {
                         && (path.contains(SET_ASIDE) || !is_scanned(path)))
             };
             let file = unknown_file(&node.shards, &node.disk, may_stay, |_| false);
-            require!(
-                file.is_none(),
-                "leak",
-                "{}: {}",
-                node.id.words(),
-                file.words()
-            );
-            self.findings.excuses(
-                Excuse::SetAside,
-                node.disk
-                    .paths()
-                    .any(|it| it.contains(SET_ASIDE) && !self.damage.is_foreign(node.index, it)),
-            );
+            let name = node.id.words();
+            require!(file.is_none(), "leak", "{name}: {}", file.words());
+            let mut set_aside = node.disk.paths().filter(|it| it.contains(SET_ASIDE));
+            let is_own = set_aside.any(|it| !self.damage.is_foreign(node.index, it));
+            self.findings.excuses(Excuse::SetAside, is_own);
             let unrest = kernel::unrest(node);
-            require!(
-                unrest.is_none(),
-                "leak",
-                "{}: {}",
-                node.id.words(),
-                unrest.words()
-            );
+            require!(unrest.is_none(), "leak", "{name}: {}", unrest.words());
             require!(
                 node.links.is_empty(),
                 "leak",
@@ -135,13 +121,10 @@ impl World {
                 .batches
                 .get(base)
                 .is_some_and(|(header, _)| !header.is_transactional());
+            let mut heads = stored.iter().map(|(header, _)| header);
+            let has_head = heads.any(|it| it.producer_id == *producer && it.last_offset() >= *base);
             require!(
-                !is_plain
-                    || Some(*base) < expired_below
-                    || stored
-                        .iter()
-                        .any(|(header, _)| header.producer_id == *producer
-                            && header.last_offset() >= *base),
+                !is_plain || Some(*base) < expired_below || has_head,
                 "producer-head",
                 "the last batch of producer {producer} is gone from offset {base}"
             );
@@ -167,22 +150,19 @@ impl World {
                 }
             }
         }
-        lasts.into_iter().map(|(id, it)| (id, it.0)).collect()
+        BTreeMap::from_iter(lasts.into_iter().map(|(id, (base, _))| (id, base)))
     }
 
     /// Checks that the log uses its topic's current configs.
     fn audit_config(&self, log: &Log) -> Verdict {
         let config = log.config();
+        let topic = self.monitor.newest().topic_of(log.id());
         for (name, value) in [
             (RETENTION_MS, config.retention_ms),
             (RETENTION_BYTES, config.retention_bytes),
             ("segment.ms", config.segment_ms),
         ] {
-            let set = self
-                .monitor
-                .newest()
-                .topic_of(log.id())
-                .and_then(|it| setting(it, name));
+            let set = topic.and_then(|it| setting(it, name));
             require!(
                 set.is_none_or(|it| it as i64 == value),
                 "topic-change",
@@ -237,14 +217,11 @@ impl World {
     fn audit_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
         let pieces = stored_bytes(log, disk);
         let is_kept = |record: &Record| record.offset >= log.start();
-        let mut stored = records_of(&pieces)?
-            .0
-            .into_iter()
-            .filter(is_kept)
-            .peekable();
+        let (stored, _) = records_of(&pieces)?;
+        let mut stored = stored.into_iter().filter(is_kept).peekable();
         let batches = self.monitor.commits[&log.id()].batches.values();
-        let markers = batches.clone().filter(|it| it.0.is_control());
-        let markers = BTreeSet::from_iter(markers.map(|it| it.0.base_offset));
+        let markers = batches.clone().filter(|(header, _)| header.is_control());
+        let markers = BTreeSet::from_iter(markers.map(|(header, _)| header.base_offset));
         let fold = self.transactions.fold(log.id());
         let is_aborted =
             |it: &Record| fold.is_some_and(|fold| fold.outcome_of(it.offset) == Some(false));
@@ -256,12 +233,9 @@ impl World {
             .filter(|it| !is_aborted(it) && !markers.contains(&it.offset))
             .map(|it| (it.key.as_deref(), it.offset))
             .collect();
-        let others = self
-            .nodes
-            .iter()
-            .filter(|it| !std::ptr::eq(&it.disk, disk))
-            .filter_map(|it| log_of(it, log.id()));
+        let others = self.nodes.iter().filter(|it| !std::ptr::eq(&it.disk, disk));
         let cleaned_to = others
+            .filter_map(|it| log_of(it, log.id()))
             .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
             .fold(log.cleaned_to(), i64::max);
         for record in &committed {
@@ -295,20 +269,13 @@ impl World {
             "{} was not committed",
             stored.peek().words()
         );
-        self.audit_start(log)
-    }
-
-    fn audit_start(&self, log: &Log) -> Verdict {
-        let deleted = self
-            .history
-            .logs
-            .get(&log.id())
-            .map_or(0, |it| it.start_acked);
+        let observed = self.history.logs.get(&log.id());
+        let deleted = observed.map_or(0, |it| it.start_acked);
+        let start = log.start();
         require!(
-            log.start() >= deleted,
+            start >= deleted,
             "audit",
-            "it starts at {}, below {deleted}",
-            log.start()
+            "it starts at {start}, below {deleted}"
         );
         Ok(())
     }

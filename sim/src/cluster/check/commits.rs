@@ -50,9 +50,8 @@ impl ReplicaOffsets {
 
 impl std::fmt::Display for ReplicaOffsets {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let epoch = self.last_epoch.map_or(-1, |it| it.0);
-        let end = self.end;
-        let durable = self.durable;
+        let epoch = self.last_epoch.map_or(-1, |(epoch, _)| epoch);
+        let ReplicaOffsets { end, durable, .. } = self;
         write!(
             out,
             "its log ends at {end} in epoch {epoch}, and is synced up to {durable}"
@@ -121,10 +120,8 @@ impl Commits {
 
     /// Returns the earliest time at which the record at this offset can have been appended.
     pub fn appended_us(&self, offset: i64) -> u64 {
-        self.appended
-            .since(offset + 1)
-            .first()
-            .map_or(0, |(_, at_us)| *at_us)
+        let later = self.appended.since(offset + 1);
+        later.first().map_or(0, |(_, at_us)| *at_us)
     }
 
     /// Returns the committed end offset just before `at_us`.
@@ -143,25 +140,19 @@ impl Commits {
             .next_back()
             .filter(|(_, (header, _))| header.next_offset() > offsets.start);
         let first = around.map_or(offsets.start, |(base, _)| *base);
-        self.batches
-            .range(
-                first..if offsets.is_empty() {
-                    first
-                } else {
-                    offsets.end
-                },
-            )
-            .map(|(_, batch)| batch)
+        let end = if offsets.is_empty() {
+            first
+        } else {
+            offsets.end
+        };
+        self.batches.range(first..end).map(|(_, batch)| batch)
     }
 
     /// Returns an upper bound on the bytes that a replica holds from this offset on.
     pub fn bytes_from(&self, offset: i64) -> u64 {
-        let open = self
-            .uncommitted
-            .range((self.end, i32::MIN)..)
-            .map(|(_, batch)| batch);
+        let open = self.uncommitted.range((self.end, i32::MIN)..);
         self.overlapping(offset..self.end)
-            .chain(open)
+            .chain(open.map(|(_, batch)| batch))
             .map(|(header, _)| header.size as u64)
             .sum()
     }
@@ -202,7 +193,7 @@ impl Commits {
     /// Records the batches that this replica has committed from `from` on, and checks that other replicas had the same.
     pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
         let log = replica.log();
-        let last = replica.log().epochs().last();
+        let last = log.epochs().last();
         require!(
             last.is_none_or(|it| it.1 < log.end().max(log.start() + 1)),
             "empty-epoch",
@@ -219,7 +210,7 @@ impl Commits {
             }
         }
         // The log start may pass a batch in the very turn that commits it.
-        let tail = replica.log().tail();
+        let tail = log.tail();
         let from = from.min(self.end);
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
         for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
@@ -292,12 +283,8 @@ impl Commits {
         self.end = held.offsets.watermark;
         self.last_epoch = held.epoch_before(self.end);
         let newest = self.leaders.keys().next_back().copied();
-        self.binds_from = held
-            .offsets
-            .leads
-            .or(newest)
-            .unwrap_or(0)
-            .max(self.binds_from);
+        let epoch = held.offsets.leads.or(newest).unwrap_or(0);
+        self.binds_from = self.binds_from.max(epoch);
         let found = (self.holders(unadmitted) & among).count_ones() as usize;
         require!(
             found >= copies,
@@ -334,11 +321,8 @@ impl Commits {
         let end = self.end;
         let epoch = self.last_epoch.unwrap_or(-1);
         let committed = || format!("the commit up to offset {end} of epoch {epoch}");
-        for (node, held) in self
-            .held
-            .iter()
-            .filter(|it| it.1.offsets.leads >= Some(self.binds_from))
-        {
+        let is_bound = |held: &LastSeen| held.offsets.leads >= Some(self.binds_from);
+        for (node, held) in self.held.iter().filter(|(_, it)| is_bound(it)) {
             require!(
                 self.is_in(held, held.offsets.end),
                 "leader-lacks",

@@ -37,36 +37,23 @@ impl World {
         let mut batches = batches.iter().filter(|(header, _)| {
             header.next_offset() > offsets.start && header.base_offset < offsets.end
         });
-        if !self
-            .monitor
-            .topics
-            .get(&id.topic)
-            .is_some_and(|it| it.effective().compacts)
-        {
-            let lacking = commits
-                .overlapping(offsets.clone())
-                .find(|(header, _)| batches.next().is_none_or(|it| it.0 != *header));
-            return lacking.map_or(Ok(()), |(header, _)| {
-                self.history.contradicted.0 = Some(Fact::Committed(
-                    id,
-                    header.base_offset..header.next_offset(),
-                ));
-                Err((
-                    "lost",
-                    format!(
-                        "{id:?} lacks the committed batch at offset {}",
-                        header.base_offset
-                    ),
-                ))
-            });
+        if !self.monitor.compacts(id) {
+            for (header, _) in commits.overlapping(offsets.clone()) {
+                let base = header.base_offset;
+                if batches.next().is_none_or(|(found, _)| found != header) {
+                    self.history.contradicted.0 =
+                        Some(Fact::Committed(id, base..header.next_offset()));
+                    let text = format!("{id:?} lacks the committed batch at offset {base}");
+                    return Err(("lost", text));
+                }
+            }
+            return Ok(());
         }
         self.tables.entry(id).or_default().catch_up(commits)?;
         let mut next = offsets.start;
         for (header, batch) in batches.filter(|(header, _)| !header.is_control()) {
-            for record in records_in(header, &batch.slice(HEAD_LEN..))?
-                .iter()
-                .filter(|it| offsets.contains(&it.offset))
-            {
+            let records = records_in(header, &batch.slice(HEAD_LEN..))?;
+            for record in records.iter().filter(|it| offsets.contains(&it.offset)) {
                 self.check_removed(id, next..record.offset, source)?;
                 let table = self.tables.entry(id).or_default();
                 require!(
@@ -141,11 +128,8 @@ impl World {
     /// Checks that `max.compaction.lag.ms` has left one value per key in [`TABLE`], after its producer has stopped.
     pub fn table_is_compacted(&self) -> Verdict {
         let id = self.history.metadata.partition(TABLE, 0);
-        for node in self
-            .nodes
-            .iter()
-            .filter(|_| self.plan.tombstones > 0 && self.plan.has_right_time())
-        {
+        let is_judged = self.plan.tombstones > 0 && self.plan.has_right_time();
+        for node in self.nodes.iter().filter(|_| is_judged) {
             let Some(log) = log_of(node, id) else {
                 continue;
             };

@@ -47,14 +47,11 @@ pub fn check_levels(log: &Commits, old: &Image, new: &Image) -> Verdict {
     let judge = |old: &Image, new: &Image| {
         let level = old.level().max(new.level());
         for (header, body) in log.overlapping(old.offset()..new.offset()) {
-            let values = records_in(header, body)?
-                .into_iter()
-                .filter_map(|it| decode_records(it.value?));
+            let values = records_in(header, body)?.into_iter();
+            let mut records = values.filter_map(|it| decode_records(it.value?)).flatten();
             // A snapshot replaces the record of a downgrade.
             require!(
-                values
-                    .flatten()
-                    .all(|it| it.level() <= level || matches!(it, metadata::Record::Level(_))),
+                records.all(|it| it.level() <= level || matches!(it, metadata::Record::Level(_))),
                 "feature-level",
                 "the metadata at offset {} needs a higher level than {level}",
                 header.base_offset
@@ -84,10 +81,8 @@ pub fn check_eligible(old: &Image, new: &Image, replaced: u8) -> Verdict {
             it.loss == state.loss && it.partition_epoch + 1 == state.partition_epoch
         };
         let is_below_min_isr = || state.isr.len() < min_isr(old, id).min(min_isr(new, id));
-        if let Some(before) = old
-            .partition(id)
-            .filter(|it| is_previous(it) && is_below_min_isr())
-        {
+        let before = old.partition(id).filter(is_previous);
+        if let Some(before) = before.filter(|_| is_below_min_isr()) {
             keeps_eligible(id, before, state, replaced)?;
         }
     }

@@ -17,10 +17,8 @@ impl World {
         }
         let id = self.history.metadata.partition(UNSYNCED, 0);
         let node = &mut self.nodes[place.node];
-        let Some(replica) = node.machine.shards[place.shard]
-            .replicas()
-            .find(|it| it.log().id() == id)
-        else {
+        let shard = &node.machine.shards[place.shard];
+        let Some(replica) = shard.replicas().find(|it| it.log().id() == id) else {
             return Ok(());
         };
         let visible = replica.high_watermark();
@@ -37,11 +35,8 @@ impl World {
             node.unsynced.insert(visible, self.now_us);
             self.findings.count("acknowledged-unsynced");
         }
-        let oldest_us = node
-            .unsynced
-            .values()
-            .copied()
-            .find(|it| self.history.is_sound_since(*it));
+        let mut times = node.unsynced.values().copied();
+        let oldest_us = times.find(|it| self.history.is_sound_since(*it));
         require!(
             self.is_frozen(NodeId(place.node as i32))
                 || oldest_us.is_none_or(|it| self.now_us < it + FLUSH_MS * 1_000 + FLUSH_TAKES_US),

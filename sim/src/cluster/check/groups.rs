@@ -12,6 +12,7 @@ use seedlog_core::metadata::Image;
 
 use super::monitor::Monitor;
 use super::versions::Versions;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{is_commit_marker, records_in};
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Findings, Verdict, Violation};
@@ -94,11 +95,8 @@ impl StoredMember {
 
 impl StoredGroup {
     pub fn has_members(&self) -> bool {
-        !self.members.is_empty()
-            || self
-                .generation
-                .as_ref()
-                .is_some_and(|it| !it.assignments.is_empty())
+        let generation = self.generation.as_ref();
+        !self.members.is_empty() || generation.is_some_and(|it| !it.assignments.is_empty())
     }
 
     fn synced(&self) -> Option<&Generation> {
@@ -112,15 +110,11 @@ impl StoredGroup {
     }
 
     fn end_transaction(&mut self, producer: i64, is_commit: bool) {
-        for (key, value) in self
-            .pending
-            .clone()
-            .into_iter()
-            .filter(|((_, of), _)| *of == producer)
-        {
-            self.pending.remove(&key);
+        let pending = self.pending.clone().into_iter();
+        for ((key, _), value) in pending.filter(|((_, of), _)| *of == producer) {
+            self.pending.remove(&(key.clone(), producer));
             if is_commit {
-                self.set_offset(key.0, value);
+                self.set_offset(key, value);
             }
         }
     }
@@ -153,14 +147,12 @@ impl StoredGroup {
             }
             Change::Classic(value) => {
                 self.generation = value.map(|it| {
-                    let subscriptions = it
-                        .members
-                        .iter()
+                    let members = it.members.iter();
+                    let subscriptions = members
+                        .clone()
                         .filter_map(|it| embedded::read::<Subscription>(&it.subscription));
-                    let assignments = it
-                        .members
-                        .iter()
-                        .map(|it| (it.member_id.clone(), it.assignment.clone()));
+                    let assignments =
+                        members.map(|it| (it.member_id.clone(), it.assignment.clone()));
                     Arc::new(Generation {
                         number: it.generation,
                         assignments: assignments.collect(),
@@ -191,10 +183,7 @@ impl StoredGroup {
                     held.clear();
                     for row in topics {
                         for (place, index) in row.partitions.iter().enumerate() {
-                            let id = PartitionId {
-                                topic: row.topic_id,
-                                index: *index as u32,
-                            };
+                            let id = partition_id(row.topic_id, *index);
                             held.insert(id, row.epochs.as_ref().map_or(it.epoch, |it| it[place]));
                         }
                     }
@@ -220,13 +209,14 @@ impl StoredGroups {
 
     /// Checks that the log lists no member after all have stopped. Otherwise the next coordinator would restore them.
     pub fn check_empty(&self) -> Verdict {
-        let left = self.newest().find(|(_, it)| it.has_members());
-        left.map_or(Ok(()), |(name, _)| {
-            Err((
+        for (name, group) in self.newest() {
+            require!(
+                !group.has_members(),
                 "ghost-member",
-                format!("the log still has a member of {name}"),
-            ))
-        })
+                "the log still has a member of {name}"
+            );
+        }
+        Ok(())
     }
 
     /// Replays the batches that this partition has committed since the last call.
@@ -245,16 +235,13 @@ impl StoredGroups {
                 for (name, group) in self.newest().filter(|(name, it)| {
                     !it.pending.is_empty() && partition_of(name, OFFSETS_PARTITIONS) == id.index
                 }) {
-                    changed
-                        .entry(name.clone())
-                        .or_insert(group.clone())
-                        .end_transaction(header.producer_id, is_commit);
+                    let mut group = group.clone();
+                    group.end_transaction(header.producer_id, is_commit);
+                    changed.insert(name.clone(), group);
                 }
             } else {
-                for record in group_records(header, body)?
-                    .into_iter()
-                    .filter(|it| !it.group.is_empty())
-                {
+                let records = group_records(header, body)?;
+                for record in records.into_iter().filter(|it| !it.group.is_empty()) {
                     let before = self.versions.get(&record.group).and_then(Versions::last);
                     changed
                         .entry(record.group)
@@ -264,10 +251,8 @@ impl StoredGroups {
             }
             for (name, group) in changed {
                 self.check_change(&name, &group, monitor.newest(), findings)?;
-                self.versions
-                    .entry(name)
-                    .or_default()
-                    .push(header.base_offset, group);
+                let versions = self.versions.entry(name).or_default();
+                versions.push(header.base_offset, group);
             }
         }
         Ok(())

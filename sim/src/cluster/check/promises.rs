@@ -27,6 +27,11 @@ pub struct Promises {
 }
 
 impl Promises {
+    /// Returns the offset below which this log's producers may have expired.
+    pub fn expired_below(&self, id: PartitionId) -> i64 {
+        self.ends_before_expiry.get(&id).copied().unwrap_or(0)
+    }
+
     pub fn check(
         &mut self,
         promise: Promise,
@@ -60,10 +65,8 @@ impl Promises {
                 sequence,
                 below,
             } => {
-                let mut deleted = monitor.commits[&id]
-                    .batches
-                    .range(..below)
-                    .map(|it| it.1 .0);
+                let batches = monitor.commits[&id].batches.range(..below);
+                let mut deleted = batches.map(|(_, (header, _))| header);
                 require!(
                     deleted.any(|it| (it.producer_id, it.base_sequence) == (producer, sequence)),
                     "overtaken",

@@ -2,7 +2,6 @@
 
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Topic;
-use seedlog_core::partition::Replica;
 
 use super::commits::Commits;
 use super::monitor::{has_setting, setting};
@@ -28,7 +27,7 @@ impl World {
         let start = commits.held.get(&node).map_or(0, |it| it.offsets.start);
         let from = commits
             .start
-            .max(self.responses.requests_deletion(topic.name(), id.index));
+            .max(self.responses.requested_start(topic.name(), id.index));
         commits.start = commits.start.max(start);
         if start <= from {
             return Ok(());
@@ -70,11 +69,8 @@ impl World {
 
     /// Checks that each topic with a `retention.ms` of at most `awaited_ms` is empty, after the clients have stopped.
     pub fn old_records_are_deleted(&self, awaited_ms: u64) -> Verdict {
-        for (id, _) in self
-            .monitor
-            .partitions()
-            .filter(|_| self.plan.has_right_time() && self.plan.mixed_clients > 0)
-        {
+        let is_judged = self.plan.has_right_time() && self.plan.mixed_clients > 0;
+        for (id, _) in self.monitor.partitions().filter(|_| is_judged) {
             let is_short = setting(&self.monitor.topics[&id.topic], RETENTION_MS)
                 .is_some_and(|it| it <= awaited_ms);
             let Commits { start, end, .. } = self.monitor.commits[&id];
@@ -90,10 +86,7 @@ impl World {
     /// Records where each log's tail begins. A start resets the expiry of the producers whose batches it replays.
     pub fn note_journal_starts(&mut self) {
         for node in &mut self.nodes {
-            let logs = node
-                .replicas()
-                .map(Replica::log)
-                .filter(|it| it.start() == 0);
+            let logs = node.logs().filter(|it| it.start() == 0);
             node.journal_starts = logs.map(|it| (it.id(), it.tail_start())).collect();
         }
     }
@@ -101,22 +94,18 @@ impl World {
     /// Checks that producers have expired after a day, and group offsets and transactional ids after a week.
     pub fn old_state_has_expired(&self) -> Verdict {
         for node in &self.nodes {
-            for log in node.replicas().map(Replica::log) {
+            let lossy = &self.monitor.lossy;
+            for log in node.logs().filter(|it| !lossy.contains(&it.id())) {
                 let (Some(commits), Some(&dated_from)) = (
                     self.monitor.commits.get(&log.id()),
                     node.journal_starts.get(&log.id()),
                 ) else {
                     continue;
                 };
-                for (producer, ..) in log
-                    .producers()
-                    .remembered()
-                    .filter(|_| !self.monitor.lossy.contains(&log.id()))
-                {
+                for (producer, ..) in log.producers().remembered() {
+                    let mut batches = commits.overlapping(dated_from..commits.end);
                     require!(
-                        commits
-                            .overlapping(dated_from..commits.end)
-                            .any(|(header, _)| header.producer_id == producer),
+                        batches.any(|(header, _)| header.producer_id == producer),
                         "not-expired",
                         "{:?} on {:?} knows producer {producer} after days",
                         log.id(),
@@ -125,18 +114,15 @@ impl World {
                 }
             }
         }
-        let kept = self
-            .groups
-            .with_offsets()
-            .chain(self.transactions.ledgers.ids())
-            .next();
-        match kept.filter(|_| self.plan.expiry_days > 7) {
-            Some(name) => Err((
+        let ids = self.transactions.ledgers.ids();
+        for name in self.groups.with_offsets().chain(ids) {
+            require!(
+                self.plan.expiry_days <= 7,
                 "not-expired",
-                format!("its coordinator still knows {name} after a week"),
-            )),
-            None => Ok(()),
+                "its coordinator still knows {name} after a week"
+            );
         }
+        Ok(())
     }
 }
 

@@ -60,12 +60,8 @@ impl World {
     fn is_settled(&self) -> bool {
         let image = self.monitor.newest();
         let is_in_sync = |it: &PartitionState| {
-            it.target.is_empty()
-                && (it.leader.0 < 0
-                    || it
-                        .replicas
-                        .iter()
-                        .all(|node| it.isr.contains(node) != self.is_frozen(*node)))
+            let fits = |node: &NodeId| it.isr.contains(node) != self.is_frozen(*node);
+            it.target.is_empty() && (it.leader.0 < 0 || it.replicas.iter().all(fits))
         };
         // A forwarded request whose datagram a fault has lost keeps its memory until it times out.
         // Only seeds without faults get here during `Phase::Chaos`, and they lose no datagram.
@@ -95,16 +91,11 @@ impl World {
     }
 
     fn find_available_partitions(&mut self) {
-        let mut shards = self
-            .nodes
-            .iter()
-            .filter(|it| !self.is_frozen(it.id))
-            .flat_map(|it| &it.shards);
+        let nodes = self.nodes.iter().filter(|it| !self.is_frozen(it.id));
+        let mut images = nodes.flat_map(|it| &it.shards).map(Shard::image);
+        let changed_at = self.availability.changed_at;
         if self.availability.all_us.is_some()
-            || shards.any(|it| {
-                it.image()
-                    .is_none_or(|it| it.offset() < self.availability.changed_at)
-            })
+            || images.any(|image| image.is_none_or(|it| it.offset() < changed_at))
         {
             return;
         }
@@ -125,12 +116,10 @@ impl World {
     fn has_loaded(&self, leader: NodeId, id: PartitionId) -> bool {
         let is_coordinated =
             |it: &Shard| it.durable_groups(id).is_some() || it.durable_transactions(id).is_some();
+        let shards = &self.nodes[leader.0 as usize].shards;
         self.replica(leader, id)
             .is_some_and(|it| it.leader_epoch() >= 0 && it.high_watermark() == it.log().end())
             && (![OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&self.monitor.name_of(id))
-                || self.nodes[leader.0 as usize]
-                    .shards
-                    .iter()
-                    .any(is_coordinated))
+                || shards.iter().any(is_coordinated))
     }
 }

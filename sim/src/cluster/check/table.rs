@@ -30,15 +30,11 @@ impl Table {
     }
 
     pub fn catch_up(&mut self, commits: &Commits) -> Verdict {
-        for (header, body) in commits
-            .overlapping(self.end..commits.end)
-            .filter(|(header, _)| !header.is_control())
-        {
+        let batches = commits.overlapping(self.end..commits.end);
+        for (header, body) in batches.filter(|(header, _)| !header.is_control()) {
             for record in records_in(header, body)? {
-                self.offsets_by_key
-                    .entry(record.key.clone())
-                    .or_default()
-                    .push(record.offset);
+                let offsets = self.offsets_by_key.entry(record.key.clone()).or_default();
+                offsets.push(record.offset);
                 self.records.insert(record.offset, record);
             }
         }

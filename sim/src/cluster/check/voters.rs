@@ -46,23 +46,15 @@ impl Voters {
             return Ok(false);
         }
         let before = self.held.insert(node, set.clone()).unwrap_or_default();
-        let known = self
-            .sets
-            .entry((set.epoch, set.version))
-            .or_insert((mask_of(set), 0));
-        let is_change = known.1 == 0 && set.version != before.version;
-        known.1 |= 1 << node;
+        let key = (set.epoch, set.version);
+        let (_, holders) = self.sets.entry(key).or_insert((mask_of(set), 0));
+        let is_change = *holders == 0 && set.version != before.version;
+        *holders |= 1 << node;
         if is_change {
-            let epoch = log
-                .leaders
-                .iter()
-                .rfind(|it| it.1 .0 == node)
-                .map_or(0, |it| *it.0);
-            let (old, holders) = self
-                .sets
-                .get(&(epoch, set.version - 1))
-                .copied()
-                .unwrap_or_default();
+            let led = log.leaders.iter().rfind(|(_, (leader, _))| *leader == node);
+            let epoch = led.map_or(0, |(epoch, _)| *epoch);
+            let previous = self.sets.get(&(epoch, set.version - 1));
+            let (old, holders) = previous.copied().unwrap_or_default();
             let is_step = (old ^ mask_of(set)).count_ones() == 1;
             require!(
                 is_step && is_majority(holders, old),

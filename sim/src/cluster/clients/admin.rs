@@ -2,14 +2,15 @@
 //! number, so the newest metadata shows which of them have taken effect, and how often.
 
 use seedlog_core::api::{
-    ConfigChange, ConfigChanges, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    IncrementalAlterConfigsRequest, NewConfig, NewTopic, Request, Response, TopicGrowth,
-    TopicToDelete, OPERATION_SET, RESOURCE_GROUP, RESOURCE_TOPIC,
+    ConfigChange, ConfigChanges, CreatePartitionsRequest, DeleteTopicsRequest, NewConfig, NewTopic,
+    Request, Response, TopicGrowth, TopicToDelete, OPERATION_SET, RESOURCE_GROUP, RESOURCE_TOPIC,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
 use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::creator::create_topic;
+use super::probes::alter_configs;
 use crate::cluster::history::{Phase, Promise, TopicChange};
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::{FIRST_TAG, KEYED, PLAIN, TAG, TRIMMED};
@@ -36,9 +37,8 @@ impl Admin {
         record(TopicChange::Sent(self.calls), cx);
         let mut configs = vec![NewConfig::new(TAG, &(FIRST_TAG + self.calls).to_string())];
         if cx.draw.chance(1, 3) {
-            let least = cx
-                .draw
-                .pick(&[cx.plan.least_copies, 2, 2, cx.plan.least_copies, 3]);
+            let lowest = cx.plan.least_copies;
+            let least = cx.draw.pick(&[lowest, 2, 2, lowest, 3]);
             configs.push(NewConfig::new("min.insync.replicas", &least.to_string()));
         }
         configs
@@ -51,28 +51,22 @@ impl Admin {
             configs.push(NewConfig::new("cleanup.policy", "compact"));
             configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
         }
-        let copies = match name == PLAIN || cx.draw.chance(1, 2) {
-            true => cx.draw.pick(&[-1, cx.plan.holders().min(3) as i16]),
+        let holders = cx.plan.holders();
+        let least = cx.plan.least_copies.min(holders);
+        let copies = if name == PLAIN || cx.draw.chance(1, 2) {
+            cx.draw.pick(&[-1, holders.min(3) as i16])
+        } else if name == TRIMMED && cx.plan.has_transactions() {
             // A transaction must also end in a partition that has no leader for a while.
-            false if name == TRIMMED && cx.plan.has_transactions() => {
-                cx.plan.least_copies.min(cx.plan.holders()) as i16
-            }
-            false => cx.draw.between(
-                cx.plan.least_copies.min(cx.plan.holders()),
-                cx.plan.holders().min(5),
-            ) as i16,
+            least as i16
+        } else {
+            cx.draw.between(least, holders.min(5)) as i16
         };
-        let topic = NewTopic {
+        create_topic(NewTopic {
             name: name.into(),
             partitions: cx.draw.pick(&[1, 1, 2]),
             replication_factor: copies,
             assignments: Vec::new(),
             configs,
-        };
-        Request::CreateTopics(CreateTopicsRequest {
-            topics: vec![topic],
-            timeout_ms: TIMEOUT_MS,
-            validate_only: false,
         })
     }
 
@@ -88,22 +82,16 @@ impl Admin {
             configs: self.configs(cx).into_iter().map(change).collect(),
         }];
         if cx.plan.ballast_bytes > 0 {
-            let config = NewConfig::new(
-                "consumer.session.timeout.ms",
-                &(45_000 + self.calls).to_string(),
-            );
+            let timeout_ms = (45_000 + self.calls).to_string();
+            let config = NewConfig::new("consumer.session.timeout.ms", &timeout_ms);
+            let digit = (self.calls % 3).to_string();
             resources.push(ConfigChanges {
                 resource_type: RESOURCE_GROUP,
-                resource_name: (self.calls % 3)
-                    .to_string()
-                    .repeat(cx.plan.ballast_bytes as usize),
+                resource_name: digit.repeat(cx.plan.ballast_bytes as usize),
                 configs: vec![change(config)],
             });
         }
-        Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
-            resources,
-            validate_only: false,
-        })
+        alter_configs(resources)
     }
 
     fn grow(&mut self, cx: &mut Context) -> Request {
@@ -123,11 +111,8 @@ impl Admin {
     fn create_or_delete(&mut self, routes: &Routes, cx: &mut Context) -> Request {
         let name = cx.draw.pick(&PASSING);
         // No directory name can hold the longest topic name.
-        let name = &name.repeat(if cx.plan.mixed_clients > 0 && name == PASSING[0] {
-            249
-        } else {
-            1
-        })[..];
+        let is_longest = cx.plan.mixed_clients > 0 && name == PASSING[0];
+        let name = &name.repeat(if is_longest { 249 } else { 1 })[..];
         let Some(route) = routes.values().find(|it| it.name == name) else {
             return self.create(name, cx);
         };
@@ -167,22 +152,13 @@ impl Script for Admin {
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
+        use ErrorCode::{InvalidPartitions, TopicAlreadyExists, UnknownTopicId};
         let (counter, error, refusal) = match &response {
-            Response::CreateTopics(it) => (
-                "topic-created",
-                it.topics[0].error,
-                ErrorCode::TopicAlreadyExists,
-            ),
-            Response::DeleteTopics(it) => (
-                "topic-deleted",
-                it.topics[0].error,
-                ErrorCode::UnknownTopicId,
-            ),
-            Response::CreatePartitions(it) => (
-                "topic-grown",
-                it.topics[0].error,
-                ErrorCode::InvalidPartitions,
-            ),
+            Response::CreateTopics(it) => ("topic-created", it.topics[0].error, TopicAlreadyExists),
+            Response::DeleteTopics(it) => ("topic-deleted", it.topics[0].error, UnknownTopicId),
+            Response::CreatePartitions(it) => {
+                ("topic-grown", it.topics[0].error, InvalidPartitions)
+            }
             Response::IncrementalAlterConfigs(it) => {
                 ("topic-altered", it.results[0].error, ErrorCode::None)
             }
@@ -203,8 +179,7 @@ impl Script for Admin {
             Response::CreatePartitions(_) => TopicChange::Grown(self.name, self.total),
             _ => TopicChange::Altered(self.name, self.calls),
         };
-        cx.findings
-            .count_many(counter, (error == ErrorCode::None).into());
+        cx.findings.count_if(counter, error == ErrorCode::None);
         record(change, cx);
         Ok(false)
     }

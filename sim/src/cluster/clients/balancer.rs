@@ -8,6 +8,7 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::image::balancing::*;
 
 use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::probes::{alter_resource, config_change};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 
@@ -26,14 +27,6 @@ pub struct Balancer {
     counter: &'static str,
 }
 
-fn change(name: &str, value: Option<&str>) -> ConfigChange {
-    ConfigChange {
-        name: name.into(),
-        operation: value.map_or(OPERATION_DELETE, |_| OPERATION_SET),
-        value: value.map(Into::into),
-    }
-}
-
 impl Balancer {
     fn of_cluster(&mut self, cx: &mut Context) -> (String, Vec<ConfigChange>) {
         self.counter = "rebalancing-switched";
@@ -42,9 +35,9 @@ impl Balancer {
         // The mixed clients write more than the low rate would let a follower copy within a phase.
         let is_slow = cx.plan.mixed_clients == 0 && cx.draw.chance(1, 2);
         let changes = vec![
-            change(AUTO_REBALANCE, Some(is_on)),
-            change(REBALANCE_DELAY_MS, Some(delay_ms)),
-            change(REBALANCE_RATE, is_slow.then_some("300000")),
+            config_change(AUTO_REBALANCE, Some(is_on)),
+            config_change(REBALANCE_DELAY_MS, Some(delay_ms)),
+            config_change(REBALANCE_RATE, is_slow.then_some("300000")),
         ];
         (String::new(), changes)
     }
@@ -62,7 +55,7 @@ impl Balancer {
         } else {
             "decommissioning"
         };
-        let mark = change(DECOMMISSIONING, (!cancels).then_some("true"));
+        let mark = config_change(DECOMMISSIONING, (!cancels).then_some("true"));
         Some((node.0.to_string(), vec![mark]))
     }
 }
@@ -79,16 +72,8 @@ impl Script for Balancer {
         } else {
             self.of_cluster(cx)
         };
-        let resource = ConfigChanges {
-            resource_type: RESOURCE_BROKER,
-            resource_name,
-            configs,
-        };
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![resource],
-            validate_only: false,
-        };
-        Some((cx.any_node(), Request::IncrementalAlterConfigs(request)))
+        let request = alter_resource(RESOURCE_BROKER, &resource_name, configs);
+        Some((cx.any_node(), request))
     }
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
@@ -96,10 +81,10 @@ impl Script for Balancer {
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::IncrementalAlterConfigs(returned) = &response else {
+        let Response::IncrementalAlterConfigs(response) = &response else {
             return Err(unexpected_response(&response));
         };
-        let error = returned.results[0].error;
+        let error = response.results[0].error;
         cx.allows(error, REFUSALS)?;
         if error == ErrorCode::None {
             cx.findings.count(self.counter);

@@ -93,24 +93,22 @@ impl Script for Committer {
         }];
         let topic = route.by_name();
         let topics = vec![TopicCommit { topic, partitions }];
-        Some((
-            node,
-            Request::OffsetCommit(OffsetCommitRequest {
-                group_id,
-                topics,
-                ..Default::default()
-            }),
-        ))
+        let request = OffsetCommitRequest {
+            group_id,
+            topics,
+            ..Default::default()
+        };
+        Some((node, Request::OffsetCommit(request)))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let error = match response {
-            Response::FindCoordinator(returned) => {
-                self.sent_to = returned.coordinators[0].node;
-                returned.coordinators[0].error
+            Response::FindCoordinator(response) => {
+                self.sent_to = response.coordinators[0].node;
+                response.coordinators[0].error
             }
-            Response::OffsetCommit(returned) => {
-                let error = returned.topics[0].partitions[0].error;
+            Response::OffsetCommit(response) => {
+                let error = response.topics[0].partitions[0].error;
                 if error == ErrorCode::None {
                     cx.findings.count("offset-committed");
                     self.maybe.remove(&self.sent);
@@ -118,8 +116,8 @@ impl Script for Committer {
                 }
                 error
             }
-            Response::OffsetFetch(returned) => {
-                let group = &returned.groups[0];
+            Response::OffsetFetch(response) => {
+                let group = &response.groups[0];
                 if group.error == ErrorCode::None {
                     self.read(group.topics[0].partitions[0].offset, cx)?;
                 }

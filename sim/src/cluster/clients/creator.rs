@@ -24,26 +24,29 @@ impl Creator {
     }
 }
 
+pub fn create_topic(topic: NewTopic) -> Request {
+    Request::CreateTopics(CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 1_500,
+        validate_only: false,
+    })
+}
+
 impl TopicPlan {
     pub fn request(&self) -> Request {
-        let mut configs =
-            Vec::from_iter(self.configs.iter().map(|it| NewConfig::new(&it.0, &it.1)));
-        if configs.iter().all(|it| it.name != SEGMENT_BYTES.0) {
-            configs.push(NewConfig::new(SEGMENT_BYTES.0, SEGMENT_BYTES.1));
+        let config = |(name, value): &(String, String)| NewConfig::new(name, value);
+        let mut configs = Vec::from_iter(self.configs.iter().map(config));
+        let (name, value) = SEGMENT_BYTES;
+        if configs.iter().all(|it| it.name != name) {
+            configs.push(NewConfig::new(name, value));
         }
-        let topic = NewTopic {
+        create_topic(NewTopic {
             name: self.name.clone(),
             partitions: self.partitions as i32,
             replication_factor: self.replicas as i16,
             assignments: Vec::new(),
             configs,
-        };
-        let request = CreateTopicsRequest {
-            topics: vec![topic],
-            timeout_ms: 1_500,
-            validate_only: false,
-        };
-        Request::CreateTopics(request)
+        })
     }
 }
 
@@ -54,10 +57,10 @@ impl Script for Creator {
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::CreateTopics(returned) = &response else {
+        let Response::CreateTopics(response) = &response else {
             return Err(unexpected_response(&response));
         };
-        match returned.topics[0].error {
+        match response.topics[0].error {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(self.missing.pop()),
             error => cx.allows(error, &[])?,
         }

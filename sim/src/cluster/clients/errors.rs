@@ -77,6 +77,12 @@ impl Context<'_> {
             .may_be_deposed(id, self.call.node, self.call.sent_us)
     }
 
+    /// Like [`Self::may_be_deposed`], and counts the excuse if it applies.
+    pub fn excuses_former_leader(&mut self, id: PartitionId) -> bool {
+        let applies = self.may_be_deposed(id);
+        self.findings.excuses(Excuse::FormerLeader, applies)
+    }
+
     /// Checks that OUT_OF_ORDER_SEQUENCE_NUMBER for a producer's oldest batch has an accepted cause.
     pub fn judge_refused_oldest(
         &mut self,
@@ -84,10 +90,7 @@ impl Context<'_> {
         producer: i64,
         sequence: i32,
     ) -> Verdict {
-        if self
-            .findings
-            .excuses(Excuse::FormerLeader, self.may_be_deposed(id))
-        {
+        if self.excuses_former_leader(id) {
             return Ok(());
         }
         let below = self.history.log(id).restarted_at;

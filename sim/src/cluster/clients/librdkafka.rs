@@ -12,6 +12,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
 use super::context::{unexpected_response, Call, Context, Routes, Script};
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
 
@@ -95,17 +96,17 @@ impl Librdkafka {
     fn produced(
         &mut self,
         id: PartitionId,
-        returned: &PartitionProduced,
+        response: &PartitionProduced,
         cx: &mut Context,
     ) -> Verdict {
         let (Some(producer), Some(partition)) = (self.id, self.partitions.get_mut(&id)) else {
             return Ok(());
         };
-        match returned.error {
+        match response.error {
             ErrorCode::None => {
                 cx.findings.count("librdkafka-acknowledged");
                 let record = Record {
-                    offset: returned.base_offset,
+                    offset: response.base_offset,
                     ..partition.queue[partition.failed].clone()
                 };
                 // librdkafka treats the earlier batches as written too.
@@ -114,7 +115,7 @@ impl Librdkafka {
                 partition.acknowledged_by = Some(cx.call.node);
                 cx.history
                     .promises
-                    .push(Promise::Committed(id, returned.base_offset + 1));
+                    .push(Promise::Committed(id, response.base_offset + 1));
                 return cx.history.acknowledged(id, &record);
             }
             ErrorCode::OutOfOrderSequenceNumber
@@ -149,11 +150,9 @@ impl Script for Librdkafka {
         let waiting = self.partitions.values().filter(|it| !it.queue.is_empty());
         let node = cx.any_of(waiting.map(|it| it.leader))?;
         for partition in self.partitions.values_mut().filter(|it| it.leader == node) {
-            let has_moved = partition
-                .acknowledged_by
-                .take_if(|it| *it != node)
-                .is_some();
-            partition.skips_oldest = has_moved && partition.queue.len() > 1 && cx.draw.chance(1, 2);
+            let old_leader = partition.acknowledged_by.take_if(|it| *it != node);
+            partition.skips_oldest =
+                old_leader.is_some() && partition.queue.len() > 1 && cx.draw.chance(1, 2);
             partition.failed = usize::from(partition.skips_oldest);
         }
         self.unsent = (1..IN_FLIGHT_MAX)
@@ -163,26 +162,17 @@ impl Script for Librdkafka {
     }
 
     fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
-        self.unsent
-            .drain(..)
-            .map(|it| (cx.draw.pick(&[0, 1_000, 30_000, 100_000]), it))
-            .collect()
+        let delayed = |it| (cx.draw.pick(&[0, 1_000, 30_000, 100_000]), it);
+        self.unsent.drain(..).map(delayed).collect()
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::InitProducerId(returned) => self.id = cx.producer_id(&returned)?,
-            Response::Produce(returned) => {
-                for TopicProduced { topic, partitions } in &returned.topics {
-                    for returned in partitions {
-                        self.produced(
-                            PartitionId {
-                                topic: topic.id,
-                                index: returned.index as u32,
-                            },
-                            returned,
-                            cx,
-                        )?;
+            Response::InitProducerId(response) => self.id = cx.producer_id(&response)?,
+            Response::Produce(response) => {
+                for TopicProduced { topic, partitions } in &response.topics {
+                    for partition in partitions {
+                        self.produced(partition_id(topic.id, partition.index), partition, cx)?;
                     }
                 }
             }

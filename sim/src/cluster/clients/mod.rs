@@ -216,8 +216,8 @@ impl Client {
             },
         );
         match response {
-            Some(Response::Metadata(returned)) if self.metadata_calls > 0 => {
-                self.on_metadata(&returned, cx)?;
+            Some(Response::Metadata(response)) if self.metadata_calls > 0 => {
+                self.on_metadata(&response, cx)?;
                 return Ok(Some(if self.metadata_calls > 1 {
                     POLL_US
                 } else {

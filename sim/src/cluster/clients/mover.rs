@@ -10,6 +10,8 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{ThrottleKeys, OFFSETS_TOPIC};
 
 use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use super::probes::alter_configs;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{Verdict, Violation};
 use crate::cluster::scenario::workload::UNSYNCED;
@@ -102,19 +104,11 @@ fn throttle(topic: String, cx: &mut Context) -> Request {
             value: Some(value.into()),
         }],
     };
-    let resources = vec![
-        resource(
-            RESOURCE_BROKER,
-            String::new(),
-            keys.rate,
-            cx.draw.pick(&RATES),
-        ),
+    let rate = cx.draw.pick(&RATES);
+    alter_configs(vec![
+        resource(RESOURCE_BROKER, String::new(), keys.rate, rate),
         resource(RESOURCE_TOPIC, topic, keys.replicas, "*"),
-    ];
-    Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
-        resources,
-        validate_only: false,
-    })
+    ])
 }
 
 impl Script for Mover {
@@ -159,10 +153,7 @@ impl Script for Mover {
         // A second replica would end this topic's opt-out of syncing.
         for topic in response.topics.iter().filter(|it| it.name() != UNSYNCED) {
             for it in &topic.partitions {
-                let id = PartitionId {
-                    topic: topic.id,
-                    index: it.index as u32,
-                };
+                let id = partition_id(topic.id, it.index);
                 self.partitions
                     .insert(id, (topic.name().into(), it.replicas.clone()));
             }
@@ -171,12 +162,12 @@ impl Script for Mover {
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::AlterPartitionReassignments(returned) => {
-                self.reassigned(returned.topics[0].partitions[0].error, cx)?
+            Response::AlterPartitionReassignments(response) => {
+                self.reassigned(response.topics[0].partitions[0].error, cx)?
             }
-            Response::ElectLeaders(returned) => {
-                cx.allows(returned.error, &[])?;
-                for it in returned.topics.iter().flat_map(|it| &it.partitions) {
+            Response::ElectLeaders(response) => {
+                cx.allows(response.error, &[])?;
+                for it in response.topics.iter().flat_map(|it| &it.partitions) {
                     match it.error {
                         ErrorCode::None => cx.findings.count("preferred-elected"),
                         ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => {}
@@ -184,7 +175,7 @@ impl Script for Mover {
                     }
                 }
             }
-            Response::IncrementalAlterConfigs(returned) => returned
+            Response::IncrementalAlterConfigs(response) => response
                 .results
                 .iter()
                 .try_for_each(|it| cx.allows(it.error, NOT_NOW))?,

@@ -46,22 +46,22 @@ impl Script for Operator {
             self.internal_topics >= plan.internal_topics() && !plan.loses_directories();
         if may_unregister && ((adds && away == Some(node)) || cx.draw.chance(1, 10)) {
             cx.history.unregistered.insert(node);
-            return Some((
-                cx.any_node(),
-                Request::UnregisterBroker(UnregisterBrokerRequest { node }),
-            ));
+            let request = Request::UnregisterBroker(UnregisterBrokerRequest { node });
+            return Some((cx.any_node(), request));
         }
-        let request = match adds {
-            true => Request::AddRaftVoter(AddRaftVoterRequest {
+        let request = if adds {
+            Request::AddRaftVoter(AddRaftVoterRequest {
                 node,
                 timeout_ms: 1_500,
                 ..Default::default()
-            }),
-            false if plan.loses_directories() && node.0 as u64 + 3 >= plan.brokers => return None,
-            false => Request::RemoveRaftVoter(RemoveRaftVoterRequest {
+            })
+        } else if plan.loses_directories() && node.0 as u64 + 3 >= plan.brokers {
+            return None;
+        } else {
+            Request::RemoveRaftVoter(RemoveRaftVoterRequest {
                 node,
                 ..Default::default()
-            }),
+            })
         };
         self.requested = (self.requested.0 + 1, node, adds);
         self.maybe.insert(self.requested);
@@ -89,11 +89,13 @@ impl Script for Operator {
         if error != ErrorCode::RequestTimedOut && !matches!(response, Response::UnregisterBroker(_))
         {
             self.maybe.remove(&self.requested);
-            let is_so = error == ErrorCode::None || error == refusal;
-            self.seems_voter
-                .extend(is_so.then_some((self.requested.1, self.requested.2)));
-            self.is_voter
-                .extend((error == ErrorCode::None).then_some((self.requested.1, self.requested.2)));
+            let (_, node, adds) = self.requested;
+            if error == ErrorCode::None || error == refusal {
+                self.seems_voter.insert(node, adds);
+            }
+            if error == ErrorCode::None {
+                self.is_voter.insert(node, adds);
+            }
         }
         if !cx.history.decommissioned.is_empty() {
             self.is_voter.clear();

@@ -29,10 +29,8 @@ pub struct Pipeliner {
 
 impl Pipeliner {
     fn request(&self, (sequence, record): &(i32, Record)) -> Request {
-        let batch = records::build(
-            std::slice::from_ref(record),
-            self.id.map(|id| (id, 0, *sequence)),
-        );
+        let producer = self.id.map(|id| (id, 0, *sequence));
+        let batch = records::build(std::slice::from_ref(record), producer);
         self.route.produce(batch, 1_500)
     }
 
@@ -48,24 +46,17 @@ impl Pipeliner {
         }
     }
 
-    fn produced(&mut self, returned: &PartitionProduced, cx: &mut Context) -> Verdict {
+    fn produced(&mut self, response: &PartitionProduced, cx: &mut Context) -> Verdict {
         let id = self.route.id;
         let is_first = self.answered == 0;
         let (sequence, record) = self.window[self.answered].clone();
-        let before = std::mem::replace(&mut self.last_error, returned.error);
-        let is_over = match returned.error {
+        let before = std::mem::replace(&mut self.last_error, response.error);
+        let is_over = match response.error {
             ErrorCode::None => {
                 cx.findings.count("pipelined");
-                cx.history
-                    .promises
-                    .push(Promise::Committed(id, returned.base_offset + 1));
-                cx.history.acknowledged(
-                    id,
-                    &Record {
-                        offset: returned.base_offset,
-                        ..record
-                    },
-                )?;
+                let offset = response.base_offset;
+                cx.history.promises.push(Promise::Committed(id, offset + 1));
+                cx.history.acknowledged(id, &Record { offset, ..record })?;
                 is_first
             }
             ErrorCode::OutOfOrderSequenceNumber if is_first => {
@@ -123,21 +114,19 @@ impl Script for Pipeliner {
     }
 
     fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
-        self.unsent
-            .drain(..)
-            .map(|it| (cx.draw.pick(&[0, 1_000, 30_000, 200_000]), it))
-            .collect()
+        let delayed = |it| (cx.draw.pick(&[0, 1_000, 30_000, 200_000]), it);
+        self.unsent.drain(..).map(delayed).collect()
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match response {
-            Response::InitProducerId(returned) => {
-                if let Some(id) = cx.producer_id(&returned)? {
+            Response::InitProducerId(response) => {
+                if let Some(id) = cx.producer_id(&response)? {
                     self.id = Some(id);
                     self.sequences.clear();
                 }
             }
-            Response::Produce(returned) => self.produced(&returned.topics[0].partitions[0], cx)?,
+            Response::Produce(response) => self.produced(&response.topics[0].partitions[0], cx)?,
             other => return Err(unexpected_response(&other)),
         }
         Ok(self.answered == 0)

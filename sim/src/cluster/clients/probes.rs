@@ -47,21 +47,33 @@ pub fn new_topic(name: &str, validate_only: bool) -> Request {
     })
 }
 
-pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> Request {
-    let configs = configs.iter().map(|&(name, value)| ConfigChange {
+/// Returns the change that sets a config, or with `None` deletes it.
+pub fn config_change(name: &str, value: Option<&str>) -> ConfigChange {
+    ConfigChange {
         name: name.into(),
-        operation: OPERATION_SET,
-        value: Some(value.into()),
-    });
-    let resources = vec![ConfigChanges {
-        resource_type,
-        resource_name: name.into(),
-        configs: configs.collect(),
-    }];
+        operation: value.map_or(OPERATION_DELETE, |_| OPERATION_SET),
+        value: value.map(Into::into),
+    }
+}
+
+pub fn alter_configs(resources: Vec<ConfigChanges>) -> Request {
     Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
         resources,
         validate_only: false,
     })
+}
+
+pub fn alter_resource(resource_type: i8, name: &str, configs: Vec<ConfigChange>) -> Request {
+    alter_configs(vec![ConfigChanges {
+        resource_type,
+        resource_name: name.into(),
+        configs,
+    }])
+}
+
+pub fn set_configs(resource_type: i8, name: &str, configs: &[(&str, &str)]) -> Request {
+    let set = |&(name, value)| config_change(name, Some(value));
+    alter_resource(resource_type, name, configs.iter().map(set).collect())
 }
 
 /// Returns a Produce of one record with a unique value.
@@ -74,14 +86,12 @@ pub fn produce(topic: TopicRef, cx: &mut Context) -> Request {
         ..Record::default()
     };
     let records = Some(records::build(&[record], None));
+    let partitions = vec![PartitionProduce { index: 0, records }];
     Request::Produce(ProduceRequest {
         acks: -1,
         timeout_ms: TIMEOUT_MS,
         by_id: !topic.id.is_zero(),
-        topics: vec![TopicProduce::new(
-            topic,
-            vec![PartitionProduce { index: 0, records }],
-        )],
+        topics: vec![TopicProduce::new(topic, partitions)],
         ..ProduceRequest::default()
     })
 }
@@ -250,13 +260,11 @@ fn name_transaction(request: &mut Request, group: &str, topic: &str, cx: &mut Co
         }
         Request::Produce(it) if is_transactional => {
             it.transactional_id = Some(id);
-            let batch = records::build(
-                &[Record {
-                    timestamp: cx.wall_ms(),
-                    ..Record::default()
-                }],
-                Some((NO_PRODUCER, 0, 0)),
-            );
+            let record = Record {
+                timestamp: cx.wall_ms(),
+                ..Record::default()
+            };
+            let batch = records::build(&[record], Some((NO_PRODUCER, 0, 0)));
             it.topics[0].partitions[0].records = Some(into_transactional(&batch, NO_PRODUCER, 0));
         }
         Request::AddPartitionsToTxn(it) => {

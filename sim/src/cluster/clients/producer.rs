@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 
 use seedlog_core::api::{
     PartitionProduce, PartitionProduced, ProduceRequest, Request, Response, TopicProduce,
+    TopicProduced,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
 use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
-use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{Verdict, Violation};
 
 /// A producer's state for one partition.
@@ -75,19 +76,15 @@ impl Producer {
     fn produced(
         &mut self,
         id: PartitionId,
-        returned: &PartitionProduced,
+        response: &PartitionProduced,
         cx: &mut Context,
     ) -> Verdict {
         let lane = self.lanes.entry(id).or_default();
-        if returned.error == ErrorCode::OutOfOrderSequenceNumber
-            && cx
-                .findings
-                .excuses(Excuse::FormerLeader, cx.may_be_deposed(id))
-        {
+        if response.error == ErrorCode::OutOfOrderSequenceNumber && cx.excuses_former_leader(id) {
             return Ok(());
         }
-        cx.allows(returned.error, &[])?;
-        match returned.error {
+        cx.allows(response.error, &[])?;
+        match response.error {
             ErrorCode::None => {}
             ErrorCode::NotEnoughReplicas => {
                 cx.findings.count("not-enough-replicas");
@@ -101,12 +98,12 @@ impl Producer {
             cx.history.goodput[at] = true;
         }
         lane.sequence += lane.records.len() as i32;
-        let promise = Promise::Committed(id, returned.base_offset + lane.records.len() as i64);
+        let promise = Promise::Committed(id, response.base_offset + lane.records.len() as i64);
         cx.history.promises.push(promise);
         if lane.made_in == cx.history.phase && lane.made_in != Phase::Chaos {
             cx.history.done.insert(id);
         }
-        let mut placed = lane.records.drain(..).zip(returned.base_offset..);
+        let mut placed = lane.records.drain(..).zip(response.base_offset..);
         placed.try_for_each(|(record, offset)| {
             cx.history.acknowledged(id, &Record { offset, ..record })
         })
@@ -158,24 +155,18 @@ impl Script for Producer {
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let mut is_well = true;
         match response {
-            Response::InitProducerId(returned) if returned.error == ErrorCode::None => {
-                cx.findings.count("producer-id");
-                cx.history.producer_id(returned.producer_id)?;
+            Response::InitProducerId(response) => {
+                cx.findings
+                    .count_if("producer-id", response.error == ErrorCode::None);
+                let id = cx.producer_id(&response)?;
+                is_well = id.is_some();
                 // The producer requests later ids only to check that they are unique.
-                self.id.get_or_insert(returned.producer_id);
+                self.id = self.id.or(id);
             }
-            Response::InitProducerId(returned) => {
-                cx.allows(returned.error, &[])?;
-                is_well = false;
-            }
-            Response::Produce(returned) => {
-                for topic in &returned.topics {
-                    for partition in &topic.partitions {
-                        let id = PartitionId {
-                            topic: topic.topic.id,
-                            index: partition.index as u32,
-                        };
-                        self.produced(id, partition, cx)?;
+            Response::Produce(response) => {
+                for TopicProduced { topic, partitions } in &response.topics {
+                    for partition in partitions {
+                        self.produced(partition_id(topic.id, partition.index), partition, cx)?;
                         is_well &= partition.error == ErrorCode::None;
                     }
                 }

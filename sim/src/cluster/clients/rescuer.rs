@@ -57,11 +57,10 @@ impl Rescuer {
         if let Some(&node) = replicas.iter().find(|it| !self.ends.contains_key(it)) {
             let index = self.route.id.index as i32;
             let topic = QuorumTopic::new(self.route.by_name(), vec![QuorumPartition { index }]);
-            let topics = vec![topic];
-            return (
-                node,
-                Request::DescribeQuorum(DescribeQuorumRequest { topics }),
-            );
+            let request = DescribeQuorumRequest {
+                topics: vec![topic],
+            };
+            return (node, Request::DescribeQuorum(request));
         }
         let first = replicas[0];
         replicas.sort_by_key(|it| Reverse(self.ends[it]));
@@ -73,12 +72,9 @@ impl Rescuer {
         (cx.any_node(), request)
     }
 
-    fn described(&mut self, returned: &PartitionProducers, cx: &mut Context) {
-        let Some(open) = returned
-            .producers
-            .iter()
-            .find(|it| it.current_txn_start_offset >= 0)
-        else {
+    fn described(&mut self, response: &PartitionProducers, cx: &mut Context) {
+        let mut producers = response.producers.iter();
+        let Some(open) = producers.find(|it| it.current_txn_start_offset >= 0) else {
             self.clean
                 .extend((cx.history.phase == Phase::Reading).then_some(self.route.id));
             return;
@@ -90,7 +86,7 @@ impl Rescuer {
             .insert((producer_id, producer_epoch));
         let topics = vec![WritableTxnTopic {
             name: self.route.name.clone(),
-            partitions: vec![returned.index],
+            partitions: vec![response.index],
         }];
         let markers = vec![WritableTxnMarker {
             producer_id,
@@ -132,24 +128,22 @@ impl Script for Rescuer {
             topic: self.route.by_name(),
             partitions: vec![self.route.id.index as i32],
         }];
-        Some((
-            self.route.leader,
-            Request::DescribeProducers(DescribeProducersRequest { topics }),
-        ))
+        let request = Request::DescribeProducers(DescribeProducersRequest { topics });
+        Some((self.route.leader, request))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         match (&response, first_error(&response)) {
-            (Response::DescribeProducers(returned), None) => {
-                self.described(&returned.topics[0].partitions[0], cx);
+            (Response::DescribeProducers(response), None) => {
+                self.described(&response.topics[0].partitions[0], cx);
                 return Ok(true);
             }
-            (Response::DescribeQuorum(returned), None) => {
-                let returned = &returned.topics[0].partitions[0];
-                let own = &returned.observers[0];
+            (Response::DescribeQuorum(response), None) => {
+                let response = &response.topics[0].partitions[0];
+                let own = &response.observers[0];
                 self.ends
-                    .insert(own.node, (returned.leader_epoch, own.log_end_offset));
+                    .insert(own.node, (response.leader_epoch, own.log_end_offset));
                 self.next = Some(self.compare_logs(cx));
                 return Ok(true);
             }
@@ -158,15 +152,14 @@ impl Script for Rescuer {
                 return Ok(true);
             }
             // The metadata may still name a lost replica, and a survivor may still be starting.
-            (Response::DescribeQuorum(_) | Response::AlterPartitionReassignments(_), error) => cx
-                .allows(
-                error,
-                &[
+            (Response::DescribeQuorum(_) | Response::AlterPartitionReassignments(_), error) => {
+                let refusals = [
                     NotLeaderOrFollower,
                     UnknownTopicOrPartition,
                     InvalidReplicaAssignment,
-                ],
-            )?,
+                ];
+                cx.allows(error, &refusals)?
+            }
             (Response::ElectLeaders(_), None) => cx.findings.count("elected-uncleanly"),
             (Response::ElectLeaders(_), error) => {
                 cx.allows(error, &[ElectionNotNeeded, EligibleLeadersNotAvailable])?
@@ -186,10 +179,8 @@ impl Script for Rescuer {
     }
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
-        let topics = response
-            .topics
-            .iter()
-            .filter(|it| self.has_all_partitions || it.name() == UNCLEAN);
+        let is_own = |it: &&TopicMetadata| self.has_all_partitions || it.name() == UNCLEAN;
+        let topics = response.topics.iter().filter(is_own);
         self.partitions = topics
             .flat_map(|topic| topic.partitions.iter().map(|it| Route::of(topic, it)))
             .collect();

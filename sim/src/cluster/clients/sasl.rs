@@ -94,17 +94,17 @@ impl Sasl {
     /// Handles the response to [`Sasl::next_request`]. After an error, the broker closes the connection.
     pub fn on_response(&mut self, response: &Response, cx: &mut Context) -> Verdict {
         self.has_handshake = true;
-        let (Response::SaslAuthenticate(returned), Some((client, message))) =
+        let (Response::SaslAuthenticate(response), Some((client, message))) =
             (response, &mut self.pending)
         else {
             return Ok(());
         };
-        if returned.error != ErrorCode::None {
+        if response.error != ErrorCode::None {
             (self.pending, self.renews_us) = (None, u64::MAX);
             return Ok(());
         }
         let tenancy = &mut cx.history.tenancy;
-        let next = client.step_with(&returned.auth_bytes, |hash, password, salt, _| {
+        let next = client.step_with(&response.auth_bytes, |hash, password, salt, _| {
             // A wrong password fails anyway, so it is not hashed.
             if password == password_of(salt).expose() {
                 tenancy.salted_password(hash, salt)
@@ -115,7 +115,7 @@ impl Sasl {
         match next.map_err(|why| ("login", why.to_string()))? {
             Some(next) => *message = next,
             None => {
-                let lifetime_us = returned.session_lifetime_ms as u64 * 1_000;
+                let lifetime_us = response.session_lifetime_ms as u64 * 1_000;
                 let after_us = if makes_mistake(cx, 4) {
                     u64::MAX
                 } else {

@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::context::{Call, Context, Routes, Script};
-use super::probes::{fetch, probe, produce};
+use super::probes::{fetch, named, probe, produce};
 use super::sasl::{makes_mistake, Sasl};
 use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
@@ -32,7 +32,7 @@ enum Step {
     Heartbeat,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Tenant {
     peer: Peer,
     /// The steps whose requests go to `node` next.
@@ -62,10 +62,7 @@ fn leader_of(id: PartitionId, cx: &mut Context) -> NodeId {
 fn refer_to(topic: &str, cx: &mut Context) -> TopicRef {
     let id = cx.history.metadata.partition(topic, 0).topic;
     if id.is_zero() || cx.draw.chance(1, 2) {
-        TopicRef {
-            name: topic.into(),
-            ..TopicRef::default()
-        }
+        named(topic)
     } else {
         TopicRef {
             id,
@@ -78,16 +75,7 @@ impl Tenant {
     pub fn new(peer: Peer) -> Tenant {
         Tenant {
             peer,
-            steps: VecDeque::new(),
-            node: NodeId(0),
-            logins: BTreeMap::new(),
-            ends: BTreeMap::new(),
-            fetched: "",
-            session: (0, 0),
-            member: (0, Vec::new()),
-            throttle_us: BTreeMap::new(),
-            wakes_us: 0,
-            served: 0,
+            ..Tenant::default()
         }
     }
 
@@ -144,11 +132,7 @@ impl Tenant {
             }
             Step::FetchInSession(topic) => {
                 self.fetched = topic;
-                let named = TopicRef {
-                    name: topic.into(),
-                    ..TopicRef::default()
-                };
-                let mut request = fetch(named, 0, 50);
+                let mut request = fetch(named(topic), 0, 50);
                 (request.session_id, request.session_epoch) = self.session;
                 request.topics.retain(|_| self.session.1 == 0);
                 Request::Fetch(request)
@@ -253,12 +237,12 @@ impl Script for Tenant {
                 self.wakes_us += u64::from(makes_mistake(cx, 80)) * LOGIN_TIMEOUT_MS * 1_100;
                 return Ok(true);
             }
-            Response::Produce(returned) => throttle_ms = returned.throttle_time_ms,
-            Response::Fetch(returned) => {
-                throttle_ms = returned.throttle_time_ms;
-                self.on_fetch(&returned);
+            Response::Produce(response) => throttle_ms = response.throttle_time_ms,
+            Response::Fetch(response) => {
+                throttle_ms = response.throttle_time_ms;
+                self.on_fetch(&response);
             }
-            Response::ConsumerGroupHeartbeat(returned) => self.on_heartbeat(returned),
+            Response::ConsumerGroupHeartbeat(response) => self.on_heartbeat(response),
             _ => {}
         }
         self.throttle_us

@@ -4,6 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::context::{unexpected_response, Call, Context, Routes, Script};
+use super::probes::alter_resource;
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::workload::BROKER_SESSION_MS;
@@ -30,26 +31,18 @@ impl Script for Timeouts {
             },
             value: Some(cx.draw.pick(&values).into()),
         });
-        let resources = vec![ConfigChanges {
-            resource_type: RESOURCE_BROKER,
-            resource_name: String::new(),
-            configs: configs.into(),
-        }];
-        let request = IncrementalAlterConfigsRequest {
-            resources,
-            validate_only: false,
-        };
-        Some((cx.any_node(), Request::IncrementalAlterConfigs(request)))
+        let request = alter_resource(RESOURCE_BROKER, "", configs.into());
+        Some((cx.any_node(), request))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::IncrementalAlterConfigs(returned) = &response else {
+        let Response::IncrementalAlterConfigs(response) = &response else {
             return Err(unexpected_response(&response));
         };
-        let error = returned.results[0].error;
+        let error = response.results[0].error;
         cx.allows(error, &[])?;
         cx.findings
-            .count_many("timeouts-changed", (error == ErrorCode::None).into());
+            .count_if("timeouts-changed", error == ErrorCode::None);
         Ok(true)
     }
 }

@@ -36,21 +36,21 @@ impl Script for Trimmer {
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::DeleteRecords(returned) = &response else {
+        let Response::DeleteRecords(response) = &response else {
             return Err(unexpected_response(&response));
         };
-        let returned = returned.topics[0].partitions[0];
+        let response = response.topics[0].partitions[0];
         let (id, offset) = self.requested;
-        if returned.error != ErrorCode::None {
+        if response.error != ErrorCode::None {
             // A former leader does not know what its successor has acknowledged.
             let later = cx.may_be_deposed(id).then_some(ErrorCode::OffsetOutOfRange);
-            return cx.allows(returned.error, later.as_slice()).map(|()| false);
+            return cx.allows(response.error, later.as_slice()).map(|()| false);
         }
         require!(
-            returned.low_watermark >= offset,
+            response.low_watermark >= offset,
             "undeleted",
             "{id:?} starts at {} after a deletion up to {offset}",
-            returned.low_watermark
+            response.low_watermark
         );
         cx.findings.count("records-deleted");
         let had_elr = cx.history.metadata.partitions[&id].elr_until_us >= cx.call.sent_us;

@@ -10,10 +10,12 @@ use seedlog_core::ids::NodeId;
 use seedlog_net::records;
 
 use super::context::{Call, Context, Route, Routes, Script};
+use super::creator::create_topic;
 use super::errors::first_error;
 use crate::cluster::history::transactions::delivered;
 use crate::cluster::history::{number_of, records_of, Phase};
 use crate::cluster::report::findings::{require, Verdict, Violation};
+use crate::cluster::report::words::InWords;
 use crate::cluster::scenario::workload::UNCLEAN;
 use crate::wire::records::record;
 
@@ -47,11 +49,7 @@ pub struct Unclean {
 }
 
 fn create(cx: &Context) -> Request {
-    let configs = [
-        ("min.insync.replicas", "1"),
-        ("internal.segment.bytes", "4096"),
-    ];
-    let topic = NewTopic {
+    create_topic(NewTopic {
         name: UNCLEAN.into(),
         partitions: -1,
         replication_factor: -1,
@@ -59,15 +57,10 @@ fn create(cx: &Context) -> Request {
             index: 0,
             brokers: (0..cx.plan.holders().min(2) as i32).map(NodeId).collect(),
         }],
-        configs: configs
-            .iter()
-            .map(|it| NewConfig::new(it.0, it.1))
-            .collect(),
-    };
-    Request::CreateTopics(CreateTopicsRequest {
-        topics: vec![topic],
-        timeout_ms: 1_500,
-        validate_only: false,
+        configs: vec![
+            NewConfig::new("min.insync.replicas", "1"),
+            NewConfig::new("internal.segment.bytes", "4096"),
+        ],
     })
 }
 
@@ -78,28 +71,24 @@ impl Unclean {
         match (self.coordinator, self.producer) {
             (None, _) if is_transactional => return cx.find_transaction_coordinator(ID),
             (Some(node), None) => {
-                return (
-                    node,
-                    Request::InitProducerId(InitProducerIdRequest {
-                        transactional_id: Some(transactional_id),
-                        transaction_timeout_ms: 2_000,
-                        ..Default::default()
-                    }),
-                )
+                let request = InitProducerIdRequest {
+                    transactional_id: Some(transactional_id),
+                    transaction_timeout_ms: 2_000,
+                    ..Default::default()
+                };
+                return (node, Request::InitProducerId(request));
             }
             (Some(node), Some((producer_id, producer_epoch))) if self.is_open => {
                 let committed = cx.history.phase != Phase::Chaos || cx.draw.chance(1, 2);
                 self.written.last_mut().expect("it is open").may_be_read = committed;
-                return (
-                    node,
-                    Request::EndTxn(EndTxnRequest {
-                        transactional_id,
-                        producer_id,
-                        producer_epoch,
-                        committed,
-                        ..Default::default()
-                    }),
-                );
+                let request = EndTxnRequest {
+                    transactional_id,
+                    producer_id,
+                    producer_epoch,
+                    committed,
+                    ..Default::default()
+                };
+                return (node, Request::EndTxn(request));
             }
             _ => {}
         }
@@ -130,19 +119,15 @@ impl Unclean {
         }
     }
 
-    fn fetched(&mut self, returned: &PartitionFetched, cx: &Context) -> Verdict {
-        for (record, _) in delivered(returned)?
-            .iter()
-            .filter(|(_, is_delivered)| *is_delivered)
-        {
+    fn fetched(&mut self, response: &PartitionFetched, cx: &Context) -> Verdict {
+        let records = delivered(response)?;
+        for (record, _) in records.iter().filter(|(_, is_delivered)| *is_delivered) {
             let offset = record.offset;
             let written = number_of(record).and_then(|it| self.written.get_mut(it));
-            let written = written.ok_or_else(|| {
-                (
-                    "never-sent",
-                    format!("{UNCLEAN}/0 has an unknown record at offset {offset}"),
-                )
-            })?;
+            let Some(written) = written else {
+                let text = format!("{UNCLEAN}/0 has an unknown record at offset {offset}");
+                return Err(("never-sent", text));
+            };
             require!(
                 written.may_be_read,
                 "aborted-read",
@@ -155,10 +140,10 @@ impl Unclean {
             );
             written.owed_since = None;
         }
-        self.next = self.next.max(records_of(&returned.records)?.1);
+        self.next = self.next.max(records_of(&response.records)?.1);
         self.is_read = cx.history.is_sound_since(cx.call.sent_us)
             && cx.has_led(self.route.id)
-            && self.next >= returned.high_watermark;
+            && self.next >= response.high_watermark;
         let lost_at = cx.history.metadata.partitions[&self.route.id].lost_at;
         let is_owed = |it: &&Written| {
             self.is_read
@@ -166,14 +151,13 @@ impl Unclean {
                 && !cx.history.aborted_by_hand.contains(&it.producer)
         };
         let missing = self.written.iter().filter(is_owed).find_map(|it| it.offset);
-        missing.map_or(Ok(()), |offset| {
-            Err((
-                "lost",
-                format!(
-                    "{UNCLEAN}/0 lacks offset {offset}, committed after its last unclean election"
-                ),
-            ))
-        })
+        require!(
+            missing.is_none(),
+            "lost",
+            "{UNCLEAN}/0 lacks offset {}, committed after its last unclean election",
+            missing.words()
+        );
+        Ok(())
     }
 }
 
@@ -190,29 +174,27 @@ impl Script for Unclean {
         if phase != Phase::Reading {
             return Some(self.write(cx));
         }
-        Some((
-            self.route.leader,
-            Request::Fetch(FetchRequest {
-                isolation: 1,
-                max_wait_ms: 50,
-                ..self.route.fetch(self.next, 20_000)
-            }),
-        ))
+        let request = FetchRequest {
+            isolation: 1,
+            max_wait_ms: 50,
+            ..self.route.fetch(self.next, 20_000)
+        };
+        Some((self.route.leader, Request::Fetch(request)))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         match (&response, first_error(&response)) {
             (Response::CreateTopics(_), None | TopicAlreadyExists) => self.is_created = true,
-            (Response::FindCoordinator(returned), None) => {
-                self.coordinator = cx.coordinator(returned)?
+            (Response::FindCoordinator(response), None) => {
+                self.coordinator = cx.coordinator(response)?
             }
-            (Response::InitProducerId(returned), None) => {
-                self.producer = Some((returned.producer_id, returned.producer_epoch))
+            (Response::InitProducerId(response), None) => {
+                self.producer = Some((response.producer_id, response.producer_epoch))
             }
-            (Response::Produce(returned), None) => {
+            (Response::Produce(response), None) => {
                 self.written.last_mut().expect("it was sent").offset =
-                    Some(returned.topics[0].partitions[0].base_offset);
+                    Some(response.topics[0].partitions[0].base_offset);
                 // A former leader that is alone in its ISR keeps committing until it learns of the election.
                 self.lost_at = cx
                     .has_led(self.route.id)
@@ -222,25 +204,23 @@ impl Script for Unclean {
                     self.ended(cx);
                 }
             }
-            (Response::EndTxn(returned), None) => {
-                self.producer = Some((returned.producer_id, returned.producer_epoch));
+            (Response::EndTxn(response), None) => {
+                self.producer = Some((response.producer_id, response.producer_epoch));
                 self.ended(cx);
             }
-            (Response::Fetch(returned), None) => {
-                self.fetched(&returned.topics[0].partitions[0], cx)?
+            (Response::Fetch(response), None) => {
+                self.fetched(&response.topics[0].partitions[0], cx)?
             }
             (_, error) => {
                 self.on_no_response(cx);
-                cx.allows(
-                    error,
-                    &[
-                        ProducerFenced,
-                        InvalidProducerEpoch,
-                        InvalidProducerIdMapping,
-                        InvalidTxnState,
-                        TransactionAbortable,
-                    ],
-                )?;
+                let refusals = [
+                    ProducerFenced,
+                    InvalidProducerEpoch,
+                    InvalidProducerIdMapping,
+                    InvalidTxnState,
+                    TransactionAbortable,
+                ];
+                cx.allows(error, &refusals)?;
                 return Ok(false);
             }
         }

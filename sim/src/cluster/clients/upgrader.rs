@@ -48,14 +48,12 @@ impl Script for Upgrader {
             upgrade_type: 2,
             ..Default::default()
         };
-        Some((
-            cx.any_node(),
-            Request::UpdateFeatures(UpdateFeaturesRequest {
-                timeout_ms: 1_500,
-                updates: vec![update],
-                validate_only: false,
-            }),
-        ))
+        let request = UpdateFeaturesRequest {
+            timeout_ms: 1_500,
+            updates: vec![update],
+            validate_only: false,
+        };
+        Some((cx.any_node(), Request::UpdateFeatures(request)))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {

@@ -21,7 +21,7 @@ use crate::cluster::world::World;
 use crate::disk::faults::FaultKind;
 use crate::disk::is_compacted;
 
-const SIEGE_WITHIN_US: u64 = 30_000_000;
+const REACTS_WITHIN_US: u64 = 30_000_000;
 /// The fewest bytes that the scrubber charges for a read, less a tenth for clock drift.
 const READ_BYTES_MIN: u64 = 29_000;
 
@@ -50,18 +50,14 @@ impl World {
         is_passing: bool,
     ) -> bool {
         let mut draw = self.draws.of("wound", node as u64);
-        let damage_kind = DamageKind::draw(&mut draw);
-        let at = (id, draw.between(first, last) as i64);
-        let mut wound = FileDamage::at(
-            &self.nodes[node],
-            at,
-            if is_passing {
-                DamageKind::FlipBatch
-            } else {
-                damage_kind
-            },
-            &mut draw,
-        );
+        let drawn = DamageKind::draw(&mut draw);
+        let kind = if is_passing {
+            DamageKind::FlipBatch
+        } else {
+            drawn
+        };
+        let offset = draw.between(first, last) as i64;
+        let mut wound = FileDamage::at(&self.nodes[node], id, offset, kind, &mut draw);
         wound.iter_mut().for_each(|it| it.is_passing = is_passing);
         wound.is_some_and(|it| self.apply_damage(it))
     }
@@ -87,10 +83,8 @@ impl World {
             (Kind::FileError, _) => self.arm_file_error(node, draw),
             (Kind::StuckFull, _) if is_free => self.damage.outage = Some(DiskOutage::Full(node)),
             (Kind::StuckFolder, _) if is_free => {
-                let plain = self
-                    .monitor
-                    .newest()
-                    .named(self.plan.workload.first_topic());
+                let name = self.plan.workload.first_topic();
+                let plain = self.monitor.newest().named(name);
                 self.damage.outage = plain
                     .map(|(topic, _)| DiskOutage::Folder(node, PartitionId { topic, index: 0 }));
             }
@@ -119,7 +113,7 @@ impl World {
         }
     }
 
-    /// Applies the current siege to a disk operation. Returns whether the operation fails at once.
+    /// Applies the current outage to a disk operation. Returns whether the operation fails at once.
     pub fn apply_disk_outage(&mut self, node: usize, request: &DiskRequest) -> bool {
         match (self.damage.outage, request) {
             (Some(DiskOutage::Full(of)), _) if of == node => {
@@ -156,34 +150,23 @@ impl World {
                 .filter(|it| self.monitor.voters.newest() & 1 << it.0 != 0)
                 .collect(),
         };
-        let is_whole = |other| {
-            !self
-                .damage
-                .damaged_files
-                .iter()
-                .any(|it| (it.node, it.id) == (other, id))
-        };
-        self.nodes[node]
-            .replicas()
-            .any(|it| it.log().id() == id && it.leads_others())
-            && others
-                .iter()
-                .map(|it| it.0 as usize)
-                .any(|it| it != node && is_whole(it))
+        let is_whole = |other| self.damage.of_replica(other, id).next().is_none();
+        let mut replicas = self.nodes[node].replicas();
+        let mut others = others.iter().map(|it| it.0 as usize);
+        replicas.any(|it| it.log().id() == id && it.leads_others())
+            && others.any(|it| it != node && is_whole(it))
     }
 
     fn has_reacted(&self, outage: DiskOutage) -> Verdict {
         let mut damaged_files = self.damage.damaged_files.iter();
         match outage {
             DiskOutage::Ruin(id, offset) => {
-                let is_told = |wound: &FileDamage| {
-                    self.damage
-                        .refused
-                        .iter()
-                        .any(|it| it.0 == wound.node && wound.file.starts_with(&it.1))
+                let is_reported = |wound: &FileDamage| {
+                    let mut refused = self.damage.refused.iter();
+                    refused.any(|(node, dir)| *node == wound.node && wound.file.starts_with(dir))
                 };
                 let silent = damaged_files
-                    .find(|it| it.id == id && it.offsets.contains(&offset) && !is_told(it));
+                    .find(|it| it.id == id && it.offsets.contains(&offset) && !is_reported(it));
                 require!(
                     silent.is_none(),
                     "silent-damage",
@@ -235,14 +218,14 @@ impl World {
         Ok(())
     }
 
-    /// Whether a siege prolongs the chaos phase. Ends the siege once the brokers have reacted.
+    /// Whether a disk outage prolongs the chaos phase. Ends the outage once the brokers have reacted.
     pub fn has_disk_outage(&mut self) -> Result<bool, Violation> {
         self.review_damage();
         if self.damage.outage.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
             return Ok(false);
         }
         match self.damage.outage.map(|it| self.has_reacted(it)) {
-            Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + SIEGE_WITHIN_US => {
+            Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + REACTS_WITHIN_US => {
                 return Ok(true)
             }
             verdict => verdict.unwrap_or(Ok(()))?,
@@ -263,10 +246,7 @@ impl World {
             self.damage.damaged_files.words()
         );
         for node in &self.nodes {
-            let marked = node
-                .replicas()
-                .map(|it| it.log())
-                .find(|it| it.is_in_doubt_from(0));
+            let marked = node.logs().find(|it| it.is_in_doubt_from(0));
             require!(
                 marked.is_none(),
                 "not-repaired",
@@ -290,12 +270,13 @@ impl World {
             Note::Repaired { file } => {
                 let is_metadata = log_of(&self.nodes[place.node], METADATA)
                     .is_some_and(|it| file.starts_with(it.dir()));
-                self.findings
-                    .count(match file.contains("__consumer_offsets") {
-                        _ if is_metadata => "repaired-metadata",
-                        true => "repaired-offsets",
-                        false => "repaired",
-                    });
+                self.findings.count(if is_metadata {
+                    "repaired-metadata"
+                } else if file.contains("__consumer_offsets") {
+                    "repaired-offsets"
+                } else {
+                    "repaired"
+                });
             }
             Note::Scrubbed { .. } => {
                 let config = self.nodes[place.node].shards[0].config();

@@ -34,18 +34,10 @@ impl World {
 
     fn has_good_copy(&self, wound: &FileDamage, without: Option<usize>) -> bool {
         let is_good = |node: usize| {
-            let held = self
-                .monitor
-                .commits
-                .get(&wound.id)
-                .and_then(|it| it.held.get(&node));
-            let mut own = self
-                .damage
-                .damaged_files
-                .iter()
-                .filter(|it| (it.node, it.id) == (node, wound.id) && !it.is_passing);
-            held.is_some_and(|it| it.offsets.durable.min(it.offsets.watermark) >= wound.reach.end)
-                && !own.any(|it| overlap(&it.reach, &wound.reach))
+            let offsets = self.monitor.offsets_on(node, wound.id);
+            let mut own = self.damage.of_replica(node, wound.id);
+            offsets.is_some_and(|it| it.durable.min(it.watermark) >= wound.reach.end)
+                && !own.any(|it| !it.is_passing && overlap(&it.reach, &wound.reach))
                 && !self.may_discard(node, wound.id)
         };
         self.holders(wound.id)
@@ -56,22 +48,14 @@ impl World {
 
     /// Whether every damaged range has a good copy, even if the node `without` loses its directory.
     pub fn is_within_budget(&self, without: Option<usize>) -> bool {
-        let mut damaged_files = self
-            .damage
-            .damaged_files
-            .iter()
-            .filter(|it| Some(it.node) != without);
-        damaged_files.all(|it| self.has_good_copy(it, without))
+        let mut damaged_files = self.damage.damaged_files.iter();
+        damaged_files.all(|it| Some(it.node) == without || self.has_good_copy(it, without))
     }
 
     /// Applies the damage, unless it exceeds the budget or overlaps other damage. Returns whether it was applied.
     pub fn apply_damage(&mut self, mut wound: FileDamage) -> bool {
-        let mut own = self
-            .damage
-            .damaged_files
-            .iter()
-            .filter(|it| (it.node, it.id) == (wound.node, wound.id));
-        let is_apart = !own.any(|it| overlap(&it.reach, &wound.reach));
+        let overlaps = |it: &FileDamage| overlap(&it.reach, &wound.reach);
+        let is_apart = !self.damage.of_replica(wound.node, wound.id).any(overlaps);
         wound.replicas = self.holders(wound.id);
         wound.metadata_offset = self.monitor.newest().offset();
         self.damage.damaged_files.push(wound.clone());
@@ -86,14 +70,9 @@ impl World {
         self.damage.strike_file(node.place(0), &wound.file);
         node.changed.insert(wound.file.to_string());
         wound.apply(&mut node.disk);
-        self.findings.count_many(
-            "misdirected-write",
-            matches!(
-                wound.damage_kind,
-                DamageKind::Overwritten | DamageKind::Unwritten
-            )
-            .into(),
-        );
+        if let DamageKind::Overwritten | DamageKind::Unwritten = wound.damage_kind {
+            self.findings.count("misdirected-write");
+        }
         true
     }
 

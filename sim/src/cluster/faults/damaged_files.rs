@@ -75,10 +75,7 @@ pub fn overlap<T: Ord>(one: &Range<T>, other: &Range<T>) -> bool {
 
 /// Returns a node's log, if the node is up and has recovered its journals.
 pub fn log_of(node: &Node, id: PartitionId) -> Option<&Log> {
-    node.replicas()
-        .map(|it| it.log())
-        .find(|it| it.id() == id)
-        .filter(|_| has_recovered(node))
+    node.logs().find(|it| it.id() == id && has_recovered(node))
 }
 
 pub fn has_recovered(node: &Node) -> bool {
@@ -98,7 +95,8 @@ impl FileDamage {
     /// Plans damage to the batch at this offset, if a segment holds it. The damage may reach written-through batches.
     pub fn at(
         node: &Node,
-        (id, offset): (PartitionId, i64),
+        id: PartitionId,
+        offset: i64,
         damage_kind: DamageKind,
         draw: &mut Choices,
     ) -> Option<FileDamage> {
@@ -132,21 +130,16 @@ impl FileDamage {
                 let sector = (any / SECTOR * SECTOR).saturating_sub(1)..(any / SECTOR + 1) * SECTOR;
                 let hit = Vec::from_iter(rows.iter().filter(|it| overlap(&span(it), &sector)));
                 let is_listed = sector.end <= size || (log.job().is_none() && !is_growing);
-                (
-                    data,
-                    byte(any),
-                    hit.first().filter(|_| is_listed)?.base..hit.last()?.next,
-                )
+                let first = hit.first().filter(|_| is_listed)?;
+                (data, byte(any), first.base..hit.last()?.next)
             }
         };
         let page = segment.pages_from(offset).next()?.range();
+        let before = node.disk.peek(&file, bytes.clone());
         Some(FileDamage {
-            node: node.id.0 as usize,
+            node: node.index,
             id,
-            before: node
-                .disk
-                .peek(&file, bytes.clone())
-                .filter(|it| it.len() == bytes.len())?,
+            before: before.filter(|it| it.len() == bytes.len())?,
             file,
             damage_kind,
             at: bytes.start,
@@ -219,7 +212,7 @@ pub struct Damage {
     pub outage: Option<DiskOutage>,
     /// The node's incarnation in which [`DiskOutage::Folder`] last failed a write.
     pub blocked_life: Option<u64>,
-    /// The time at which the last siege ended.
+    /// The time at which the last outage ended.
     pub relieved_us: u64,
     /// The directories that each node has reported as beyond repair.
     pub refused: BTreeSet<(usize, String)>,
@@ -235,6 +228,12 @@ pub struct Damage {
 }
 
 impl Damage {
+    /// Returns the damage to this node's replica.
+    pub fn of_replica(&self, node: usize, id: PartitionId) -> impl Iterator<Item = &FileDamage> {
+        let all = self.damaged_files.iter();
+        all.filter(move |it| it.node == node && it.id == id)
+    }
+
     pub fn strike_file(&mut self, place: ShardAddress, path: &str) {
         self.struck.insert((place.node, place.life, path.into()));
     }
@@ -248,17 +247,15 @@ impl Damage {
 
     /// Whether a fault explains this incarnation's complaint about the file or directory that `text` begins with.
     pub fn explains(&self, place: ShardAddress, text: &str) -> bool {
-        let mut struck = self
-            .struck
-            .iter()
-            .filter(|it| (it.0, it.1) == (place.node, place.life));
-        struck.any(|it| text.starts_with(dir_of(&it.2)))
+        self.struck.iter().any(|(node, life, file)| {
+            *node == place.node && *life == place.life && text.starts_with(dir_of(file))
+        })
     }
 
     /// Whether this is a foreign segment, under its original name or set aside.
     pub fn is_foreign(&self, node: usize, path: &str) -> bool {
         let mut placed = self.foreign.keys();
-        placed.any(|it| it.0 == node && path.starts_with(&it.1))
+        placed.any(|(on, file)| *on == node && path.starts_with(file))
     }
 
     /// Whether a start may set this file aside. Beside damage it keeps a crash's leftovers, which may be the good copy.

@@ -77,10 +77,8 @@ impl World {
             return self.not_as_planned(fault, "the cluster could not spare that folder");
         }
         if aimed.is_none() {
-            self.not_as_planned(
-                fault,
-                &format!("no node was found in that role, so it struck n{node}"),
-            );
+            let why = format!("no node was found in that role, so it struck n{node}");
+            self.not_as_planned(fault, &why);
         }
         if matches!(fault.kind, Kind::Restore | Kind::JournalDamage) && self.plan.has_rot() {
             self.not_as_planned(fault, "it is left out of a plan that damages segments");
@@ -91,7 +89,7 @@ impl World {
         if peer == Some(None) {
             return self.not_as_planned(fault, "no other node was found at the cut's other end");
         }
-        let damaged_files = self.findings.counters.get("wound").copied();
+        let wounds_before = self.findings.counters.get("wound").copied();
         self.last_struck = node;
         self.findings.count(fault.kind.name());
         let text = self.plan.fault_text(&fault);
@@ -109,7 +107,7 @@ impl World {
             None => self.strike(fault.kind, node, until_us, draw),
         }
         let damages = matches!(fault.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin);
-        if damages && self.findings.counters.get("wound").copied() == damaged_files {
+        if damages && self.findings.counters.get("wound").copied() == wounds_before {
             self.not_as_planned(fault, "it found no segment that it was allowed to damage");
         }
     }
@@ -123,11 +121,8 @@ impl World {
         };
         let leader = |id: Option<PartitionId>| self.monitor.last_leader(id?);
         let follower = |id: Option<PartitionId>| {
-            let replicas = image
-                .partition(id?)?
-                .replicas
-                .iter()
-                .map(|it| it.0 as usize);
+            let state = image.partition(id?)?;
+            let replicas = state.replicas.iter().map(|it| it.0 as usize);
             let followers = Vec::from_iter(replicas.filter(|it| Some(*it) != leader(id)));
             followers.get(any % 2).or(followers.first()).copied()
         };
@@ -176,11 +171,8 @@ impl World {
     /// disk write or a round trip later.
     pub fn trigger_faults(&mut self, node: usize) {
         while let Some(cue) = self.monitor.cues.pop() {
-            if let Some(at) = self
-                .awaiting_cue
-                .iter()
-                .position(|it| it.target == Target::Next(cue))
-            {
+            let is_cued = |it: &Fault| it.target == Target::Next(cue);
+            if let Some(at) = self.awaiting_cue.iter().position(is_cued) {
                 let planned = self.awaiting_cue.remove(at);
                 let fault = Fault {
                     target: Target::Node(node),
@@ -199,16 +191,13 @@ impl World {
     /// Whether the cluster must survive the loss of this node's directory.
     pub fn can_spare(&self, index: usize) -> bool {
         let id = self.nodes[index].id;
-        let has_other_copies = self
-            .monitor
-            .partitions()
-            .all(|(_, state)| state.isr.iter().chain(&state.elr).any(|it| *it != id));
+        let mut states = self.monitor.partitions().map(|(_, state)| state);
+        let has_other_copies = states.all(|it| it.isr.iter().chain(&it.elr).any(|it| *it != id));
+        let has_last_three =
+            |voters: u8| self.nodes.len() >= 3 && voters >> (self.nodes.len() - 3) == 7;
         has_other_copies
             && self.is_within_budget(Some(index))
-            && self
-                .monitor
-                .voters
-                .all(|it| self.nodes.len() >= 3 && it >> (self.nodes.len() - 3) == 7)
+            && self.monitor.voters.all(has_last_three)
             && self.nodes.iter().all(|it| it.id == id || self.has_vote(it))
     }
 
@@ -243,8 +232,7 @@ impl World {
                 self.request_stop(index, until_us, kind == Kind::HandOver)
             }
             // The damage budget does not track the damage in a backup.
-            Kind::Restore if self.plan.has_rot() => {}
-            Kind::JournalDamage if self.plan.has_rot() => {}
+            Kind::Restore | Kind::JournalDamage if self.plan.has_rot() => {}
             Kind::JournalDamage => {
                 node.has_damage_coming = true;
                 if draw.chance(2, 3) {
@@ -314,7 +302,7 @@ impl World {
             } else {
                 draw.between(10_000, 1_500_000)
             };
-        self.blow_until_us = until_us;
+        self.drill_fault_until_us = until_us;
         self.findings.count("drill-blow");
         self.findings
             .trace("fault", format_args!("n{node}: {} in a drill", kind.name()));
@@ -325,14 +313,8 @@ impl World {
     /// Restores a backup that is detectable, because all other nodes have applied a later start. Otherwise takes one.
     fn restore(&mut self, index: usize, until_us: u64) {
         let starts_of = |node: &Node, at: &Node| {
-            Some(
-                at.shards
-                    .last()?
-                    .image()?
-                    .brokers()
-                    .get(&node.id)?
-                    .incarnation,
-            )
+            let image = at.shards.last()?.image()?;
+            Some(image.brokers().get(&node.id)?.incarnation)
         };
         let can_restore = |node: &Node| {
             node.backup.as_ref().is_some_and(|(_, starts)| {
@@ -356,10 +338,9 @@ impl World {
             .filter(|_| self.monitor.voters.of(index).count_ones() > 2);
         self.kill(index, until_us.min(self.now_us + 100_000));
         let node = &mut self.nodes[index];
-        node.backup = node
-            .backup
-            .take()
-            .or(starts.map(|it| (node.disk.clone(), it)));
+        if node.backup.is_none() {
+            node.backup = starts.map(|it| (node.disk.clone(), it));
+        }
     }
 
     fn cut_power(&mut self, index: usize, until_us: u64, draw: &mut Choices) {

@@ -73,10 +73,8 @@ impl World {
         let own = bridges.clone().find(|it| {
             it.near == 1 << controller && is_majority(!it.far, self.monitor.voters.of(controller))
         });
-        if let Some(frozen) = own
-            .map(|it| it.far)
-            .or(bridges.map(|it| it.near).reduce(|all, it| all | it))
-        {
+        let bridged = bridges.map(|it| it.near).reduce(|all, it| all | it);
+        if let Some(frozen) = own.map(|it| it.far).or(bridged) {
             self.history.frozen = frozen;
         }
         self.monitor
@@ -85,11 +83,8 @@ impl World {
     }
 
     pub fn is_minority_stalled(&self) -> bool {
-        self.history.frozen != 0
-            && matches!(
-                FROZEN[self.plan.frozen as usize],
-                Kind::StalledDisk | Kind::PauseShard
-            )
+        let kind = FROZEN[self.plan.frozen as usize];
+        self.history.frozen != 0 && matches!(kind, Kind::StalledDisk | Kind::PauseShard)
     }
 
     /// Ends every fault that still lasts.
@@ -97,10 +92,8 @@ impl World {
         self.history.frozen = 0;
         self.links.troubles.clear();
 
-        for op in self
-            .queue
-            .take(|_, it| matches!(it, Event::Kernel(_, kernel::Event::Disk { .. })))
-        {
+        let is_disk_op = |it: &Event| matches!(it, Event::Kernel(_, kernel::Event::Disk { .. }));
+        for op in self.queue.take(|_, it| is_disk_op(it)) {
             self.after(0, op);
         }
         for index in 0..self.nodes.len() {
@@ -132,12 +125,8 @@ impl World {
     /// Cuts the power of all nodes until `until_us`. Idle brokers would take too long to simulate.
     pub fn power_down(&mut self, until_us: u64) {
         self.observe_blackout(until_us);
-        self.strike(
-            Kind::Blackout,
-            0,
-            self.now_us,
-            Choices::new(self.plan.seed, "idle", 0),
-        );
+        let draw = Choices::new(self.plan.seed, "idle", 0);
+        self.strike(Kind::Blackout, 0, self.now_us, draw);
         let ends = self.monitor.commits.iter().map(|(id, it)| (*id, it.end));
         // After a clock jump, ten hours can look like a day.
         if until_us > self.now_us + 10 * 3_600_000_000 {
@@ -180,12 +169,8 @@ impl World {
         fork.nodes.iter_mut().for_each(|it| it.has_tasks = false);
         fork.history.is_fork = true;
         fork.observe_blackout(self.now_us);
-        fork.strike(
-            Kind::Blackout,
-            0,
-            self.now_us,
-            Choices::new(value, "fork", 0),
-        );
+        let draw = Choices::new(value, "fork", 0);
+        fork.strike(Kind::Blackout, 0, self.now_us, draw);
         let verdict = fork.run();
         self.end_fork(fork, verdict, "a power cut")
     }
@@ -204,10 +189,8 @@ impl World {
             self.timeline = fork.timeline.or(self.timeline.take());
             self.history.contradicted = fork.history.contradicted;
             self.monitor.contradicted = fork.monitor.contradicted;
-            (
-                rule,
-                format!("after {what} at {:.6} s: {text}", self.now_us as f64 / 1e6),
-            )
+            let seconds = self.now_us as f64 / 1e6;
+            (rule, format!("after {what} at {seconds:.6} s: {text}"))
         })
     }
 }

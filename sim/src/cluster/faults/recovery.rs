@@ -38,12 +38,8 @@ impl World {
         keep: &[NodeId],
     ) -> Option<()> {
         let node = &self.nodes[node];
-        let lost = Vec::from_iter(
-            self.nodes
-                .iter()
-                .map(|it| it.id)
-                .filter(|it| *it != node.id && !keep.contains(it)),
-        );
+        let ids = self.nodes.iter().map(|it| it.id);
+        let lost = Vec::from_iter(ids.filter(|it| *it != node.id && !keep.contains(it)));
         let takeover = Takeover::new(
             disk.bytes(LOCAL_STORE)?,
             node.id,
@@ -62,26 +58,19 @@ impl World {
     /// Draws the surviving voters, up to half of all. Each is a broker with an undamaged directory.
     fn draw_survivors(&self, draw: &mut Choices) -> Vec<usize> {
         let voters = self.monitor.voters.newest();
+        let damaged_files = &self.damage.damaged_files;
         let is_whole = |it: &&Node| {
             voters & 1 << it.index != 0
                 && it.serves()
                 && !it.is_restored
                 && !self.history.unregistered.contains(&it.id)
-                && !self
-                    .damage
-                    .damaged_files
-                    .iter()
-                    .any(|wound| wound.node == it.index)
+                && !damaged_files.iter().any(|wound| wound.node == it.index)
                 && log_of(it, METADATA).is_some_and(|log| {
                     log.start().max(log.pending_start()) < self.monitor.applied_by(it.place(0))
                 })
         };
-        let mut whole = Vec::from_iter(
-            self.nodes[..self.plan.holders() as usize]
-                .iter()
-                .filter(is_whole)
-                .map(|it| it.index),
-        );
+        let brokers = &self.nodes[..self.plan.holders() as usize];
+        let mut whole = Vec::from_iter(brokers.iter().filter(is_whole).map(|it| it.index));
         whole.sort_by_cached_key(|_| draw.below(1 << 20));
         whole.truncate(draw.pick(&[1, 3]).min(voters.count_ones() as usize / 2));
         whole
@@ -94,18 +83,12 @@ impl World {
         let restarted = survivors
             .iter()
             .map(|it| (*it, self.restart_on(*it, disks[*it].clone())));
-        let taken =
-            restarted
-                .max_by_key(|(_, it)| metadata_end(it))
-                .and_then(|(first, restarted)| {
-                    let keep = Vec::from_iter(
-                        survivors
-                            .iter()
-                            .filter(|it| **it != first)
-                            .map(|it| self.nodes[*it].id),
-                    );
-                    self.take_over(first, &restarted, &mut disks[first], &keep)
-                });
+        let longest = restarted.max_by_key(|(_, it)| metadata_end(it));
+        let taken = longest.and_then(|(first, restarted)| {
+            let others = survivors.iter().filter(|it| **it != first);
+            let keep = Vec::from_iter(others.map(|it| self.nodes[*it].id));
+            self.take_over(first, &restarted, &mut disks[first], &keep)
+        });
         if taken.is_none() {
             self.findings
                 .not_as_planned
@@ -128,13 +111,11 @@ impl World {
             nap_ms: 0,
             ..self.plan_of_fork()
         };
-        let mut fork = World::new(
-            &plan,
-            Options {
-                clients_only: true,
-                ..self.options
-            },
-        );
+        let options = Options {
+            clients_only: true,
+            ..self.options
+        };
+        let mut fork = World::new(&plan, options);
         fork.queue = Queue::default();
         fork.now_us = self.now_us;
         fork.findings = self.findings.clone();
@@ -157,10 +138,8 @@ impl World {
             if is_lost && returns != Some(old.index) {
                 fork.wipe(old.index);
             }
-            fork.keep_down(
-                old.index,
-                self.now_us + u64::from(is_lost) * REPLACED_AFTER_US,
-            );
+            let down_us = if is_lost { REPLACED_AFTER_US } else { 0 };
+            fork.keep_down(old.index, self.now_us + down_us);
         }
         (0..fork.clients.len()).for_each(|it| fork.after(0, Event::Act(it)));
         fork.after(0, Event::Look);
@@ -194,11 +173,8 @@ impl World {
             if self.plan.mover + self.plan.balancer > 0 || self.monitor.lossy.contains(&id) {
                 continue;
             }
-            if before
-                .replicas
-                .iter()
-                .any(|it| !survivors.contains(&(it.0 as usize)))
-            {
+            let is_lost = |node: &NodeId| !survivors.contains(&(node.0 as usize));
+            if before.replicas.iter().any(is_lost) {
                 require!(
                     state.leader_epoch > self.history.metadata.partitions[&id].leader_epoch,
                     "two-leaders",
@@ -212,10 +188,10 @@ impl World {
             }
             let held = survivors
                 .iter()
-                .filter_map(|it| self.monitor.commits.get(&id)?.held.get(it));
+                .filter_map(|it| self.monitor.offsets_on(*it, id));
             let owed = held
-                .filter(|it| it.offsets.watermark > it.offsets.start)
-                .map(|it| it.offsets.watermark.min(it.offsets.durable))
+                .filter(|it| it.watermark > it.start)
+                .map(|it| it.watermark.min(it.durable))
                 .max()
                 .unwrap_or(0);
             require!(

@@ -95,19 +95,12 @@ impl Members {
         let mut wanted = BTreeSet::new();
         let mut owned = BTreeSet::new();
         for slot in (0..SLOTS).filter(|it| !self.absent.contains(it)) {
-            let Some(standing) = self
-                .standings
-                .get(&slot)
-                .filter(|it| it.sent_us >= since_us && !it.must_rebalance)
-            else {
+            let is_settled = |it: &&Standing| it.sent_us >= since_us && !it.must_rebalance;
+            let Some(standing) = self.standings.get(&slot).filter(is_settled) else {
                 return Some(format!("member {slot} is rebalancing"));
             };
-            let subscribed = BTreeSet::from_iter(
-                standing
-                    .topics
-                    .iter()
-                    .flat_map(|it| metadata.partitions_of(it)),
-            );
+            let topics = standing.topics.iter();
+            let subscribed = BTreeSet::from_iter(topics.flat_map(|it| metadata.partitions_of(it)));
             if standing.owned.is_empty() != subscribed.is_empty()
                 || !standing.owned.keys().all(|it| subscribed.contains(it))
             {
@@ -118,10 +111,8 @@ impl Members {
             owned.extend(standing.owned.keys().copied());
             wanted.extend(subscribed);
         }
-        wanted
-            .difference(&owned)
-            .next()
-            .map(|id| format!("no member owns {id:?}"))
+        let id = wanted.difference(&owned).next()?;
+        Some(format!("no member owns {id:?}"))
     }
 }
 
@@ -129,9 +120,7 @@ impl Drills {
     /// Takes the fault that is due, and returns it with the group whose coordinator it targets.
     pub fn take_fault(&mut self) -> Option<(&'static str, Kind)> {
         let drill = self.drill.as_mut()?;
-        drill
-            .due_fault
-            .take_if(|(_, responses)| *responses == 0)
-            .map(|(kind, _)| (drill.group, kind))
+        let (kind, _) = drill.due_fault.take_if(|(_, responses)| *responses == 0)?;
+        Some((drill.group, kind))
     }
 }

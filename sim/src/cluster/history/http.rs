@@ -72,7 +72,7 @@ impl History {
         let requests = self.proxy.waiting.values().map(|it| &it.1);
         let merged = requests
             .filter(|it| it.producer.is_none() && it.records.iter().any(|it| is_in_batch(&it.1)));
-        findings.count_many("http-merged", (merged.count() > 1).into());
+        findings.count_if("http-merged", merged.count() > 1);
         Ok(())
     }
 
@@ -127,7 +127,7 @@ impl History {
             if let Some(producer) = request.producer {
                 let last = self.proxy.last_sequenced.replace((*id, producer));
                 let is_again = before.is_none() && last == self.proxy.last_sequenced;
-                findings.count_many("http-repeated", is_again.into());
+                findings.count_if("http-repeated", is_again);
             }
         }
         Ok(())

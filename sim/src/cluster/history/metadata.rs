@@ -38,14 +38,16 @@ pub struct Metadata {
     pub topics: BTreeMap<String, Uuid>,
 }
 
+/// Returns the id of a partition whose index comes from a request or a response.
+pub fn partition_id(topic: Uuid, index: i32) -> PartitionId {
+    let index = index as u32;
+    PartitionId { topic, index }
+}
+
 impl Metadata {
     /// Whether a topic of this name exists, and has this partition.
     pub fn has_partition(&self, name: &str, index: u32) -> bool {
-        let id = self
-            .topics
-            .get(name)
-            .map(|&topic| PartitionId { topic, index });
-        id.is_some_and(|it| self.partitions.contains_key(&it))
+        self.topics.contains_key(name) && self.partitions.contains_key(&self.partition(name, index))
     }
 
     pub fn leads(&self, id: PartitionId, node: NodeId) -> bool {
@@ -74,10 +76,8 @@ impl Metadata {
     }
 
     pub fn name_of(&self, topic: Uuid) -> &str {
-        self.topics
-            .iter()
-            .find(|(_, id)| **id == topic)
-            .map_or("", |(name, _)| name)
+        let found = self.topics.iter().find(|(_, id)| **id == topic);
+        found.map_or("", |(name, _)| name)
     }
 
     /// Returns the partitions of the topic of this name.
@@ -89,21 +89,16 @@ impl Metadata {
 
     /// Whether this node may have held the lease of an ended leader epoch at some time since `since_us`.
     pub fn may_be_deposed(&self, id: PartitionId, node: NodeId, since_us: u64) -> bool {
-        let replaced_us = self
-            .partitions
-            .get(&id)
-            .and_then(|it| it.replaced_us.get(&node));
+        let partition = self.partitions.get(&id);
+        let replaced_us = partition.and_then(|it| it.replaced_us.get(&node));
         replaced_us.is_some_and(|it| it + LEASE_US >= since_us)
     }
 
     /// Whether [`Self::may_be_deposed`] is true of any node.
     pub fn may_have_former_leader(&self, id: PartitionId, since_us: u64) -> bool {
-        let former = self
-            .partitions
-            .get(&id)
-            .into_iter()
-            .flat_map(|it| it.replaced_us.values());
-        former.max().is_some_and(|it| it + LEASE_US >= since_us)
+        let partition = self.partitions.get(&id);
+        let replaced_us = partition.and_then(|it| it.replaced_us.values().max());
+        replaced_us.is_some_and(|it| it + LEASE_US >= since_us)
     }
 }
 

@@ -87,7 +87,7 @@ pub enum TopicChange {
 }
 
 /// A record that was sent. Its value begins with its number, which is its index in `History::sent`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Sent {
     id: PartitionId,
     record: Record,
@@ -124,18 +124,14 @@ pub struct ObservedLog {
 
 impl ObservedLog {
     /// Stores the offset of a producer's record. Returns the offset of a record that has overtaken an earlier one.
-    fn find_reordering(&mut self, key: (i64, usize), offset: i64) -> Option<i64> {
-        let before = self
+    fn find_reordering(&mut self, producer: i64, number: usize, offset: i64) -> Option<i64> {
+        let mut earlier = self.ordered.range((producer, 0)..(producer, number));
+        let mut later = self
             .ordered
-            .range((key.0, 0)..key)
-            .next_back()
-            .map(|it| (*it.1, offset));
-        let after = self
-            .ordered
-            .range((key.0, key.1 + 1)..(key.0, usize::MAX))
-            .next()
-            .map(|it| (offset, *it.1));
-        self.ordered.insert(key, offset);
+            .range((producer, number + 1)..(producer, usize::MAX));
+        let before = earlier.next_back().map(|(_, other)| (*other, offset));
+        let after = later.next().map(|(_, other)| (offset, *other));
+        self.ordered.insert((producer, number), offset);
         let pairs = before.into_iter().chain(after);
         let reordered = pairs.filter(|(first, second)| first >= second);
         reordered.map(|(_, second)| second).max()
@@ -193,12 +189,10 @@ pub struct History {
 /// Decodes the records in the body of a batch, which may be compressed.
 pub fn records_in(header: &BatchHeader, body: &Bytes) -> Result<Vec<Record>, Violation> {
     let body = plain(header.attributes, body, 1 << 20);
-    let body = body.map_err(|_| {
-        (
-            "garbled",
-            format!("{} cannot be decompressed", header.words()),
-        )
-    })?;
+    let Ok(body) = body else {
+        let text = format!("{} cannot be decompressed", header.words());
+        return Err(("garbled", text));
+    };
     records::read(header, body).map_err(|it| ("garbled", it.0.to_string()))
 }
 
@@ -223,7 +217,7 @@ pub fn batches_of(pieces: &[Bytes]) -> Result<Vec<(BatchHeader, Vec<Record>)>, V
 /// Returns the records of whole batches, markers included, and the offset after the last batch.
 pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
     let batches = batches_of(pieces)?;
-    let next = batches.last().map_or(0, |it| it.0.next_offset());
+    let next = batches.last().map_or(0, |(header, _)| header.next_offset());
     Ok((batches.into_iter().flat_map(|it| it.1).collect(), next))
 }
 
@@ -285,11 +279,7 @@ impl History {
             is_fork: true,
             is_recovered: true,
             sent: self.sent.iter().map(unplaced).collect(),
-            logs: self
-                .logs
-                .iter()
-                .map(|(id, it)| (*id, trimmed(it)))
-                .collect(),
+            logs: BTreeMap::from_iter(self.logs.iter().map(|(id, it)| (*id, trimmed(it)))),
             producer_ids: self.producer_ids.clone(),
             ..History::default()
         }
@@ -297,12 +287,8 @@ impl History {
 
     /// Checks, after the last reads, that a sound cluster has lost no record that was sent with acks=0.
     pub fn has_unacknowledged(&self) -> Verdict {
-        for number in self
-            .unacknowledged
-            .iter()
-            .filter_map(number_of)
-            .filter(|_| !self.is_fork)
-        {
+        let numbers = self.unacknowledged.iter().filter_map(number_of);
+        for number in numbers.filter(|_| !self.is_fork) {
             require!(
                 self.sent[number].offset.is_some(),
                 "lost",
@@ -335,11 +321,7 @@ impl History {
             id,
             record: record.clone(),
             not_before,
-            offset: None,
-            is_refused: false,
-            is_acknowledged: false,
-            is_read_back: false,
-            producer: None,
+            ..Sent::default()
         });
         record
     }
@@ -389,12 +371,8 @@ impl History {
             *last = sent.offset.filter(|_| self.is_committed(number)).max(*last);
         }
         let mut records = Records::default();
-        for (number, sent) in self
-            .sent
-            .iter()
-            .enumerate()
-            .filter(|it| it.1.is_acknowledged)
-        {
+        let all = self.sent.iter().enumerate();
+        for (number, sent) in all.filter(|(_, it)| it.is_acknowledged) {
             let log = &self.logs[&sent.id];
             let offset = sent.offset.unwrap_or_default();
             let is_skipped = log.skipped.contains(&offset);
@@ -434,10 +412,8 @@ impl History {
             offset: 0,
             ..record.clone()
         };
-        let was_sent = self
-            .sent
-            .get(number)
-            .is_some_and(|it| it.id == id && it.record == unplaced);
+        let sent = self.sent.get(number);
+        let was_sent = sent.is_some_and(|it| it.id == id && it.record == unplaced);
         require!(
             was_sent,
             "never-sent",
@@ -463,12 +439,10 @@ impl History {
             "changed",
             "{id:?}: offset {offset} held record {known}, and now holds record {number}"
         );
+        let last_known = || Fact::record(id, sent.not_before - 1);
         require!(
             self.contradicted
-                .unless(offset >= sent.not_before, || Fact::record(
-                    id,
-                    sent.not_before - 1
-                )),
+                .unless(offset >= sent.not_before, last_known),
             "reordered",
             "{id:?}: record {number} is at {offset}, and the log ended at {} before it was sent",
             sent.not_before
@@ -488,7 +462,7 @@ impl History {
         );
         let is_in_order = sent
             .producer
-            .and_then(|it| log.find_reordering((it, number), offset))
+            .and_then(|it| log.find_reordering(it, number, offset))
             .is_none_or(is_excused);
         require!(
             is_in_order,

@@ -57,10 +57,8 @@ fn id_of(index: u32) -> PartitionId {
 
 impl Judge {
     fn record(&self, partition: u32, value: u64, offset: u32) -> Result<Record, Violation> {
-        let sent = self
-            .sent
-            .get(&(partition, value))
-            .ok_or(("never-sent", String::new()))?;
+        let sent = self.sent.get(&(partition, value));
+        let sent = sent.ok_or(("never-sent", String::new()))?;
         Ok(Record {
             offset: offset.into(),
             ..sent.clone()
@@ -75,9 +73,9 @@ impl Judge {
                 producer,
             } => {
                 let record = self.history.record(id_of(partition), 0, 20, 0);
-                producer
-                    .into_iter()
-                    .for_each(|it| self.history.sent_by(it, &record));
+                if let Some(producer) = producer {
+                    self.history.sent_by(producer, &record);
+                }
                 require!(
                     self.sent.insert((partition, value), record).is_none(),
                     "malformed",
@@ -107,16 +105,11 @@ impl Judge {
                 self.findings.count("read");
                 require!(offset >= from, "reordered", "its reader goes back");
                 let record = self.record(partition, value, offset)?;
-                self.read
-                    .entry((partition, by))
-                    .or_default()
-                    .insert(record.offset);
-                self.history.polled(
-                    id_of(partition),
-                    from.into()..record.offset + 1,
-                    &[record],
-                    false,
-                )?;
+                let read = self.read.entry((partition, by)).or_default();
+                read.insert(record.offset);
+                let passed = from.into()..record.offset + 1;
+                self.history
+                    .polled(id_of(partition), passed, &[record], false)?;
             }
             Line::End { partition, by } => {
                 let read = self.read.entry((partition, by)).or_default();

@@ -57,7 +57,7 @@ pub struct Transaction {
     pub consumed_to: Option<Input>,
     outcome: Option<(bool, Witness)>,
     /// The partition and offset of the first write whose outcome a witness has shown.
-    first_told: Option<(PartitionId, i64)>,
+    first_witnessed: Option<(PartitionId, i64)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -179,7 +179,7 @@ impl Outcomes {
             word(is_commit),
             witness.name()
         );
-        self.disputed.extend(transaction.first_told);
+        self.disputed.extend(transaction.first_witnessed);
         Err((rule_of(is_commit, witness), text))
     }
 
@@ -217,7 +217,7 @@ impl Outcomes {
         self.decide(number, (is_commit, witness), what, findings)
             .inspect_err(|_| self.disputed.push((id, offset)))?;
         self.transactions[number]
-            .first_told
+            .first_witnessed
             .get_or_insert((id, offset));
         Ok(())
     }

@@ -219,11 +219,11 @@ impl Proxy {
             (Some(Awaited::Produce { attempt, .. }), response) => {
                 self.producer.responded(now, attempt, response)
             }
-            (Some(Awaited::ProducerId), Ok(Response::InitProducerId(returned)))
-                if returned.error == ErrorCode::None =>
+            (Some(Awaited::ProducerId), Ok(Response::InitProducerId(response)))
+                if response.error == ErrorCode::None =>
             {
                 self.producer
-                    .add_producer_id(now, Some(returned.producer_id))
+                    .add_producer_id(now, Some(response.producer_id))
             }
             (Some(Awaited::ProducerId), _) => self.producer.add_producer_id(now, None),
             (None, _) => {}

@@ -40,15 +40,16 @@ pub const ITERATIONS: i32 = 4_096;
 pub const SECRET: &str = "secret-";
 
 /// A client's way to authenticate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Login {
+    #[default]
     Anonymous,
     Certificate(&'static str),
     Sasl(&'static str),
 }
 
 /// The identity behind a client's connections.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Peer {
     pub login: Login,
     pub address: [u8; 4],

@@ -16,11 +16,11 @@ use crate::cluster::scenario::workload::Workload;
 ///
 /// Like Kafka's clients, this uses only the response. A producer's batches are dropped from the first offset of an
 /// aborted transaction up to the producer's next abort marker.
-pub fn delivered(returned: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
-    let mut listed = Vec::from_iter(returned.aborted.iter().flatten());
+pub fn delivered(response: &PartitionFetched) -> Result<Vec<(Record, bool)>, Violation> {
+    let mut listed = Vec::from_iter(response.aborted.iter().flatten());
     let mut aborting = BTreeSet::new();
     let mut found = Vec::new();
-    for (header, records) in batches_of(&returned.records)? {
+    for (header, records) in batches_of(&response.records)? {
         let begun = listed.extract_if(.., |it| it.first_offset <= header.last_offset());
         aborting.extend(begun.map(|it| it.producer_id));
         if !header.is_control() {
@@ -39,19 +39,19 @@ impl History {
         &mut self,
         id: PartitionId,
         from: i64,
-        returned: &PartitionFetched,
+        response: &PartitionFetched,
         findings: &mut Findings,
     ) -> Result<Vec<Record>, Violation> {
-        let stable = returned.last_stable_offset;
+        let stable = response.last_stable_offset;
         require!(
-            stable <= returned.high_watermark,
+            stable <= response.high_watermark,
             "stable-offset",
             "{id:?} is stable up to {stable}, beyond its high watermark {}",
-            returned.high_watermark
+            response.high_watermark
         );
         self.observe_stable_offset(id, stable);
         let mut delivered = Vec::new();
-        for (record, is_delivered) in self::delivered(returned)? {
+        for (record, is_delivered) in self::delivered(response)? {
             let offset = record.offset;
             self.outcomes
                 .disputed

@@ -8,11 +8,8 @@ use crate::cluster::world::World;
 impl World {
     pub fn dump(&self) -> String {
         let image = self.monitor.newest();
-        let mut lines = vec![format!(
-            "{:?}, newest image @{}",
-            self.history.phase,
-            image.offset()
-        )];
+        let phase = self.history.phase;
+        let mut lines = vec![format!("{phase:?}, newest image @{}", image.offset())];
         for node in &self.nodes {
             let id = node.id;
             let life = node.life;
@@ -22,10 +19,7 @@ impl World {
             lines.push(format!(
                 "{id:?} life {life} on {folder:?}, vote {vote:?}, {registered:?}"
             ));
-            lines.push(format!(
-                "  {:?}",
-                self.monitor.voters.held.get(&(id.0 as usize))
-            ));
+            lines.push(format!("  {:?}", self.monitor.voters.held.get(&node.index)));
             for shard in &node.shards {
                 let name = shard.config().shard_name();
                 let stage = shard.has_recovered().then(|| shard.stage_name());

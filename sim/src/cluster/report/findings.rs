@@ -61,6 +61,10 @@ impl Findings {
         self.count_many(name, 1);
     }
 
+    pub(crate) fn count_if(&mut self, name: &'static str, has_happened: bool) {
+        self.count_many(name, has_happened.into());
+    }
+
     pub(crate) fn count_many(&mut self, name: &'static str, count: u64) {
         if count > 0 {
             *self.counters.entry(name).or_default() += count;
@@ -73,8 +77,8 @@ impl Findings {
         for text in violation.chain(&mut self.trace).chain([&mut self.dump]) {
             for (id, name) in names {
                 let id = id.to_base64();
-                for returned in [&id[..], &id[..4]] {
-                    *text = text.replace(&format!("{returned}/"), &format!("{name}/"));
+                for written in [&id[..], &id[..4]] {
+                    *text = text.replace(&format!("{written}/"), &format!("{name}/"));
                 }
             }
         }
@@ -85,11 +89,8 @@ impl Findings {
             assert!(TRACE_KINDS.contains(&kind), "{kind} is no kind of event");
             let seconds = self.now_us / 1_000_000;
             let us = self.now_us % 1_000_000;
-            let _ = writeln!(
-                trace,
-                "{seconds}.{us:06} {kind} {}",
-                readable(&text.to_string())
-            );
+            let text = readable(&text.to_string());
+            let _ = writeln!(trace, "{seconds}.{us:06} {kind} {text}");
         }
     }
 }

@@ -210,10 +210,8 @@ fn too_few_transactions(counters: &BTreeMap<&str, u64>) -> Vec<String> {
 fn too_few_http(counters: &BTreeMap<&str, u64>) -> Vec<String> {
     let seeds = counters.get("with-http").copied().unwrap_or(0);
     let floors = HTTP_FLOORS.iter();
-    short_of(
-        floors.map(|(name, floor)| (*name, floor * (seeds / 8))),
-        counters,
-    )
+    let floors = floors.map(|(name, floor)| (*name, floor * (seeds / 8)));
+    short_of(floors, counters)
 }
 
 fn short_of(

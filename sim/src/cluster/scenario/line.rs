@@ -51,10 +51,7 @@ impl<'a> Line<'a> {
 
     pub fn next(&mut self) -> Option<&'a str> {
         let rest = &self.text[self.at..];
-        let begin = self.at
-            + rest
-                .find(|c: char| !c.is_whitespace())
-                .unwrap_or(rest.len());
+        let begin = self.text.len() - rest.trim_start().len();
         let rest = &self.text[begin..];
         let end = begin + rest.find(char::is_whitespace).unwrap_or(rest.len());
         (self.last, self.at) = (begin, end);
@@ -90,10 +87,8 @@ impl<'a> Line<'a> {
     }
 
     pub fn word(&mut self, what: &str) -> Result<&'a str, TextError> {
-        match self.next() {
-            Some(word) => Ok(word),
-            None => Err(self.error(format!("{what} is missing"))),
-        }
+        self.next()
+            .ok_or_else(|| self.error(format!("{what} is missing")))
     }
 
     pub fn number(&mut self, what: &str, low: u64, high: u64) -> Result<u64, TextError> {

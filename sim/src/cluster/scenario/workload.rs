@@ -161,14 +161,12 @@ impl TopicPlan {
 
     /// Returns the value of a numeric config, if the scenario sets it.
     pub fn number(&self, config: &str) -> Option<u64> {
-        let found = self.configs.iter().find(|it| it.0 == config)?;
-        found.1.parse().ok()
+        let (_, value) = self.configs.iter().find(|(key, _)| key == config)?;
+        value.parse().ok()
     }
 
     pub fn has_retention(&self) -> bool {
-        self.number(RETENTION_MS)
-            .or(self.number(RETENTION_BYTES))
-            .is_some()
+        self.number(RETENTION_MS).is_some() || self.number(RETENTION_BYTES).is_some()
     }
 }
 
@@ -244,15 +242,10 @@ impl Workload {
             keys.extend(COMMITTER_GROUPS.map(group));
         }
         if let Some(it) = self.transactions {
-            let groups =
-                TRANSACTION_GROUPS
-                    .into_iter()
-                    .zip([it.writers, it.copiers, it.classic_copiers]);
-            keys.extend(
-                groups
-                    .filter(|(_, members)| *members > 0)
-                    .map(|(name, _)| group(name)),
-            );
+            let sizes = [it.writers, it.copiers, it.classic_copiers];
+            let groups = TRANSACTION_GROUPS.into_iter().zip(sizes);
+            let used = groups.filter(|(_, size)| *size > 0);
+            keys.extend(used.map(|(name, _)| group(name)));
             let writers = (0..it.writers).map(TransactionsPlan::writer_id);
             let copiers = (0..it.copiers + it.classic_copiers).map(TransactionsPlan::copier_id);
             keys.extend(writers.chain(copiers).map(CoordinatorKey::TransactionalId));

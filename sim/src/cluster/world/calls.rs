@@ -40,12 +40,11 @@ impl World {
         }
         let (client, mut cx) = self.cx(index);
         client.check(&mut cx)?;
-        let Some(first) = client.next_request(&mut cx) else {
+        let Some((node, first)) = client.next_request(&mut cx) else {
             let pause_us = client.idle_us(&cx);
             self.after(pause_us, Event::Act(index));
             return self.judge_step();
         };
-        let node = first.0;
         let now_us = self.now_us;
         if self.clients[index].takes_new_connection() {
             self.close_connections(index);
@@ -54,9 +53,9 @@ impl World {
         let conn = known.or_else(|| self.connect(index, node.0 as usize));
         self.clients[index].call.begin(node, conn, now_us);
         self.release_due(index);
-        let is_held = conn.is_some_and(|it| self.holds(index, it, &first.1));
+        let is_held = conn.is_some_and(|it| self.holds(index, it, &first));
         let (client, mut cx) = self.cx(index);
-        let (requests, mut timeout_us) = client.requests(first.1, &mut cx);
+        let (requests, mut timeout_us) = client.requests(first, &mut cx);
         if is_held {
             (client.call.is_held, client.call.is_patient) = (true, false);
             timeout_us = HELD_TIMEOUT_US;
@@ -66,8 +65,9 @@ impl World {
         let mut delay_us = 0;
         for (after_us, request, version) in requests {
             delay_us += after_us;
-            let event = conn.map(|conn| Event::Send(conn, Box::new(request), version));
-            event.into_iter().for_each(|it| self.after(delay_us, it));
+            if let Some(conn) = conn {
+                self.after(delay_us, Event::Send(conn, Box::new(request), version));
+            }
         }
         // The client awaits no response after a refused connection or a Produce with acks=0.
         let waits = conn.is_some() && expects_response;
@@ -79,8 +79,7 @@ impl World {
     pub fn send_call(&mut self, conn: ConnId, request: &Request, version: Option<i16>) {
         if let Some(it) = self.connections.get(&conn).filter(|_| self.options.trace) {
             let client = client_of(conn);
-            let requested = words::asked(request);
-            let text = format_args!("c{client}>n{} {requested}", it.node);
+            let text = format_args!("c{client}>n{} {}", it.node, words::asked(request));
             self.findings.trace("client", text);
         }
         self.send_request(conn, request, version);
@@ -95,10 +94,9 @@ impl World {
         }
         let Some(conn) = call.conn.filter(|_| client.expects_response()) else {
             // An acks=0 producer closes right after its last request, unless an unread response would cause a reset.
-            if let Some(conn) = call
-                .conn
-                .filter(|it| self.connections.get(it).is_some_and(|it| it.has_response))
-            {
+            let has_response =
+                |conn: &ConnId| self.connections.get(conn).is_some_and(|it| it.has_response);
+            if let Some(conn) = call.conn.filter(has_response) {
                 self.close(conn);
             }
             return self.end_call(index, None);
@@ -134,13 +132,13 @@ impl World {
             return Ok(());
         }
         if self.options.trace {
-            let returned = response.as_ref().map(|it| words::told(&it.1));
-            let returned = returned.unwrap_or("no answer".into());
+            let text = response.as_ref().map(|(_, it)| words::told(it));
+            let text = text.unwrap_or("no answer".into());
             self.findings
-                .trace("client", format_args!("c{index}< {returned}"));
+                .trace("client", format_args!("c{index}< {text}"));
         }
         self.observe_response(index, conn, response.as_ref());
-        self.end_call(index, response.map(|it| it.1))
+        self.end_call(index, response.map(|(_, it)| it))
     }
 
     /// Passes the next response to a client, or `None` if no more will come. Schedules its next step after the last.
@@ -173,9 +171,9 @@ impl World {
     /// Closes all connections of a client, as the end of its process does.
     pub fn close_connections(&mut self, index: usize) {
         for node in 0..self.nodes.len() {
-            self.connection(index, node)
-                .into_iter()
-                .for_each(|it| self.close(it));
+            if let Some(conn) = self.connection(index, node) {
+                self.close(conn);
+            }
         }
         if std::mem::take(&mut self.clients[index].call.is_open) {
             self.after(0, Event::Act(index));

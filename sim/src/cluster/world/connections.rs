@@ -149,11 +149,8 @@ impl World {
         }
         let responses = connection.codec.receive(bytes.clone());
         connection.has_response |= responses.as_ref().is_ok_and(|it| !it.is_empty());
-        if responses
-            .iter()
-            .flatten()
-            .any(|it| !matches!(it.1, Response::AddOffsetsToTxn(_)))
-        {
+        let mut decoded = responses.iter().flatten();
+        if decoded.any(|(_, it)| !matches!(it, Response::AddOffsetsToTxn(_))) {
             connection.added_offsets_us = None;
         }
         let verdict = self.security.receive(conn, &bytes);
@@ -225,11 +222,9 @@ impl World {
             CloseReason::StalledReader => (had_faults(connection.used_us), "closed-slow-reader"),
             CloseReason::StalledRequest => {
                 let is_starved = link.starved || link.starved_us >= connection.used_us;
-                (
-                    had_faults(connection.used_us)
-                        || self.findings.excuses(Excuse::PoolFull, is_starved),
-                    "closed-stalled-request",
-                )
+                let has_cause = had_faults(connection.used_us)
+                    || self.findings.excuses(Excuse::PoolFull, is_starved);
+                (has_cause, "closed-stalled-request")
             }
         };
         let name = &self.clients[client_of(conn)].name;
@@ -271,9 +266,9 @@ impl World {
             let bytes = draw.below(host.on_their_way(conn) as u64 + 1) as usize;
             let directions = match (kind, draw.below(4)) {
                 (Kind::SlowClients, _) => {
-                    host.link(conn)
-                        .into_iter()
-                        .for_each(|it| it.reads_from = until_us);
+                    if let Some(link) = host.link(conn) {
+                        link.reads_from = until_us;
+                    }
                     continue;
                 }
                 _ if struck >> (client_of(conn) % 64) & 1 == 0 => continue,

@@ -69,11 +69,8 @@ impl Tasked for WithTasks {
         if self.verdict.is_err() || world.is_over() || now_us >= self.until_us {
             return Step::Over;
         }
-        if world
-            .nodes
-            .iter()
-            .any(|it| kernel::waits_for_tasks(it, now_us, next_us))
-        {
+        let mut nodes = world.nodes.iter();
+        if nodes.any(|it| kernel::waits_for_tasks(it, now_us, next_us)) {
             return Step::Idle;
         }
         self.verdict = catching_panics(|| world.step());

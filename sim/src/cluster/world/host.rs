@@ -105,36 +105,23 @@ impl Host for NodeHost<'_> {
         let monitor = &self.world.monitor;
         // A fetch may name a deleted topic by its id.
         monitor.newest().partition(id)?;
-        let offsets = monitor
-            .commits
-            .get(&id)
-            .filter(|_| !monitor.lossy.contains(&id))?
-            .offsets
-            .get(&self.node)?;
-        let is_readable = |it: &ReplicaOffsets| {
-            offset
-                < if isolation == 0 {
-                    it.watermark
-                } else {
-                    it.stable
-                }
+        let is_tracked = !monitor.lossy.contains(&id);
+        let commits = monitor.commits.get(&id).filter(|_| is_tracked)?;
+        let offsets = commits.offsets.get(&self.node)?;
+        let is_readable = |it: &ReplicaOffsets| match isolation {
+            0 => offset < it.watermark,
+            _ => offset < it.stable,
         };
         if offsets.before(from_us).is_some_and(is_readable) {
             return Some(from_us);
         }
-        offsets
-            .since(from_us)
-            .iter()
-            .find(|(_, it)| is_readable(it))
-            .map(|(at_us, _)| *at_us)
+        let mut later = offsets.since(from_us).iter();
+        later.find_map(|(at_us, it)| is_readable(it).then_some(*at_us))
     }
 
     fn removed_us(&self, topic: &str, _: i32) -> Option<u64> {
-        self.world
-            .monitor
-            .deleted_us
-            .get(&(self.node, topic.into()))
-            .copied()
+        let key = (self.node, topic.into());
+        self.world.monitor.deleted_us.get(&key).copied()
     }
 
     fn created_us(&self, topic: &str) -> Option<u64> {
@@ -144,10 +131,7 @@ impl Host for NodeHost<'_> {
 
     fn batch_sizes(&self, id: PartitionId, from: i64) -> impl Iterator<Item = (i64, u64)> {
         let monitor = &self.world.monitor;
-        let is_whole = monitor
-            .topics
-            .get(&id.topic)
-            .is_some_and(|it| !it.effective().compacts);
+        let is_whole = monitor.topics.contains_key(&id.topic) && !monitor.compacts(id);
         let commits = monitor.commits.get(&id).filter(|_| is_whole).into_iter();
         commits
             .flat_map(move |it| it.batches.range(from..))

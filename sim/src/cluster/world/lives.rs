@@ -30,10 +30,8 @@ impl World {
             self.monitor.wiped(index, node.directory());
         }
         let first = node.config(&self.plan, self.options.bug, node.wanted_shards, &node.disk);
-        self.findings.trace(
-            "life",
-            format_args!("n{index} starts with {} shards", first.shards),
-        );
+        let text = format_args!("n{index} starts with {} shards", first.shards);
+        self.findings.trace("life", text);
         self.observe_start(index);
         let configs = (0..=first.running).map(ShardId).map(|shard| Config {
             shard,
@@ -131,10 +129,8 @@ impl World {
     }
 
     pub fn halted(&mut self, place: ShardAddress, halt: &Halt) -> Verdict {
-        self.findings.trace(
-            "life",
-            format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
-        );
+        let text = format_args!("n{}.{} halts: {halt:?}", place.node, place.shard);
+        self.findings.trace("life", text);
         if *halt == Halt::Clean {
             self.check_all_answered(place)?;
         }

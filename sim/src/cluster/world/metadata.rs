@@ -10,11 +10,8 @@ impl World {
         let image = self.monitor.newest();
         let now_us = self.now_us;
         let metadata = &mut self.history.metadata;
-        metadata.topics = image
-            .names()
-            .iter()
-            .map(|(name, id)| (name.clone(), *id))
-            .collect();
+        let names = image.names().iter();
+        metadata.topics = names.map(|(name, id)| (name.clone(), *id)).collect();
         for (id, _) in self.monitor.partitions() {
             metadata.partitions.entry(id).or_insert_with(|| Partition {
                 leader: NodeId(-1),
@@ -27,9 +24,9 @@ impl World {
             let replicas = state.iter().flat_map(|it| &it.replicas);
             let replicas = replicas.fold(0, |all, it| all | 1 << it.0);
             if (known.leader, known.leader_epoch) != leader {
-                known
-                    .replaced_us
-                    .extend((known.leader.0 >= 0).then_some((known.leader, now_us)));
+                if known.leader.0 >= 0 {
+                    known.replaced_us.insert(known.leader, now_us);
+                }
                 known.elected_us = now_us;
                 self.history.outcomes.note_load(*id);
             }

@@ -137,7 +137,7 @@ pub struct World {
     /// The number of events since the last `Event::Look`.
     pub events: u64,
     /// The time at which the latest fault of a group drill ends.
-    pub blow_until_us: u64,
+    pub drill_fault_until_us: u64,
     /// The time of the last periodic check that found a controller or needed none.
     pub controlled_us: u64,
     /// The controller's epoch once all nodes are up and unfenced. Only a plan with mild faults sets it.
@@ -183,7 +183,7 @@ impl World {
             rolling: Vec::new(),
             datagrams: 0,
             events: 0,
-            blow_until_us: 0,
+            drill_fault_until_us: 0,
             controlled_us: 0,
             steady_epoch: None,
             damage: Damage::default(),

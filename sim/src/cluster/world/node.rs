@@ -7,6 +7,7 @@ use bytes::Bytes;
 use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
 use seedlog_core::ids::{NodeId, PartitionId, ShardId, Uuid};
 use seedlog_core::limits::Limits;
+use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 use seedlog_core::sasl::Mechanism;
 use seedlog_core::shard::{shards_to_run, Shard};
@@ -123,10 +124,8 @@ impl Node {
     /// Sets the wall clock `skew_s` seconds ahead. Planted bug 701 is a driver's bug: timers follow the wall clock.
     pub fn set_clock(&mut self, skew_s: i64, bug: u16) {
         if bug == 701 {
-            self.clock.uptime_s = self
-                .clock
-                .uptime_s
-                .saturating_add_signed(skew_s - self.clock.skew_ms / 1_000);
+            let jump_s = skew_s - self.clock.skew_ms / 1_000;
+            self.clock.uptime_s = self.clock.uptime_s.saturating_add_signed(jump_s);
         }
         self.clock.skew_ms = skew_s * 1_000;
     }
@@ -158,19 +157,18 @@ impl Node {
         self.shards.iter().flat_map(replicas_of)
     }
 
+    pub fn logs(&self) -> impl Iterator<Item = &Log> {
+        self.replicas().map(Replica::log)
+    }
+
     /// Returns the config for the first shard of the node's next process.
     pub fn config(&self, plan: &Plan, bug: u16, shards: u16, disk: &SimDisk) -> Config {
         let journals = disk.list("journal");
+        // A wiped node lists all nodes as voters. If it listed only itself, it would bootstrap another cluster.
+        let first_voter = if self.wipes > 0 { 0 } else { plan.observers };
         Config {
             node: self.id,
-            // A wiped node lists all nodes as voters. If it listed only itself, it would bootstrap another cluster.
-            voters: (if self.wipes > 0 {
-                0
-            } else {
-                plan.observers as i32
-            }..plan.brokers as i32)
-                .map(NodeId)
-                .collect(),
+            voters: Vec::from_iter((first_voter..plan.brokers).map(|it| NodeId(it as i32))),
             peer_address: format!("n{}:9093", self.id.0),
             rack: (self.id.0 as u64)
                 .checked_rem(plan.racks)
@@ -244,10 +242,8 @@ fn settings(plan: &Plan) -> Settings {
         settings.transactional_id_expiration_ms = transactions.id_expiration_ms;
     }
     if !plan.workload.groups.is_empty() {
-        (
-            settings.consumer_session_ms,
-            settings.consumer_min_session_ms,
-        ) = (SESSION_MS, SESSION_MS);
+        settings.consumer_session_ms = SESSION_MS;
+        settings.consumer_min_session_ms = SESSION_MS;
         settings.consumer_heartbeat_ms = HEARTBEAT_MS;
         settings.consumer_min_heartbeat_ms = HEARTBEAT_MS;
     }

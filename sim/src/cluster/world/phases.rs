@@ -5,6 +5,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 
+use super::node::Node;
 use super::{Event, World};
 use crate::cluster::check::balance;
 use crate::cluster::check::monitor::min_isr;
@@ -79,8 +80,8 @@ impl World {
         } else {
             0
         });
-        let since_blow_us = self.now_us.saturating_sub(self.blow_until_us);
-        self.is_controlled(spent_us.min(since_blow_us), known_us.min(since_blow_us))?;
+        let since_fault_us = self.now_us.saturating_sub(self.drill_fault_until_us);
+        self.is_controlled(spent_us.min(since_fault_us), known_us.min(since_fault_us))?;
         if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
             self.takes_writes()?;
         }
@@ -149,12 +150,9 @@ impl World {
             return Ok(());
         }
         // A broker whose directory is not admitted has no vote, so it would add to the broken minority.
-        let can_freeze = self.plan.dead > 0
-            && self.is_whole().is_ok()
-            && self
-                .nodes
-                .iter()
-                .all(|it| self.has_vote(it) && !it.has_damage_coming);
+        let is_admitted = |it: &Node| self.has_vote(it) && !it.has_damage_coming;
+        let can_freeze =
+            self.plan.dead > 0 && self.is_whole().is_ok() && self.nodes.iter().all(is_admitted);
         self.begin(if can_freeze {
             Phase::Minority
         } else {
@@ -163,7 +161,7 @@ impl World {
     }
 
     fn is_at_rest(&mut self) -> Verdict {
-        self.is_calm()?;
+        self.is_calm_for(CALM_US)?;
         self.has_converged()?;
         if self.options.clients_only {
             return Ok(());
@@ -261,11 +259,8 @@ impl World {
             return Ok(());
         }
         let image = self.monitor.newest();
-        let is_whole = self.has_controller()
-            && self
-                .nodes
-                .iter()
-                .all(|it| it.serves() && image.unfenced(it.id).is_some());
+        let is_up = |it: &Node| it.serves() && image.unfenced(it.id).is_some();
+        let is_whole = self.has_controller() && self.nodes.iter().all(is_up);
         let epoch = image.controller().map(|it| it.epoch).filter(|_| is_whole);
         if let Some(before) = std::mem::replace(&mut self.steady_epoch, epoch) {
             self.findings.count("steady-look");
@@ -281,10 +276,8 @@ impl World {
     /// Whether the run must still wait, under load after the faults, for replicas to catch up and writes to succeed.
     fn awaits_goodput(&mut self) -> Result<bool, Violation> {
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
-        let plain = self
-            .monitor
-            .newest()
-            .named(self.plan.workload.first_topic());
+        let name = self.plan.workload.first_topic();
+        let plain = self.monitor.newest().named(name);
         let is_in_sync = plain
             .is_some_and(|(_, it)| it.states().all(|(_, it)| it.isr.len() == it.replicas.len()));
         let last = self.history.goodput.iter().rev().take(GOODPUT_OF);
@@ -345,11 +338,7 @@ impl World {
 
     fn check_at_rest(&mut self) -> Verdict {
         let spent_us = self.now_us - self.history.phase_since_us;
-        let shards: u64 = self
-            .nodes
-            .iter()
-            .map(|it| u64::from(it.wanted_shards))
-            .sum();
+        let shards = u64::from(self.nodes.iter().map(|it| it.wanted_shards).sum::<u16>());
         let most = (shards.pow(2) + self.plan.brokers.pow(2)) * CHATTER_MAX * spent_us / 1_000_000;
         require!(
             self.datagrams <= most,
@@ -450,19 +439,17 @@ impl World {
     }
 
     fn clients_are_done(&self) -> Verdict {
-        let busy = self
-            .clients
-            .iter()
-            .find(|it| !it.is_done(self.history.phase));
+        let phase = self.history.phase;
+        let busy = self.clients.iter().find(|it| !it.is_done(phase));
         let busy = busy.map(|it| &it.name);
         require!(busy.is_none(), "not-served", "{} is not done", busy.words());
         Ok(())
     }
 
-    fn is_calm(&self) -> Verdict {
+    fn is_calm_for(&self, span_us: u64) -> Verdict {
         let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
         require!(
-            self.now_us >= since_us + CALM_US,
+            self.now_us >= since_us + span_us,
             "no-rest",
             "the metadata keeps changing"
         );
@@ -524,12 +511,9 @@ impl World {
 
     /// Checks that the controller has nothing left to rebalance.
     fn is_balanced(&self) -> Verdict {
-        let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
-        require!(
-            self.plan.balancer == 0 || self.now_us >= since_us + BALANCED_US,
-            "no-rest",
-            "the metadata keeps changing"
-        );
+        if self.plan.balancer > 0 {
+            self.is_calm_for(BALANCED_US)?;
+        }
         balance::is_reached(self.monitor.newest())
     }
 

@@ -74,16 +74,12 @@ impl World {
         let now = node.now(self.now_us);
         // The only node of a cluster cannot miss a change of the metadata, so it needs no lease.
         let is_whole_cluster = shard.image().is_some_and(|it| it.members().len() <= 1);
+        let pauses = node.threads.iter().map(|it| it.paused_until);
         let settled = Settled {
             place,
             now,
             offset: offset_of(shard),
-            paused_until_us: node
-                .threads
-                .iter()
-                .map(|it| it.paused_until)
-                .max()
-                .unwrap_or(0),
+            paused_until_us: pauses.max().unwrap_or(0),
             may_have_lease: is_whole_cluster || now.mono < node.answered_at.plus_millis(LEASE_MS),
             out,
         };

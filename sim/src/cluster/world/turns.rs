@@ -42,16 +42,11 @@ impl World {
                 ..
             } => {
                 let has_moved = |it: &Replica| {
-                    self.monitor
-                        .commits
-                        .get(&it.log().id())
-                        .and_then(|it| it.held.get(&place.node))
-                        .is_some_and(|held| held.offsets != ReplicaOffsets::of(it, place.life))
+                    let known = self.monitor.offsets_on(place.node, it.log().id());
+                    known.is_some_and(|known| known != ReplicaOffsets::of(it, place.life))
                 };
-                if self.nodes[place.node].shards[place.shard]
-                    .replicas()
-                    .any(has_moved)
-                {
+                let shard = &self.nodes[place.node].shards[place.shard];
+                if shard.replicas().any(has_moved) {
                     let verdict = self.look_at_logs(place);
                     return self.inside(verdict);
                 }
@@ -76,7 +71,7 @@ impl World {
             let shard = &self.nodes[place.node].shards[place.shard];
             let found = verdict.and_then(|()| {
                 self.transactions
-                    .look((place, shard), &self.monitor, &mut self.findings)
+                    .look(place, shard, &self.monitor, &mut self.findings)
             });
             verdict = self
                 .transactions
@@ -159,10 +154,8 @@ impl World {
 
     fn leases_are_earned(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
         let node = &mut self.nodes[place.node];
-        if node.shards[place.shard]
-            .metadata_replica()
-            .is_some_and(|it| it.leader_epoch() >= 0)
-        {
+        let replica = node.shards[place.shard].metadata_replica();
+        if replica.is_some_and(|it| it.leader_epoch() >= 0) {
             node.answered_at = node.clock.mono(self.now_us);
         }
         let most = node.answered_at.plus_millis(LEASE_MS);
@@ -185,11 +178,9 @@ impl World {
         if let DiskRequest::Rename { from, to } = request {
             self.note_rename(place.node, from, to);
         }
-        if path_of(request).split('/').any(|it| it.len() > NAME_MAX) {
-            self.broken = Some((
-                "alarm",
-                format!("no file system takes the name {}", path_of(request)),
-            ));
+        let path = path_of(request);
+        if path.split('/').any(|it| it.len() > NAME_MAX) {
+            self.broken = Some(("alarm", format!("no file system takes the name {path}")));
         }
         let result = if self.apply_disk_outage(place.node, request) {
             Err(DiskError::Io)
@@ -197,7 +188,6 @@ impl World {
             self.nodes[place.node].disk.run(request)
         };
         let node = &mut self.nodes[place.node];
-        let path = path_of(request);
         let error = result.as_ref().err();
         self.findings
             .trace("disk", format_args!("n{} {path} {error:?}", place.node));
@@ -252,10 +242,8 @@ impl World {
         let far = to.shard as i16;
         let from = from.node;
         let to = to.node;
-        self.findings.trace(
-            kind,
-            format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}"),
-        );
+        let text = format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}");
+        self.findings.trace(kind, text);
         let mut writer = Writer::new(0, Form::Flexible);
         datagram.write(&mut writer);
         let bytes = writer.into_bytes();
@@ -299,10 +287,8 @@ impl World {
 
     fn note_carry(&mut self, place: ShardAddress) -> Verdict {
         self.findings.count("carried");
-        let (second, count) = self.nodes[place.node]
-            .carries
-            .entry(place.shard)
-            .or_default();
+        let carries = &mut self.nodes[place.node].carries;
+        let (second, count) = carries.entry(place.shard).or_default();
         if *second != self.now_us / 1_000_000 {
             *second = self.now_us / 1_000_000;
             *count = 0;
@@ -318,10 +304,8 @@ impl World {
     }
 
     pub fn note(&mut self, place: ShardAddress, note: &Note) -> Verdict {
-        self.findings.trace(
-            "note",
-            format_args!("n{}.{} {note:?}", place.node, place.shard),
-        );
+        let text = format_args!("n{}.{} {note:?}", place.node, place.shard);
+        self.findings.trace("note", text);
         self.observe_note(place, note);
         if self.note_damage(place, note)? {
             return Ok(());
@@ -364,10 +348,8 @@ impl World {
             | Note::Recovery { .. }
             | Note::Foreign(_)
             | Note::Quarantined { .. } => {
-                return self.inside(Err((
-                    "alarm",
-                    format!("{}: {}", place.words(), words::noted(note)),
-                )))
+                let text = format!("{}: {}", place.words(), words::noted(note));
+                return self.inside(Err(("alarm", text)));
             }
             _ => {}
         }
@@ -377,18 +359,12 @@ impl World {
     /// Checks that a transaction got its whole timeout. It began after the last record of its id that is not Ongoing.
     fn check_timeout(&self, place: ShardAddress, id: &str) -> Verdict {
         let home = self.history.metadata.coordinator_of(id);
-        let Some((commits, versions)) = self
-            .monitor
-            .commits
-            .get(&home)
-            .zip(self.transactions.ledgers.versions.get(id))
-        else {
+        let versions = self.transactions.ledgers.versions.get(id);
+        let Some((commits, versions)) = self.monitor.commits.get(&home).zip(versions) else {
             return Ok(());
         };
-        let known = commits
-            .held
-            .get(&place.node)
-            .map_or(0, |it| it.offsets.watermark);
+        let offsets = self.monitor.offsets_on(place.node, home);
+        let known = offsets.map_or(0, |it| it.watermark);
         let mut values = versions
             .since(0)
             .iter()
@@ -426,10 +402,8 @@ impl World {
                 "hanging-aborted"
             }
             _ => {
-                return self.inside(Err((
-                    "alarm",
-                    format!("{} aborts a hanging transaction", place.words()),
-                )))
+                let text = format!("{} aborts a hanging transaction", place.words());
+                return self.inside(Err(("alarm", text)));
             }
         });
         Ok(())

@@ -64,13 +64,8 @@ pub struct Monitor {
 
 /// Returns a numeric topic config, if the topic sets it.
 pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
-    topic
-        .configs()
-        .iter()
-        .find(|it| it.key == key)?
-        .value
-        .parse()
-        .ok()
+    let config = topic.configs().iter().find(|it| it.key == key)?;
+    config.value.parse().ok()
 }
 
 pub fn has_setting(topic: &Topic, key: &str, value: &str) -> bool {
@@ -129,6 +124,17 @@ impl Monitor {
 
     pub fn name_of(&self, id: PartitionId) -> &str {
         self.names.get(&id.topic).map_or("", String::as_str)
+    }
+
+    /// Whether this partition's topic is compacted, by its latest configs.
+    pub fn compacts(&self, id: PartitionId) -> bool {
+        let topic = self.topics.get(&id.topic);
+        topic.is_some_and(|it| it.effective().compacts)
+    }
+
+    /// Returns the last observed offsets of this node's replica.
+    pub fn offsets_on(&self, node: usize, id: PartitionId) -> Option<ReplicaOffsets> {
+        Some(self.commits.get(&id)?.held.get(&node)?.offsets)
     }
 
     /// Returns the metadata offset that every shard of this incarnation has applied.
@@ -255,10 +261,8 @@ impl Monitor {
                 place.words()
             );
             verdict = verdict.and(self.judge_moves(newest));
-            let lacking = self
-                .partitions()
-                .map(|it| it.0)
-                .find(|id| self.is_complete(*id).is_err());
+            let is_lacking = |(id, _): &(PartitionId, _)| self.is_complete(*id).is_err();
+            let lacking = self.partitions().find(is_lacking).map(|(id, _)| id);
             if let Some(id) = lacking {
                 verdict = verdict.and_then(|()| self.check_complete(id));
             }
@@ -318,14 +322,10 @@ impl Monitor {
     /// Treats each replica that was reassigned away from this shard as wiped.
     fn forget_removed(&mut self, place: ShardAddress, shard: &Shard, image: &Image) {
         let config = shard.config();
-        for (id, _) in
-            partitions_of(image).filter(|it| shard_of(it.0, config.shards) == config.shard.0)
-        {
-            if let Some(commits) = self
-                .commits
-                .get_mut(&id)
-                .filter(|_| shard.replicas().all(|it| it.log().id() != id))
-            {
+        let ids = partitions_of(image).map(|(id, _)| id);
+        for id in ids.filter(|it| shard_of(*it, config.shards) == config.shard.0) {
+            let is_gone = shard.replicas().all(|it| it.log().id() != id);
+            if let Some(commits) = self.commits.get_mut(&id).filter(|_| is_gone) {
                 commits.forget(place.node);
             }
         }
@@ -380,10 +380,8 @@ impl Monitor {
                 .partition(id)
                 .filter(|it| it.partition_epoch + 1 == state.partition_epoch);
             let has_lost = before.is_some_and(|it| {
-                it.isr
-                    .iter()
-                    .chain(&it.elr)
-                    .any(|it| !state.replicas.contains(it))
+                let mut eligible = it.isr.iter().chain(&it.elr);
+                eligible.any(|it| !state.replicas.contains(it))
             });
             let least = min_isr(old, id).min(min_isr(image, id));
             require!(
@@ -402,15 +400,13 @@ impl Monitor {
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
             self.trace_changes(image, findings);
-            let unclean = image.named(UNCLEAN).map(|it| it.0);
+            let unclean = image.named(UNCLEAN).map(|(topic, _)| topic);
             let lossy = partitions_of(image)
-                .filter(|it| it.1.loss.is_some() && Some(it.0.topic) == unclean);
-            self.lossy.extend(lossy.map(|it| it.0));
-            self.lossy.extend(
-                image
-                    .named(UNSYNCED)
-                    .map(|(topic, _)| PartitionId { topic, index: 0 }),
-            );
+                .filter(|(id, state)| state.loss.is_some() && Some(id.topic) == unclean);
+            self.lossy.extend(lossy.map(|(id, _)| id));
+            if let Some((topic, _)) = image.named(UNSYNCED) {
+                self.lossy.insert(PartitionId { topic, index: 0 });
+            }
             for (node, broker) in image.brokers() {
                 let process = image.members().get(node).map(|it| &it.incarnation);
                 if broker.directory == self.directories[node.0 as usize]
@@ -431,11 +427,8 @@ impl Monitor {
 
     fn trace_changes(&mut self, image: &Image, findings: &mut Findings) {
         for (id, topic) in image.topics() {
-            if self
-                .topics
-                .get(id)
-                .is_none_or(|it| it.configs() != topic.configs())
-            {
+            let known = self.topics.get(id);
+            if known.is_none_or(|it| it.configs() != topic.configs()) {
                 self.topics.insert(*id, Topic::clone(topic));
             }
         }
@@ -453,10 +446,8 @@ impl Monitor {
             let before = old.partition(id);
             let least = min_isr(image, id);
             if before != Some(state) || least != min_isr(old, id) {
-                findings.trace(
-                    "image",
-                    format_args!("@{offset} {id:?} min {least} {state:?}"),
-                );
+                let text = format_args!("@{offset} {id:?} min {least} {state:?}");
+                findings.trace("image", text);
             }
             match before {
                 Some(it) if it.replicas.iter().any(|it| !state.replicas.contains(it)) => {
@@ -480,24 +471,16 @@ impl Monitor {
         let id = replica.log().id();
         let node = place.node;
         let offsets = ReplicaOffsets::of(replica, place.life);
-        let compacts = self
-            .newest()
-            .topic_of(id)
-            .is_some_and(|it| it.effective().compacts);
+        let topic = self.newest().topic_of(id);
+        let compacts = topic.is_some_and(|it| it.effective().compacts);
         let commits = self.commits.entry(id).or_default();
         let epochs = replica.log().epochs().to_vec();
-        let before = commits
-            .held
-            .insert(node, LastSeen { offsets, epochs })
-            .map(|it| it.offsets);
-        let before = before
-            .filter(|it| it.life == place.life)
-            .unwrap_or_default();
+        let before = commits.held.insert(node, LastSeen { offsets, epochs });
+        let before = before.filter(|it| it.offsets.life == place.life);
+        let before = before.unwrap_or_default().offsets;
         let is_same_role = (before.leads, before.follows) == (offsets.leads, offsets.follows);
-        findings.trace(
-            if is_same_role { "log" } else { "role" },
-            format_args!("n{node} {id:?} {offsets:?}"),
-        );
+        let kind = if is_same_role { "log" } else { "role" };
+        findings.trace(kind, format_args!("n{node} {id:?} {offsets:?}"));
         let (leads, commit, elected, truncated) = cues_and_counters(id);
         if offsets.end < before.end {
             self.cues.push(Cue::Truncates);
@@ -542,14 +525,12 @@ impl Monitor {
     }
 
     fn is_complete(&self, id: PartitionId) -> Verdict {
-        if self.lossy.contains(&id) {
+        let is_tracked = !self.lossy.contains(&id);
+        let Some(commits) = self.commits.get(&id).filter(|_| is_tracked) else {
             return Ok(());
-        }
-        let image = self.newest();
-        let members = image
-            .partition(id)
-            .into_iter()
-            .flat_map(|it| it.isr.iter().chain(&it.elr));
+        };
+        let state = self.newest().partition(id);
+        let members = state.iter().flat_map(|it| it.isr.iter().chain(&it.elr));
         // Until a wiped broker has registered, the metadata refers to its old directory.
         let is_meant = |node: &&NodeId| self.unadmitted & 1 << node.0 == 0;
         let joins = self.joining.get(&id).filter(|it| self.may_be_granted(it));
@@ -557,10 +538,7 @@ impl Monitor {
             .chain(joins.map(|it| &it.node))
             .filter(is_meant)
             .map(|it| it.0 as usize);
-        let verdict = self
-            .commits
-            .get(&id)
-            .map_or(Ok(()), |it| it.are_complete(eligible));
+        let verdict = commits.are_complete(eligible);
         verdict.map_err(|(rule, text)| (rule, format!("{id:?}: {text}")))
     }
 }

@@ -6,6 +6,7 @@ use seedlog_core::api::*;
 use seedlog_core::ids::{CallId, ConnId, NodeId, PartitionId};
 use seedlog_core::metadata::Image;
 
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::world::node::ShardAddress;
 
 /// A request that a shard has handled.
@@ -39,15 +40,11 @@ pub fn rows<T: PerTopic>(topics: &[T]) -> impl Iterator<Item = (&TopicRef, &T::P
 }
 
 pub fn resolve(image: &Image, topic: &TopicRef, index: i32) -> Option<PartitionId> {
-    let topic = if topic.id.is_zero() {
-        image.named(&topic.name)?.0
-    } else {
-        topic.id
-    };
-    Some(PartitionId {
-        topic,
-        index: index as u32,
-    })
+    if !topic.id.is_zero() {
+        return Some(partition_id(topic.id, index));
+    }
+    let (id, _) = image.named(&topic.name)?;
+    Some(partition_id(id, index))
 }
 
 impl Arrival {
@@ -57,11 +54,9 @@ impl Arrival {
 }
 
 impl Responses {
-    pub fn requests_deletion(&self, topic: &str, index: u32) -> i64 {
-        self.deletions
-            .get(&(topic.into(), index))
-            .copied()
-            .unwrap_or(0)
+    pub fn requested_start(&self, topic: &str, index: u32) -> i64 {
+        let key = (topic.into(), index);
+        self.deletions.get(&key).copied().unwrap_or(0)
     }
 }
 
@@ -73,7 +68,7 @@ pub struct SessionRow {
     pub topic: TopicRef,
     pub requested: PartitionFetch,
     /// The last response for this partition, without records. `None` after an error, which the broker must repeat.
-    pub returned: Option<PartitionFetched>,
+    pub last_response: Option<PartitionFetched>,
 }
 
 impl SessionRow {

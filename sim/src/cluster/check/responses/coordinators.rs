@@ -18,16 +18,9 @@ fn fits_since<T: Default>(
     from: i64,
     fits: &dyn Fn(&T) -> bool,
 ) -> bool {
-    versions
-        .iter()
-        .flat_map(|it| it.since(from))
-        .rev()
-        .any(|(_, it)| fits(it))
-        || fits(
-            versions
-                .and_then(|it| it.before(from))
-                .unwrap_or(&T::default()),
-        )
+    let later = versions.map_or(&[][..], |it| it.since(from));
+    let first = versions.and_then(|it| it.before(from));
+    later.iter().rev().any(|(_, it)| fits(it)) || fits(first.unwrap_or(&T::default()))
 }
 
 impl World {
@@ -65,10 +58,8 @@ impl World {
         if fits(commits.end_before(arrival.since_us)) {
             return Ok(());
         }
-        let own = commits
-            .offsets
-            .get(&arrival.place.node)
-            .and_then(|it| it.before(arrival.since_us));
+        let own = commits.offsets.get(&arrival.place.node);
+        let own = own.and_then(|it| it.before(arrival.since_us));
         let is_stable = matches!(request, Request::OffsetFetch(it) if it.require_stable)
             && then.named(TRANSACTIONS_TOPIC).is_some();
         let is_stale = !is_stable

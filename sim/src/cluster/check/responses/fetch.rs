@@ -18,7 +18,7 @@ fn update(session: &mut Session, request: &FetchRequest) {
             None => session.push(SessionRow {
                 topic: topic.clone(),
                 requested: *requested,
-                returned: None,
+                last_response: None,
             }),
         }
     }
@@ -41,11 +41,9 @@ impl World {
         request: &FetchRequest,
         response: &FetchResponse,
     ) -> Verdict {
+        let sessions = &mut self.responses.sessions;
         let session = match request.session_epoch {
-            1.. => self
-                .responses
-                .sessions
-                .remove(&(arrival.place, request.session_id)),
+            1.. => sessions.remove(&(arrival.place, request.session_id)),
             _ => Some(Session::new()),
         };
         // A throttled response is empty.
@@ -56,24 +54,23 @@ impl World {
         };
         update(&mut session, request);
         let is_empty = rows(&response.topics).all(|(_, it)| is_empty_result(it));
-        let mut returned = rows(&response.topics).peekable();
+        let mut results = rows(&response.topics).peekable();
         let mut waiting = Vec::new();
         let mut served_last = Vec::new();
         for mut row in session {
-            let new = returned
+            let new = results
                 .next_if(|(topic, it)| row.is(topic, it.index))
                 .map(|(_, it)| it);
-            self.findings
-                .count_many("session-incremental", new.is_none().into());
+            self.findings.count_if("session-incremental", new.is_none());
             // An omitted partition has not changed, so the last response for it must still be true.
-            let Some(reported) = new.or(row.returned.as_ref()).cloned() else {
+            let Some(result) = new.or(row.last_response.as_ref()).cloned() else {
                 let name = &row.topic.name;
                 let index = row.requested.index;
                 let text = format!("{name}/{index} is missing or out of turn");
                 return Err(("session", text));
             };
             if let Some(served) = self.served(arrival, &row.topic, row.requested.index) {
-                self.check_fetched(arrival, served, &row.requested, &reported)?;
+                self.check_fetched(arrival, served, &row.requested, &result)?;
                 let id = served.id;
                 let offset = row.requested.fetch_offset;
                 require!(
@@ -82,10 +79,10 @@ impl World {
                     "{id:?} returns nothing for the committed offset {offset}"
                 );
             }
-            let has_records = reported.bytes() > 0;
-            row.returned = (reported.error == ErrorCode::None).then(|| PartitionFetched {
+            let has_records = result.bytes() > 0;
+            row.last_response = (result.error == ErrorCode::None).then(|| PartitionFetched {
                 records: Vec::new(),
-                ..reported
+                ..result
             });
             if has_records {
                 served_last.push(row)
@@ -94,7 +91,7 @@ impl World {
             }
         }
         require!(
-            returned.next().is_none(),
+            results.next().is_none(),
             "session",
             "a partition is not asked for, or is out of turn"
         );
@@ -111,38 +108,35 @@ impl World {
         &mut self,
         arrival: &Arrival,
         served: Served,
-        requested: &PartitionFetch,
-        returned: &PartitionFetched,
+        request: &PartitionFetch,
+        response: &PartitionFetched,
     ) -> Verdict {
         let Served { id, then, now } = served;
-        let offset = requested.fetch_offset;
-        if returned.error == ErrorCode::OffsetOutOfRange {
+        let offset = request.fetch_offset;
+        if response.error == ErrorCode::OffsetOutOfRange {
             require!(
                 offset < now.start || offset > then.watermark,
                 "lost",
                 "{id:?}: offset {offset} is out of range"
             );
         }
-        let newest = self
-            .monitor
-            .newest()
-            .partition(id)
-            .map_or(i32::MAX, |it| it.leader_epoch);
+        let state = self.monitor.newest().partition(id);
+        let newest = state.map_or(i32::MAX, |it| it.leader_epoch);
         require!(
-            returned.leader.as_ref().is_none_or(|it| it.epoch <= newest),
+            response.leader.as_ref().is_none_or(|it| it.epoch <= newest),
             "leader-epoch",
             "{id:?} is said to have an epoch that has not begun"
         );
-        if returned.error != ErrorCode::None {
+        if response.error != ErrorCode::None {
             return Ok(());
         }
-        served.check_epoch(requested.current_leader_epoch)?;
-        served.check_start(returned.log_start_offset)?;
-        served.check_end(0, returned.high_watermark)?;
-        served.check_end(1, returned.last_stable_offset)?;
+        served.check_epoch(request.current_leader_epoch)?;
+        served.check_start(response.log_start_offset)?;
+        served.check_end(0, response.high_watermark)?;
+        served.check_end(1, response.last_stable_offset)?;
         // Clients name only the epochs of committed batches.
         require!(
-            returned.diverging.is_none() || offset > then.watermark,
+            response.diverging.is_none() || offset > then.watermark,
             "diverging",
             "{id:?} diverges before the committed offset {offset}"
         );
@@ -151,24 +145,20 @@ impl World {
             "undeleted",
             "{id:?} serves offset {offset}, which is out of range"
         );
-        let batches = records::batches(returned.records.concat().into())
+        let batches = records::batches(response.records.concat().into())
             .map_err(|it| ("garbled", it.0.to_string()))?;
         let Some(end) = batches.last().map(|(header, _)| header.next_offset()) else {
             return Ok(());
         };
         require!(
-            end <= returned.high_watermark,
+            end <= response.high_watermark,
             "implausible",
             "{id:?} returns records beyond its high watermark"
         );
-        self.check_contents(
-            id,
-            offset..end,
-            &batches,
-            Source::Fetch {
-                place: arrival.place,
-                since_us: arrival.since_us,
-            },
-        )
+        let source = Source::Fetch {
+            place: arrival.place,
+            since_us: arrival.since_us,
+        };
+        self.check_contents(id, offset..end, &batches, source)
     }
 }

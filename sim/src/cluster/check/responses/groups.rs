@@ -2,11 +2,12 @@
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::Image;
 
 use crate::cluster::check::groups::{OffsetKey, StoredGroup, StoredMember};
 use crate::cluster::clients::groups::membership::partition_ids;
+use crate::cluster::history::metadata::partition_id;
 
 /// Returns the group of a request. Simulated clients name one group at a time.
 pub fn group_of(request: &Request) -> Option<&str> {
@@ -43,34 +44,26 @@ pub fn fits(
     images: [&Image; 2],
 ) -> bool {
     match (request, response) {
-        (Request::OffsetFetch(requested), Response::OffsetFetch(returned)) => {
-            fits_fetched(group, requested, &returned.groups[0], images)
+        (Request::OffsetFetch(request), Response::OffsetFetch(response)) => {
+            fits_fetched(group, request, &response.groups[0], images)
         }
-        (Request::OffsetCommit(requested), Response::OffsetCommit(returned))
-            if returned
+        (Request::OffsetCommit(request), Response::OffsetCommit(response))
+            if response
                 .topics
                 .iter()
                 .flat_map(|it| &it.partitions)
                 .any(|it| it.error == ErrorCode::None) =>
         {
-            fits_committed(group, requested, returned)
+            fits_committed(group, request, response)
         }
         _ if error != ErrorCode::None => fits_refusal(group, request, error),
         (Request::TxnOffsetCommit(it), _) => it.topics.iter().all(|topic| {
             topic.partitions.iter().all(|row| {
-                let stored = group
-                    .pending
-                    .get(&((topic.name[..].into(), row.index), it.producer_id));
-                stored.is_some_and(|stored| {
+                let key = ((topic.name[..].into(), row.index), it.producer_id);
+                group.pending.get(&key).is_some_and(|stored| {
+                    let id = partition_id(stored.topic_id, row.index);
                     stored.offset == row.offset
-                        && (it.epoch < 0
-                            || may_commit(
-                                group,
-                                &it.member_id,
-                                it.epoch,
-                                stored.topic_id,
-                                row.index,
-                            ))
+                        && (it.epoch < 0 || may_commit(group, &it.member_id, it.epoch, id))
                 })
             })
         }),
@@ -80,18 +73,17 @@ pub fn fits(
                 .all(|row| !group.offsets.contains_key(&(it.name[..].into(), row.index)))
         }),
         (Request::DeleteGroups(_), _) => !exists(group) && group.pending.is_empty(),
-        (
-            Request::ConsumerGroupHeartbeat(requested),
-            Response::ConsumerGroupHeartbeat(returned),
-        ) => fits_heartbeat(group, requested, returned),
-        (_, Response::JoinGroup(returned)) => {
-            is_current(group, &returned.member_id, returned.generation_id)
+        (Request::ConsumerGroupHeartbeat(request), Response::ConsumerGroupHeartbeat(response)) => {
+            fits_heartbeat(group, request, response)
+        }
+        (_, Response::JoinGroup(response)) => {
+            is_current(group, &response.member_id, response.generation_id)
         }
         (Request::Heartbeat(it), _) => is_current(group, &it.member_id, it.generation_id),
-        (Request::SyncGroup(it), Response::SyncGroup(returned)) => match &group.generation {
+        (Request::SyncGroup(it), Response::SyncGroup(response)) => match &group.generation {
             Some(stored) => {
                 stored.number == it.generation_id
-                    && stored.assignments.get(&it.member_id) == Some(&returned.assignment)
+                    && stored.assignments.get(&it.member_id) == Some(&response.assignment)
             }
             None => group.is_consumer_group && is_current(group, &it.member_id, it.generation_id),
         },
@@ -99,8 +91,8 @@ pub fn fits(
             .members
             .iter()
             .all(|it| !group.members.contains_key(&it.member_id)),
-        (_, Response::ConsumerGroupDescribe(returned)) => {
-            group.is_consumer_group && returned.groups[0].members.len() == group.members.len()
+        (_, Response::ConsumerGroupDescribe(response)) => {
+            group.is_consumer_group && response.groups[0].members.len() == group.members.len()
         }
         (Request::DescribeGroups(_), _) => !group.is_consumer_group,
         _ => true,
@@ -113,10 +105,7 @@ fn exists(group: &StoredGroup) -> bool {
 
 fn is_current(group: &StoredGroup, member: &str, epoch: i32) -> bool {
     if group.is_consumer_group && group.has_members() {
-        return group
-            .members
-            .get(member)
-            .is_some_and(|it| it.epoch == epoch);
+        return group.members.get(member).map(|it| it.epoch) == Some(epoch);
     }
     group.generation.as_ref().is_none_or(|it| {
         epoch > it.number || (epoch == it.number && it.assignments.contains_key(member))
@@ -124,11 +113,7 @@ fn is_current(group: &StoredGroup, member: &str, epoch: i32) -> bool {
 }
 
 /// Whether the member may commit in this epoch. An older epoch is valid for a partition that it had then (KIP-1251).
-fn may_commit(group: &StoredGroup, member: &str, epoch: i32, topic: Uuid, index: i32) -> bool {
-    let id = PartitionId {
-        topic,
-        index: index as u32,
-    };
+fn may_commit(group: &StoredGroup, member: &str, epoch: i32, id: PartitionId) -> bool {
     let has_had = |it: &StoredMember| {
         it.holds()
             .any(|(held, since)| *held == id && (*since..=it.epoch).contains(&epoch))
@@ -138,54 +123,41 @@ fn may_commit(group: &StoredGroup, member: &str, epoch: i32, topic: Uuid, index:
 
 fn fits_committed(
     group: &StoredGroup,
-    requested: &OffsetCommitRequest,
-    returned: &OffsetCommitResponse,
+    request: &OffsetCommitRequest,
+    response: &OffsetCommitResponse,
 ) -> bool {
-    requested
-        .topics
-        .iter()
-        .zip(&returned.topics)
-        .all(|(topic, returned)| {
-            let mut accepted = topic
-                .partitions
-                .iter()
-                .zip(&returned.partitions)
-                .filter(|(_, it)| it.error == ErrorCode::None);
-            accepted.all(|(row, _)| {
-                group
-                    .offsets
-                    .get(&(topic.topic.name[..].into(), row.index))
-                    .is_some_and(|it| {
-                        let is_allowed = if requested.epoch < 0 {
-                            !group.has_members()
-                        } else {
-                            may_commit(
-                                group,
-                                &requested.member_id,
-                                requested.epoch,
-                                it.topic_id,
-                                row.index,
-                            )
-                        };
-                        is_allowed
-                            && it.offset == row.offset
-                            && *it.metadata == *row.metadata.as_deref().unwrap_or_default()
-                    })
+    let mut topics = request.topics.iter().zip(&response.topics);
+    topics.all(|(topic, results)| {
+        let rows = topic.partitions.iter().zip(&results.partitions);
+        let mut accepted = rows.filter(|(_, it)| it.error == ErrorCode::None);
+        accepted.all(|(row, _)| {
+            let key = (topic.topic.name[..].into(), row.index);
+            group.offsets.get(&key).is_some_and(|it| {
+                let id = partition_id(it.topic_id, row.index);
+                let is_allowed = if request.epoch < 0 {
+                    !group.has_members()
+                } else {
+                    may_commit(group, &request.member_id, request.epoch, id)
+                };
+                is_allowed
+                    && it.offset == row.offset
+                    && *it.metadata == *row.metadata.as_deref().unwrap_or_default()
             })
         })
+    })
 }
 
 fn fits_fetched(
     group: &StoredGroup,
-    requested: &OffsetFetchRequest,
-    returned: &GroupOffsets,
+    request: &OffsetFetchRequest,
+    response: &GroupOffsets,
     images: [&Image; 2],
 ) -> bool {
-    returned.topics.iter().all(|topic| {
+    response.topics.iter().all(|topic| {
         topic.partitions.iter().all(|row| {
             let key: OffsetKey = (topic.topic.name[..].into(), row.index);
             let is_unstable =
-                requested.require_stable && group.pending.keys().any(|(it, _)| *it == key);
+                request.require_stable && group.pending.keys().any(|(it, _)| *it == key);
             let stored = group.offsets.get(&key);
             // The offset of a deleted topic does not count.
             let counts = images
@@ -209,18 +181,18 @@ fn fits_fetched(
 
 fn fits_heartbeat(
     group: &StoredGroup,
-    requested: &ConsumerGroupHeartbeatRequest,
-    returned: &ConsumerGroupHeartbeatResponse,
+    request: &ConsumerGroupHeartbeatRequest,
+    response: &ConsumerGroupHeartbeatResponse,
 ) -> bool {
-    let Some(member) = group.members.get(&requested.member_id) else {
-        return returned.member_epoch < 0;
+    let Some(member) = group.members.get(&request.member_id) else {
+        return response.member_epoch < 0;
     };
-    let is_assigned = match &returned.assignment {
+    let is_assigned = match &response.assignment {
         Some(it) => partition_ids(&it.topics).iter().eq(member.assigned.keys()),
         // The response to a full heartbeat must have the assignment.
-        None => requested.rebalance_timeout_ms < 0 || returned.member_epoch < 0,
+        None => request.rebalance_timeout_ms < 0 || response.member_epoch < 0,
     };
-    member.epoch == returned.member_epoch && is_assigned
+    member.epoch == response.member_epoch && is_assigned
 }
 
 fn fits_refusal(group: &StoredGroup, request: &Request, error: ErrorCode) -> bool {

@@ -37,45 +37,37 @@ impl World {
     ) {
         if let Request::DeleteRecords(it) = request {
             for (topic, row) in rows(&it.topics) {
-                let requested = self
-                    .responses
-                    .deletions
-                    .entry((topic.name.clone(), row.index as u32))
-                    .or_default();
+                let key = (topic.name.clone(), row.index as u32);
+                let highest = self.responses.deletions.entry(key).or_default();
                 let offset = match row.offset {
                     -1 => i64::MAX,
                     FAR_OFFSET.. => 0,
                     offset => offset,
                 };
-                *requested = offset.max(*requested);
+                *highest = offset.max(*highest);
             }
         }
         if let Request::SyncGroup(it) = request {
             for sent in &it.assignments {
-                let proposed = self
-                    .groups
-                    .proposed
-                    .entry((it.group_id.clone(), it.generation_id));
-                proposed.or_default().insert(sent.assignment.clone());
+                let generation = (it.group_id.clone(), it.generation_id);
+                let proposed = self.groups.proposed.entry(generation).or_default();
+                proposed.insert(sent.assignment.clone());
             }
         }
         if let Some(group) = groups::deletes_offsets_of(request) {
             *self.groups.deletions.entry(group.into()).or_default() += 1;
         }
 
-        self.responses.open.insert(
-            key,
-            Arrival {
-                request: request.clone(),
-                place,
-                since_us: self.now_us,
-                broker_offset: self.monitor.applied_by(place),
-                shard_offset: self.nodes[place.node].shards[place.shard]
-                    .image()
-                    .map_or(-1, Image::offset),
-                held,
-            },
-        );
+        let shard = &self.nodes[place.node].shards[place.shard];
+        let arrival = Arrival {
+            request: request.clone(),
+            place,
+            since_us: self.now_us,
+            broker_offset: self.monitor.applied_by(place),
+            shard_offset: shard.image().map_or(-1, Image::offset),
+            held,
+        };
+        self.responses.open.insert(key, arrival);
     }
 
     pub fn check_responses(&mut self, place: ShardAddress, out: &Effects) -> Verdict {
@@ -85,12 +77,8 @@ impl World {
             .filter_map(|(conn, call, _)| self.responses.open.get(&(*conn, *call)));
         let released: u64 = released.map(|it| it.held).sum();
         for (conn, call, response) in &out.replies {
-            let Some(arrival) = self
-                .responses
-                .open
-                .remove(&(*conn, *call))
-                .filter(|_| *response != Response::Nothing)
-            else {
+            let arrival = self.responses.open.remove(&(*conn, *call));
+            let Some(arrival) = arrival.filter(|_| *response != Response::Nothing) else {
                 continue;
             };
             self.check_retriable(&arrival, response, released)?;
@@ -98,10 +86,8 @@ impl World {
                 continue;
             }
             let is_produce = |it: &Arrival| matches!(it.request, Request::Produce(_));
-            let mut earlier = self
-                .responses
-                .open
-                .range((*conn, CallId(0))..(*conn, *call));
+            let calls = (*conn, CallId(0))..(*conn, *call);
+            let mut earlier = self.responses.open.range(calls);
             let api = arrival.request.api().name;
             require!(
                 !self.connections.contains_key(conn)
@@ -110,13 +96,11 @@ impl World {
                 "n{} answers {api} before an earlier request of its connection",
                 place.node
             );
-            self.check_response(&arrival, response)
-                .map_err(|(rule, text)| {
-                    (
-                        rule,
-                        format!("{text}, in n{}'s response to {api}", place.node),
-                    )
-                })?;
+            let node = place.node;
+            let verdict = self.check_response(&arrival, response);
+            verdict.map_err(|(rule, text)| {
+                (rule, format!("{text}, in n{node}'s response to {api}"))
+            })?;
         }
         Ok(())
     }
@@ -125,17 +109,11 @@ impl World {
     pub fn check_all_answered(&self, place: ShardAddress) -> Verdict {
         let node = &self.nodes[place.node];
         let requested_us = node.stopping_since.unwrap_or(0);
-        for ((conn, _), it) in self
-            .responses
-            .open
-            .iter()
-            .filter(|(_, it)| it.place == place && it.since_us < requested_us)
-        {
+        let is_earlier = |it: &Arrival| it.place == place && it.since_us < requested_us;
+        for ((conn, _), it) in self.responses.open.iter().filter(|(_, it)| is_earlier(it)) {
+            let link = node.links.get(conn);
             let reads = self.connections.get(conn).is_some_and(|it| !it.is_cut)
-                && node
-                    .links
-                    .get(conn)
-                    .is_some_and(|it| !it.is_full() && !it.reads_nothing(requested_us));
+                && link.is_some_and(|it| !it.is_full() && !it.reads_nothing(requested_us));
             require!(
                 !reads,
                 "clean-stop",
@@ -150,59 +128,59 @@ impl World {
     fn check_response(&mut self, arrival: &Arrival, response: &Response) -> Verdict {
         self.check_known(arrival, response)?;
         match (&arrival.request, response) {
-            (Request::Fetch(request), Response::Fetch(returned)) => {
-                self.check_fetch(arrival, request, returned)
+            (Request::Fetch(request), Response::Fetch(response)) => {
+                self.check_fetch(arrival, request, response)
             }
-            (Request::Produce(request), Response::Produce(returned)) => self.check_rows(
+            (Request::Produce(request), Response::Produce(response)) => self.check_rows(
                 arrival,
                 &request.topics,
-                &returned.topics,
+                &response.topics,
                 |it| it.index,
-                |served, request, returned| self.check_produced(arrival, served, request, returned),
+                |served, request, response| self.check_produced(arrival, served, request, response),
             ),
-            (Request::ListOffsets(list), Response::ListOffsets(returned)) => self.check_rows(
+            (Request::ListOffsets(list), Response::ListOffsets(response)) => self.check_rows(
                 arrival,
                 &list.topics,
-                &returned.topics,
+                &response.topics,
                 |it| it.index,
-                |served, request, returned| {
-                    self.check_listed(arrival, served, list.isolation, request, returned)
+                |served, request, response| {
+                    self.check_listed(arrival, served, list.isolation, request, response)
                 },
             ),
-            (Request::OffsetForLeaderEpoch(request), Response::OffsetForLeaderEpoch(returned)) => {
+            (Request::OffsetForLeaderEpoch(request), Response::OffsetForLeaderEpoch(response)) => {
                 self.check_rows(
                     arrival,
                     &request.topics,
-                    &returned.topics,
+                    &response.topics,
                     |it| it.index,
-                    |served, request, returned| self.check_epoch_end(served, request, returned),
+                    |served, request, response| self.check_epoch_end(served, request, response),
                 )
             }
-            (Request::DeleteRecords(request), Response::DeleteRecords(returned)) => self
+            (Request::DeleteRecords(request), Response::DeleteRecords(response)) => self
                 .check_rows(
                     arrival,
                     &request.topics,
-                    &returned.topics,
+                    &response.topics,
                     |it| it.index,
                     offsets::check_deleted,
                 ),
-            (Request::CreateTopics(request), Response::CreateTopics(returned)) => {
-                self.check_created(&request.topics[0], returned.topics[0].id)
+            (Request::CreateTopics(request), Response::CreateTopics(response)) => {
+                self.check_created(&request.topics[0], response.topics[0].id)
             }
             _ => self.check_coordinator(arrival, response),
         }
     }
 
-    fn check_created(&self, requested: &NewTopic, id: Uuid) -> Verdict {
+    fn check_created(&self, request: &NewTopic, id: Uuid) -> Verdict {
         let Some(topic) = self.monitor.topics.get(&id) else {
             return Ok(());
         };
-        for NewConfig { name, .. } in &requested.configs {
+        for NewConfig { name, .. } in &request.configs {
             require!(
                 topic.configs().iter().any(|it| it.key == *name),
                 "topic-change",
                 "{} is created without {name}",
-                requested.name
+                request.name
             );
         }
         Ok(())
@@ -210,28 +188,23 @@ impl World {
 
     /// Checks that a Produce gets no unknown-partition error for a partition that the connection's shard knew.
     fn check_known(&self, arrival: &Arrival, response: &Response) -> Verdict {
-        let (Response::Produce(returned), Some(then)) =
+        let (Response::Produce(response), Some(then)) =
             (response, self.monitor.images.get(&arrival.shard_offset))
         else {
             return Ok(());
         };
         let is_sole_leader = self.plan.brokers == 1 && self.nodes[0].serves();
-        for (topic, row) in rows(&returned.topics) {
+        for (topic, row) in rows(&response.topics) {
             let is_unknown = matches!(
                 row.error,
                 ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
             ) || (is_sole_leader && row.error == ErrorCode::NotLeaderOrFollower);
-            let exists = |id: &PartitionId| {
-                [then, self.monitor.newest()]
-                    .iter()
-                    .all(|it| it.partition(*id).is_some())
-            };
+            let images = [then, self.monitor.newest()];
+            let exists = |id: &PartitionId| images.iter().all(|it| it.partition(*id).is_some());
             if let Some(id) = resolve(then, topic, row.index).filter(|it| is_unknown && exists(it))
             {
-                return Err((
-                    "implausible",
-                    format!("{id:?} is known, and gets {}", row.error.name()),
-                ));
+                let text = format!("{id:?} is known, and gets {}", row.error.name());
+                return Err(("implausible", text));
             }
         }
         Ok(())
@@ -240,19 +213,19 @@ impl World {
     fn check_rows<A: PerTopic, T: PerTopic>(
         &self,
         arrival: &Arrival,
-        requested: &[A],
-        returned: &[T],
+        request: &[A],
+        response: &[T],
         index: impl Fn(&A::Partition) -> i32,
         check: impl Fn(Served, &A::Partition, &T::Partition) -> Verdict,
     ) -> Verdict {
         require!(
-            rows(requested).count() == rows(returned).count(),
+            rows(request).count() == rows(response).count(),
             "answer-shape",
             "a partition is missing or added"
         );
-        for ((topic, requested), (_, returned)) in rows(requested).zip(rows(returned)) {
-            if let Some(served) = self.served(arrival, topic, index(requested)) {
-                check(served, requested, returned)?;
+        for ((topic, request), (_, response)) in rows(request).zip(rows(response)) {
+            if let Some(served) = self.served(arrival, topic, index(request)) {
+                check(served, request, response)?;
             }
         }
         Ok(())
@@ -260,17 +233,10 @@ impl World {
 
     /// Returns the serving replica's offsets, or `None` if the name's topic or the replica was replaced meanwhile.
     fn served(&self, arrival: &Arrival, topic: &TopicRef, index: i32) -> Option<Served> {
-        let id = resolve(
-            self.monitor.images.get(&arrival.broker_offset)?,
-            topic,
-            index,
-        )?;
-        let offsets = self
-            .monitor
-            .commits
-            .get(&id)?
-            .offsets
-            .get(&arrival.place.node)?;
+        let image = self.monitor.images.get(&arrival.broker_offset)?;
+        let id = resolve(image, topic, index)?;
+        let commits = self.monitor.commits.get(&id)?;
+        let offsets = commits.offsets.get(&arrival.place.node)?;
         let served = Served {
             id,
             then: *offsets.before(arrival.since_us)?,

@@ -23,18 +23,18 @@ use crate::kernel::clock::Clock;
 
 pub(super) fn check_deleted(
     served: Served,
-    requested: &NewLogStart,
-    returned: &RecordsDeleted,
+    request: &NewLogStart,
+    response: &RecordsDeleted,
 ) -> Verdict {
     let Served { id, then, now } = served;
-    let offset = if requested.offset == LATEST {
+    let offset = if request.offset == LATEST {
         then.watermark
     } else {
-        requested.offset
+        request.offset
     };
-    let start = returned.low_watermark;
+    let start = response.low_watermark;
     let end = now.watermark;
-    match returned.error {
+    match response.error {
         ErrorCode::None => {
             require!((offset..=now.durable_start.min(end)).contains(&start), "low-watermark", "{id:?} starts at {start} after a deletion up to {offset}, and has synced the start {}", now.durable_start);
         }
@@ -52,27 +52,23 @@ pub(super) fn check_deleted(
 
 impl World {
     fn header_at(&self, id: PartitionId, offset: i64) -> Option<BatchHeader> {
-        self.monitor.commits[&id]
-            .overlapping(offset..offset + 1)
-            .next()
-            .map(|(header, _)| *header)
+        let mut batches = self.monitor.commits[&id].overlapping(offset..offset + 1);
+        batches.next().map(|(header, _)| *header)
     }
 
     pub(super) fn check_produced(
         &self,
         arrival: &Arrival,
         served: Served,
-        requested: &PartitionProduce,
-        returned: &PartitionProduced,
+        request: &PartitionProduce,
+        response: &PartitionProduced,
     ) -> Verdict {
-        let message = returned.error_message.as_ref();
+        let message = response.error_message.as_ref();
         if message.is_some_and(|it| it.contains("files cannot be written")) {
             let node = &self.nodes[arrival.place.node];
             let has_failed = |log: &Log| {
-                node.threads
-                    .iter()
-                    .flat_map(|it| &it.failed)
-                    .any(|it| touches(it, log.dir()))
+                let mut failed = node.threads.iter().flat_map(|it| &it.failed);
+                failed.any(|it| touches(it, log.dir()))
                     || self.damage.explains(arrival.place, log.dir())
             };
             require!(
@@ -82,50 +78,40 @@ impl World {
                 served.id
             );
         }
-        let sent = requested
-            .records
-            .as_ref()
-            .and_then(|it| parse_header(it).ok());
-        let Some(sent) = sent.filter(|_| returned.error == ErrorCode::None) else {
+        let batch = request.records.as_ref();
+        let sent = batch.and_then(|it| parse_header(it).ok());
+        let Some(sent) = sent.filter(|_| response.error == ErrorCode::None) else {
             return Ok(());
         };
         let id = served.id;
-        let offset = returned.base_offset;
+        let offset = response.base_offset;
         let identity = |it: &BatchHeader| (it.producer_id, it.base_sequence, it.record_count);
         let stored = self
             .header_at(id, offset)
             .filter(|it| it.base_offset == offset && identity(it) == identity(&sent));
-        let stored = stored.ok_or_else(|| {
-            (
-                "early-ack",
-                format!("{id:?} has not committed the batch at offset {offset}"),
-            )
-        })?;
-        let is_stamped = has_setting(
-            &self.monitor.topics[&id.topic],
-            TIMESTAMP_TYPE,
-            "LogAppendTime",
-        );
+        let Some(stored) = stored else {
+            let text = format!("{id:?} has not committed the batch at offset {offset}");
+            return Err(("early-ack", text));
+        };
+        let topic = &self.monitor.topics[&id.topic];
+        let is_stamped = has_setting(topic, TIMESTAMP_TYPE, "LogAppendTime");
         let wall_ms = |at_us| Clock::default().wall_ms(at_us);
-        let appended = wall_ms(
-            self.monitor.commits[&id]
-                .appended_us(offset)
-                .min(arrival.since_us),
-        )..=wall_ms(self.now_us);
+        let appended_us = self.monitor.commits[&id].appended_us(offset);
+        let appended = wall_ms(appended_us.min(arrival.since_us))..=wall_ms(self.now_us);
         // A leader may no longer know the append time of a retried batch.
         let is_right = if is_stamped {
-            (returned.log_append_time_ms == stored.max_timestamp
-                || (returned.log_append_time_ms == -1 && sent.has_producer()))
+            (response.log_append_time_ms == stored.max_timestamp
+                || (response.log_append_time_ms == -1 && sent.has_producer()))
                 && (!self.plan.has_right_time() || appended.contains(&stored.max_timestamp))
         } else {
-            returned.log_append_time_ms == -1 && stored.max_timestamp == sent.max_timestamp
+            response.log_append_time_ms == -1 && stored.max_timestamp == sent.max_timestamp
         };
         require!(
             is_right && (stored.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0) == is_stamped,
             "wrong-time",
             "{id:?}: the batch at offset {offset} has a wrong timestamp"
         );
-        served.check_start(returned.log_start_offset)
+        served.check_start(response.log_start_offset)
     }
 
     pub(super) fn check_listed(
@@ -133,30 +119,27 @@ impl World {
         arrival: &Arrival,
         served: Served,
         isolation: i8,
-        requested: &PartitionOffsetQuery,
-        returned: &PartitionOffset,
+        request: &PartitionOffsetQuery,
+        response: &PartitionOffset,
     ) -> Verdict {
-        if returned.error != ErrorCode::None {
+        if response.error != ErrorCode::None {
             return Ok(());
         }
-        served.check_epoch(requested.current_leader_epoch)?;
+        served.check_epoch(request.current_leader_epoch)?;
         let id = served.id;
-        let offset = returned.offset;
+        let offset = response.offset;
         let of_batch = self
             .header_at(id, offset)
             .filter(|_| offset < served.then.watermark)
             .map(|it| it.leader_epoch);
-        let epoch = match requested.timestamp {
+        let epoch = match request.timestamp {
             LATEST => {
                 served.check_end(isolation, offset)?;
                 let committed = self.monitor.commits[&id].end_before(arrival.since_us);
+                let metadata = &self.history.metadata;
+                let has_led = metadata.has_led(id, arrival.node(), arrival.since_us);
                 require!(
-                    isolation != 0
-                        || offset >= committed
-                        || !self
-                            .history
-                            .metadata
-                            .has_led(id, arrival.node(), arrival.since_us),
+                    isolation != 0 || offset >= committed || !has_led,
                     "end-back",
                     "{id:?} ends at {offset}, and {committed} was committed"
                 );
@@ -167,7 +150,7 @@ impl World {
                 of_batch
             }
             timestamp => {
-                self.check_lookup(served, *served.ends(isolation).start(), timestamp, returned)?;
+                self.check_lookup(served, *served.ends(isolation).start(), timestamp, response)?;
                 if offset < 0 {
                     Some(-1)
                 } else {
@@ -176,12 +159,11 @@ impl World {
             }
         };
         // A replica that has copied a compacted log has not seen every epoch.
-        let compacts = self.monitor.topics[&id.topic].effective().compacts;
         require!(
-            compacts || epoch.is_none_or(|it| it == returned.leader_epoch),
+            self.monitor.compacts(id) || epoch.is_none_or(|it| it == response.leader_epoch),
             "leader-epoch",
             "{id:?}: offset {offset} is not of leader epoch {}",
-            returned.leader_epoch
+            response.leader_epoch
         );
         Ok(())
     }
@@ -213,55 +195,50 @@ impl World {
         served: Served,
         end: i64,
         timestamp: i64,
-        returned: &PartitionOffset,
+        response: &PartitionOffset,
     ) -> Verdict {
         let Served { id, then, now } = served;
-        let offset = returned.offset;
+        let offset = response.offset;
         let wanted = if timestamp == MAX_TIMESTAMP {
-            returned.timestamp
+            response.timestamp
         } else {
             timestamp
         };
         let is_there = offset >= then.durable_start
             && self.not_older(id, offset..offset + 1, wanted).next()
-                == Some((offset, returned.timestamp));
+                == Some((offset, response.timestamp));
         require!(
             offset < 0 || is_there,
             "wrong-time",
             "{id:?}: offset {offset} is deleted, or does not fit the timestamp {timestamp}"
         );
-        if self.monitor.topics[&id.topic].effective().compacts {
+        if self.monitor.compacts(id) {
             return Ok(());
         }
         let earlier = self.not_older(id, now.start..if offset < 0 { end } else { offset }, wanted);
-        let younger = self.not_older(
-            id,
-            now.start..if timestamp == MAX_TIMESTAMP { end } else { 0 },
-            wanted + 1,
-        );
-        earlier.chain(younger).next().map_or(Ok(()), |(better, _)| {
-            Err((
-                "wrong-time",
-                format!("{id:?}: the timestamp {timestamp} leads to offset {offset}, not {better}"),
-            ))
-        })
+        let younger_end = if timestamp == MAX_TIMESTAMP { end } else { 0 };
+        let younger = self.not_older(id, now.start..younger_end, wanted + 1);
+        if let Some((better, _)) = earlier.chain(younger).next() {
+            let text =
+                format!("{id:?}: the timestamp {timestamp} leads to offset {offset}, not {better}");
+            return Err(("wrong-time", text));
+        }
+        Ok(())
     }
 
     pub(super) fn check_epoch_end(
         &self,
         served: Served,
-        requested: &EpochQuery,
-        returned: &EpochEnd,
+        request: &EpochQuery,
+        response: &EpochEnd,
     ) -> Verdict {
         let id = served.id;
-        let end = returned.end_offset;
-        let Some(current) = served.epoch().filter(|_| {
-            returned.error == ErrorCode::None
-                && !self.monitor.topics[&id.topic].effective().compacts
-        }) else {
+        let end = response.end_offset;
+        let is_judged = response.error == ErrorCode::None && !self.monitor.compacts(id);
+        let Some(current) = served.epoch().filter(|_| is_judged) else {
             return Ok(());
         };
-        served.check_epoch(requested.current_leader_epoch)?;
+        served.check_epoch(request.current_leader_epoch)?;
         let kept = || {
             self.monitor.commits[&id]
                 .overlapping(served.now.start..served.then.watermark)
@@ -270,12 +247,12 @@ impl World {
         // Epoch 0 stands for the first epoch of the log.
         let first = kept()
             .next()
-            .filter(|it| requested.leader_epoch == 0 && it.last_offset() < end);
-        let epoch = first.map_or(requested.leader_epoch, |it| it.leader_epoch);
-        let is_right = match returned.leader_epoch {
-            -1 => requested.leader_epoch > current,
+            .filter(|it| request.leader_epoch == 0 && it.last_offset() < end);
+        let epoch = first.map_or(request.leader_epoch, |it| it.leader_epoch);
+        let is_right = match response.leader_epoch {
+            -1 => request.leader_epoch > current,
             found => {
-                found <= requested.leader_epoch.min(current)
+                found <= request.leader_epoch.min(current)
                     && kept().all(|it| (it.leader_epoch <= epoch) == (it.last_offset() < end))
             }
         };
@@ -283,8 +260,8 @@ impl World {
             is_right,
             "epoch-end",
             "{id:?}: epoch {} ends at offset {end} with epoch {}",
-            requested.leader_epoch,
-            returned.leader_epoch
+            request.leader_epoch,
+            response.leader_epoch
         );
         Ok(())
     }

@@ -9,6 +9,7 @@ use seedlog_core::image::TRANSACTIONS_TOPIC;
 use seedlog_core::pools::Pool;
 
 use super::arrivals::{resolve, rows, Arrival};
+use super::{groups, transactions};
 use crate::cluster::clients::errors::is_retriable;
 use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict};
@@ -28,8 +29,7 @@ impl World {
         response.for_each_error(|it| found = found.or(is_retriable(api.key, it).then_some(it)));
         if !self.history.is_sound_since(arrival.since_us) || self.is_frozen(arrival.node()) {
             self.findings.count("response-under-faults");
-            self.findings
-                .count_many("retriable-error", found.is_some().into());
+            self.findings.count_if("retriable-error", found.is_some());
             return Ok(());
         }
         self.findings.count("response-when-sound");
@@ -85,23 +85,23 @@ impl World {
             (is_due && is_retriable(key, error)).then_some(error)
         };
         match (&arrival.request, response) {
-            (Request::Produce(request), Response::Produce(returned)) => {
-                self.needless_produce_error(arrival, request, returned)
+            (Request::Produce(request), Response::Produce(response)) => {
+                self.needless_produce_error(arrival, request, response)
             }
-            (Request::Fetch(request), Response::Fetch(returned)) if request.session_epoch <= 0 => {
-                rows(&request.topics).zip(rows(&returned.topics)).find_map(
-                    |((topic, it), (_, returned))| {
-                        of_row(topic, it.index, it.current_leader_epoch, returned.error)
+            (Request::Fetch(request), Response::Fetch(response)) if request.session_epoch <= 0 => {
+                rows(&request.topics).zip(rows(&response.topics)).find_map(
+                    |((topic, it), (_, response))| {
+                        of_row(topic, it.index, it.current_leader_epoch, response.error)
                     },
                 )
             }
-            (_, Response::Fetch(returned)) => {
-                rows(&returned.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
+            (_, Response::Fetch(response)) => {
+                rows(&response.topics).find_map(|(topic, it)| of_row(topic, it.index, -1, it.error))
             }
-            (Request::ListOffsets(request), Response::ListOffsets(returned)) => {
-                rows(&request.topics).zip(rows(&returned.topics)).find_map(
-                    |((topic, it), (_, returned))| {
-                        of_row(topic, it.index, it.current_leader_epoch, returned.error)
+            (Request::ListOffsets(request), Response::ListOffsets(response)) => {
+                rows(&request.topics).zip(rows(&response.topics)).find_map(
+                    |((topic, it), (_, response))| {
+                        of_row(topic, it.index, it.current_leader_epoch, response.error)
                     },
                 )
             }
@@ -132,12 +132,9 @@ impl World {
 
     /// Whether all partitions were available. A transaction needs its coordinator, and the previous one's markers.
     fn serves_transactions(&self, arrival: &Arrival) -> bool {
+        let topics = &self.history.metadata.topics;
         self.availability.all_have_served(arrival.since_us)
-            && self
-                .history
-                .metadata
-                .topics
-                .contains_key(TRANSACTIONS_TOPIC)
+            && topics.contains_key(TRANSACTIONS_TOPIC)
     }
 
     fn needless_produce_error(
@@ -158,13 +155,7 @@ impl World {
                     return None;
                 }
                 let header = parse_header(request.records.as_ref()?).ok()?;
-                let remembered = served.now.start.max(
-                    self.promises
-                        .ends_before_expiry
-                        .get(&served.id)
-                        .copied()
-                        .unwrap_or(0),
-                );
+                let remembered = served.now.start.max(self.promises.expired_below(served.id));
                 let last = self.monitor.commits[&served.id]
                     .overlapping(remembered..served.then.watermark)
                     .rfind(|(it, _)| it.producer_id == header.producer_id);
@@ -188,17 +179,13 @@ impl World {
         let metadata = &self.history.metadata;
         let are_all_available = self.availability.all_have_served(arrival.since_us);
         let is_unknown = error == ErrorCode::UnknownTopicOrPartition;
-        let exists = |name: &str, index: i32| {
-            self.availability
-                .has_served(metadata.partition(name, index as u32), arrival.since_us)
-        };
+        let is_available = |id| self.availability.has_served(id, arrival.since_us);
+        let exists = |name: &str, index: i32| is_available(metadata.partition(name, index as u32));
         match request {
-            Request::FindCoordinator(it) if it.key_type == 0 => self
-                .availability
-                .has_served(metadata.offsets_partition_of(&it.keys[0]), arrival.since_us),
-            Request::FindCoordinator(it) => self
-                .availability
-                .has_served(metadata.coordinator_of(&it.keys[0]), arrival.since_us),
+            Request::FindCoordinator(it) if it.key_type == 0 => {
+                is_available(metadata.offsets_partition_of(&it.keys[0]))
+            }
+            Request::FindCoordinator(it) => is_available(metadata.coordinator_of(&it.keys[0])),
             Request::OffsetCommit(it) if is_unknown => it.topics.iter().all(|it| {
                 it.partitions
                     .iter()
@@ -221,16 +208,11 @@ impl World {
                 self.monitor.newest().members().len() == self.nodes.len()
             }
             Request::WriteTxnMarkers(it) => it.markers.iter().flat_map(|it| &it.topics).any(|it| {
-                self.must_serve(
-                    arrival,
-                    metadata.partition(&it.name, it.partitions[0] as u32),
-                )
+                let id = metadata.partition(&it.name, it.partitions[0] as u32);
+                self.must_serve(arrival, id)
             }),
             Request::ListGroups(_) | Request::ListTransactions(_) => are_all_available,
-            _ => match (
-                super::groups::group_of(request),
-                super::transactions::id_of(request),
-            ) {
+            _ => match (groups::group_of(request), transactions::id_of(request)) {
                 (Some(group), _) => self.must_serve(arrival, metadata.offsets_partition_of(group)),
                 (_, Some(id)) => {
                     are_all_available && self.must_serve(arrival, metadata.coordinator_of(id))

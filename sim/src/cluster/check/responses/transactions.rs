@@ -46,11 +46,8 @@ pub fn fits(
     let is_current = producer_of(request) == Some(stored);
     let is_ongoing = is_current && value.state == Ongoing;
     let has = |name: &str, index: u32| {
-        value
-            .topics
-            .iter()
-            .flatten()
-            .any(|it| it.name == name && it.partitions.contains(&index))
+        let mut topics = value.topics.iter().flatten();
+        topics.any(|it| it.name == name && it.partitions.contains(&index))
     };
     match error {
         ErrorCode::None => {}
@@ -65,38 +62,34 @@ pub fn fits(
         _ => return true,
     }
     match (request, response) {
-        (_, Response::InitProducerId(returned)) => {
-            (returned.producer_id, returned.producer_epoch) == stored && !is_unfinished(value)
+        (_, Response::InitProducerId(response)) => {
+            (response.producer_id, response.producer_epoch) == stored && !is_unfinished(value)
         }
         (Request::AddPartitionsToTxn(it), _) => {
-            is_ongoing
-                && it.topics.iter().all(|it| {
-                    it.partitions
-                        .iter()
-                        .all(|index| has(&it.name, *index as u32))
-                })
+            let is_added = |topic: &TxnTopic| {
+                let mut indexes = topic.partitions.iter();
+                indexes.all(|it| has(&topic.name, *it as u32))
+            };
+            is_ongoing && it.topics.iter().all(is_added)
         }
         (Request::AddOffsetsToTxn(it), _) => {
-            is_ongoing
-                && has(
-                    OFFSETS_TOPIC,
-                    partition_of(&it.group_id, OFFSETS_PARTITIONS),
-                )
+            let index = partition_of(&it.group_id, OFFSETS_PARTITIONS);
+            is_ongoing && has(OFFSETS_TOPIC, index)
         }
-        (Request::EndTxn(it), Response::EndTxn(returned)) => {
+        (Request::EndTxn(it), Response::EndTxn(response)) => {
             let states = if it.committed {
                 [PrepareCommit, CompleteCommit]
             } else {
                 [PrepareAbort, CompleteAbort]
             };
             let is_raised = [stored, (value.next_producer_id, 0)]
-                .contains(&(returned.producer_id, returned.producer_epoch));
+                .contains(&(response.producer_id, response.producer_epoch));
             states.contains(&value.state) && (is_current || is_raised)
         }
-        (_, Response::DescribeTransactions(returned)) => {
-            let returned = &returned.transactions[0];
-            (returned.producer_id, returned.producer_epoch) == stored
-                && returned.timeout_ms == value.timeout_ms
+        (_, Response::DescribeTransactions(response)) => {
+            let response = &response.transactions[0];
+            (response.producer_id, response.producer_epoch) == stored
+                && response.timeout_ms == value.timeout_ms
         }
         _ => true,
     }

@@ -21,6 +21,7 @@ use crate::kernel::Host;
 const INPUTS_MAX: usize = 200_000;
 pub const CONN: ConnId = ConnId(1);
 
+#[derive(Default)]
 pub struct Restarted {
     pub shards: Vec<Shard>,
     pub disk: SimDisk,
@@ -56,14 +57,10 @@ impl World {
         let node = &self.nodes[node];
         let first = node.config(&self.plan, self.options.bug, shards, &disk);
         let mut broker = Restarted {
-            shards: Vec::new(),
             disk,
-            refusal: None,
-            inputs: VecDeque::new(),
             withheld: Some(Vec::new()),
-            response: None,
             now: node.now(self.now_us),
-            calls: 0,
+            ..Restarted::default()
         };
         let mut seeds = Choices::new(self.plan.seed, "restart", self.now_us);
         for shard in 0..=first.running {
@@ -72,13 +69,10 @@ impl World {
                 ..first.clone()
             };
             let mut out = Effects::default();
-            broker.shards.push(Shard::boot_with_listeners(
-                config,
-                node.listeners.clone(),
-                seeds.seed(),
-                broker.now,
-                &mut out,
-            ));
+            let listeners = node.listeners.clone();
+            let booted =
+                Shard::boot_with_listeners(config, listeners, seeds.seed(), broker.now, &mut out);
+            broker.shards.push(booted);
             broker.carry_out(shard.into(), out);
         }
         broker.run();
@@ -101,10 +95,8 @@ impl Restarted {
             .extend(self.withheld.take().into_iter().flatten());
         (0..50).any(|_| {
             self.run();
-            self.now = Now {
-                mono: self.now.mono.plus_millis(100),
-                wall_ms: self.now.wall_ms + 100,
-            };
+            self.now.mono = self.now.mono.plus_millis(100);
+            self.now.wall_ms += 100;
             is_done(self)
         })
     }
@@ -133,11 +125,8 @@ impl Restarted {
                 continue;
             }
             (0..self.shards.len()).for_each(|it| self.turn(it, None));
-            let is_idle = self.inputs.is_empty()
-                && self
-                    .shards
-                    .iter()
-                    .all(|it| it.next_deadline() != Some(Instant(0)));
+            let is_busy = |it: &Shard| it.next_deadline() == Some(Instant(0));
+            let is_idle = self.inputs.is_empty() && !self.shards.iter().any(is_busy);
             if is_idle || self.refusal.is_some() {
                 return;
             }
@@ -166,30 +155,17 @@ impl Restarted {
                 .push_back((shard, Input::Work { id: job.id, result }));
         }
         for (to, message) in out.neighbours {
-            let withheld = self
-                .withheld
-                .as_mut()
-                .filter(|_| matches!(message, NeighbourMessage::Published { .. }));
-            let input = (
-                usize::from(to.0),
-                Input::Neighbour {
-                    from: ShardId(shard as u16),
-                    message,
-                },
-            );
-            match withheld {
+            let is_metadata = matches!(message, NeighbourMessage::Published { .. });
+            let from = ShardId(shard as u16);
+            let input = (usize::from(to.0), Input::Neighbour { from, message });
+            match self.withheld.as_mut().filter(|_| is_metadata) {
                 Some(withheld) => withheld.push(input),
                 None => self.inputs.push_back(input),
             }
         }
         for (conn, _, response) in out.replies {
-            self.inputs.push_back((
-                shard,
-                Input::Sent {
-                    conn,
-                    bytes: response.held_bytes(),
-                },
-            ));
+            let bytes = response.held_bytes();
+            self.inputs.push_back((shard, Input::Sent { conn, bytes }));
             self.response = Some(response);
         }
         if let Some(Halt::Fatal(reason)) = out.halt {

@@ -69,11 +69,8 @@ impl World {
         };
         let mut restarted = self.restart_with(node, shards, disk);
         if self.nodes[node].was_resharded && !restarted.shards.iter().all(Shard::has_recovered) {
-            if restarted
-                .shards
-                .iter()
-                .any(|it| matches!(it.halt_cause(), Some(HaltCause::ShardCountFixed(_))))
-            {
+            let mut causes = restarted.shards.iter().filter_map(Shard::halt_cause);
+            if causes.any(|it| matches!(it, HaltCause::ShardCountFixed(_))) {
                 return Ok(());
             }
             restarted = self.restart_with(node, shards, restarted.disk);
@@ -105,13 +102,7 @@ impl World {
                 );
                 continue;
             }
-            let Some(offsets) = self
-                .monitor
-                .commits
-                .get(&id)
-                .and_then(|it| it.held.get(&node))
-                .map(|it| it.offsets)
-            else {
+            let Some(offsets) = self.monitor.offsets_on(node, id) else {
                 continue;
             };
             // While a log restarts at its leader's log start, its disk has either the old batches or the new log start.
@@ -132,12 +123,7 @@ impl World {
                 log.start(),
                 offsets.durable_start
             );
-            if !self
-                .damage
-                .damaged_files
-                .iter()
-                .any(|it| (it.node, it.id) == (node, id))
-            {
+            if self.damage.of_replica(node, id).next().is_none() {
                 self.check_files(log, &restarted.disk, owed)?;
             }
             self.compare_derived(node, log)?;
@@ -183,15 +169,11 @@ impl World {
         };
         let from = live.pending_start().max(live.start()).max(log.start());
         let epoch_at = |it: &Log, offset| {
-            it.epochs()
-                .iter()
-                .rfind(|(_, start)| *start <= offset)
-                .map(|(epoch, _)| *epoch)
+            let found = it.epochs().iter().rfind(|(_, start)| *start <= offset);
+            found.map(|(epoch, _)| *epoch)
         };
-        let mut starts = live
-            .epochs()
-            .iter()
-            .chain(log.epochs())
+        let epochs = live.epochs().iter().chain(log.epochs());
+        let mut starts = epochs
             .map(|(_, start)| from.max(*start))
             .filter(|it| *it < log.end());
         require!(
@@ -199,29 +181,18 @@ impl World {
             "P7",
             "{id:?} has other leader epochs"
         );
-        let from = from.max(
-            self.promises
-                .ends_before_expiry
-                .get(&id)
-                .copied()
-                .unwrap_or(0),
-        );
+        let from = from.max(self.promises.expired_below(id));
         let [was, is] = [live, log].map(|it| producers_of(it, from));
-        if let Some((producer, _, (_, _, offset, _))) = was
-            .iter()
-            .chain(&is)
-            .find(|it| was.contains(it) != is.contains(it))
-        {
-            return Err((
+        for batch @ (producer, _, (_, _, offset, _)) in was.iter().chain(&is) {
+            require!(
+                was.contains(batch) == is.contains(batch),
                 "P7",
-                format!("{id:?} differs in the batch of producer {producer} at offset {offset}"),
-            ));
+                "{id:?} differs in the batch of producer {producer} at offset {offset}"
+            );
         }
         let open = |it: &Log| {
-            Vec::from_iter(
-                it.open_transactions()
-                    .map(|it| (it.producer_id, it.first_offset)),
-            )
+            let all = it.open_transactions();
+            Vec::from_iter(all.map(|it| (it.producer_id, it.first_offset)))
         };
         require!(
             open(live) == open(log),

@@ -102,21 +102,16 @@ impl World {
             self.restart_on(node, disk).refusal
         };
         if let Some(reason) = refusal(LOCAL_STORE, draw.below(2)) {
-            return Err((
-                "halt",
-                format!("one copy of {LOCAL_STORE} is whole, and a start says: {reason}"),
-            ));
+            let text = format!("one copy of {LOCAL_STORE} is whole, and a start says: {reason}");
+            return Err(("halt", text));
         }
         let checkpoints = self.nodes[node].shards.iter().find_map(|shard| {
             let number = replicas_of(shard)
                 .map(|it| it.log().checkpoint_file())
                 .max()
                 .filter(|it| *it > 0)?;
-            Some(format!(
-                "journal/{}.checkpoints{}",
-                shard.config().shard_name(),
-                number % 2
-            ))
+            let name = shard.config().shard_name();
+            Some(format!("journal/{name}.checkpoints{}", number % 2))
         });
         if let Some(file) = checkpoints {
             require!(
@@ -139,13 +134,9 @@ impl World {
         disk.put(METADATA_JOURNAL, bytes);
         let mut restarted = self.restart_alone(node, disk);
         let serves = restarted.serve(|it| it.shards.iter().all(Shard::is_ready));
-        self.findings
-            .count_many("old-metadata-served", serves.into());
-        for log in self.nodes[node]
-            .topic_replicas()
-            .map(Replica::log)
-            .filter(|it| self.keeps_all(it.id()))
-        {
+        self.findings.count_if("old-metadata-served", serves);
+        let logs = self.nodes[node].topic_replicas().map(Replica::log);
+        for log in logs.filter(|it| self.keeps_all(it.id())) {
             for path in log.segments().iter().map(|it| log.segment_path(it.name())) {
                 require!(
                     restarted.disk.has(&path) || restarted.disk.has(&format!("{path}{SET_ASIDE}")),
@@ -180,12 +171,8 @@ impl World {
             .find(|it| self.keeps_all(it.id()) && it.tail_start() > 0);
         let damage_kind = DamageKind::draw(draw);
         let Some(wound) = log.and_then(|it| {
-            FileDamage::at(
-                &self.nodes[node],
-                (it.id(), draw.below(it.tail_start() as u64) as i64),
-                damage_kind,
-                draw,
-            )
+            let offset = draw.below(it.tail_start() as u64) as i64;
+            FileDamage::at(&self.nodes[node], it.id(), offset, damage_kind, draw)
         }) else {
             return Ok(());
         };
@@ -195,10 +182,9 @@ impl World {
         let mut restarted = self.restart_alone(node, disk);
         let end = self.monitor.commits[&id].end;
         let leads = |it: &Restarted| {
+            let replica = it.replica(id);
             it.shards.iter().all(Shard::is_ready)
-                && it
-                    .replica(id)
-                    .is_some_and(|it| it.leader_epoch() >= 0 && it.high_watermark() == end)
+                && replica.is_some_and(|it| it.leader_epoch() >= 0 && it.high_watermark() == end)
         };
         // A start may find the batches in its journal, and a node that was the only voter cannot take over.
         let is_listed = restarted

@@ -79,12 +79,10 @@ impl std::fmt::Display for Exchange<'_> {
         let user = self.peer.user();
         let address = self.peer.ip();
         let offsets = self.at_gateway();
-        let request = self.request;
-        let response = self.response;
+        let exchange = exchange(self.request, self.response);
         write!(
             out,
-            "for {user} at {address}, at the metadata offsets {offsets:?}, {}",
-            exchange(request, response)
+            "for {user} at {address}, at the metadata offsets {offsets:?}, {exchange}"
         )
     }
 }

@@ -35,7 +35,7 @@ pub struct Settled<'a> {
     pub out: &'a Effects,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Connection {
     peer: Peer,
     /// The request in flight. The client sends one at a time.
@@ -65,11 +65,8 @@ impl Judge {
     pub fn connect(&mut self, conn: ConnId, peer: Peer, now: Instant) {
         let connection = Connection {
             peer,
-            open: None,
-            audits: Vec::new(),
             logins: matches!(peer.login, Login::Sasl(_)).then(|| Logins::new(now)),
-            visibility: Visibility::default(),
-            throttle: Throttle::default(),
+            ..Connection::default()
         };
         self.connections.insert(conn, connection);
     }
@@ -147,10 +144,10 @@ impl Judge {
 
     /// Checks that under `enforce` a broker without a lease serves no fetch, because it may have missed a revocation.
     fn check_lease(&self, shard: &Settled, turn: &Turn, response: &Response) -> Verdict {
-        let Response::Fetch(returned) = response else {
+        let Response::Fetch(response) = response else {
             return Ok(());
         };
-        let mut partitions = returned.topics.iter().flat_map(|it| &it.partitions);
+        let mut partitions = response.topics.iter().flat_map(|it| &it.partitions);
         let mut policies = self.model.during(&turn.offsets);
         require!(
             shard.may_have_lease
@@ -200,10 +197,8 @@ impl Judge {
         if exchange.refusal().is_some() {
             self.denied.extend(value_of(&request));
         }
-        let charges = self
-            .charges
-            .entry((shard.place.node, shard.place.life))
-            .or_default();
+        let process = (shard.place.node, shard.place.life);
+        let charges = self.charges.entry(process).or_default();
         let has_run = |since_us| since_us > shard.paused_until_us;
         connection
             .throttle
@@ -213,7 +208,7 @@ impl Judge {
     /// Whether this connection has yet to log in, and has sent a request that needs a login.
     pub fn has_skipped_login(&self, conn: ConnId) -> bool {
         self.connections.get(&conn).is_some_and(|it| {
-            let open = it.open.as_ref().map(|it| &it.0);
+            let open = it.open.as_ref().map(|(request, _)| request);
             let is_sasl = matches!(
                 open,
                 None | Some(Request::SaslHandshake(_) | Request::SaslAuthenticate(_))
@@ -230,10 +225,8 @@ impl Judge {
         why: CloseReason,
         now: Instant,
     ) -> bool {
-        let logins = self
-            .connections
-            .get(&conn)
-            .and_then(|it| it.logins.as_ref());
+        let connection = self.connections.get(&conn);
+        let logins = connection.and_then(|it| it.logins.as_ref());
         let offset = self.offsets.get(&place).copied().unwrap_or(-1);
         logins.is_some_and(|it| it.explains(why, &self.model, now, offset))
     }
@@ -243,7 +236,7 @@ impl Judge {
         let mut committed = Vec::from_iter(self.model.tags.iter().cloned().map(Bytes::from));
         for (id, log) in &monitor.commits {
             let topic = self.model.topics.get(&id.topic);
-            if topic.is_some_and(|it| is_tenant_topic(&it.0)) {
+            if topic.is_some_and(|(name, _)| is_tenant_topic(name)) {
                 for (header, body) in log.batches.values() {
                     let records = records_in(header, body)?;
                     committed.extend(records.into_iter().filter_map(|it| it.value));

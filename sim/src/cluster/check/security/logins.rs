@@ -25,7 +25,7 @@ struct Session {
     password_offsets: Option<Offsets>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Logins {
     opened_at: Instant,
     /// The shard's metadata offset when the last login began.
@@ -38,9 +38,7 @@ impl Logins {
     pub fn new(opened_at: Instant) -> Logins {
         Logins {
             opened_at,
-            began_offset: 0,
-            session: None,
-            has_failed: false,
+            ..Logins::default()
         }
     }
 

@@ -92,7 +92,7 @@ impl Throttle {
             "quota",
             "without a quota, {exchange}"
         );
-        findings.count_many("throttled", (throttle_ms > 0).into());
+        findings.count_if("throttled", throttle_ms > 0);
         let is_settled = bytes > 0 && quotas.iter().all(|it| *it == quotas[0]);
         let Some(quota) = quotas[0].filter(|_| is_settled) else {
             return Ok(());

@@ -40,7 +40,7 @@ impl Exchange<'_> {
         if let Some((_, counters)) = counters.filter(|_| is_enforced) {
             let is_tenant = self.peer.login != ROOT.login;
             let counter = counters[usize::from(self.refusal().is_some())];
-            findings.count_many(counter, is_tenant.into());
+            findings.count_if(counter, is_tenant);
         }
         Ok(())
     }
@@ -116,8 +116,8 @@ impl Exchange<'_> {
                     let is_denied = !model.always_permits(&self.at_gateway(), peer, &right);
                     require!(is_denied, "wrongly-denied", "{self}");
                     let was_permitted = model.at(self.sent.offset).permits(peer, &right);
-                    findings.count_many("revoked-during-fetch", was_permitted.into());
-                    findings.count_many("revoked-in-session", (request.session_epoch > 0).into());
+                    findings.count_if("revoked-during-fetch", was_permitted);
+                    findings.count_if("revoked-in-session", request.session_epoch > 0);
                 }
                 _ => {
                     let is_permitted = model.ever_permits(&self.turn.offsets, peer, &right);
@@ -152,7 +152,7 @@ impl Exchange<'_> {
             "audit-log",
             "a denial is missing or wrong: {self}"
         );
-        findings.count_many("denial-logged", (audited == Some(false)).into());
+        findings.count_if("denial-logged", audited == Some(false));
         Ok(())
     }
 

@@ -20,12 +20,12 @@ pub struct Visibility {
 
 impl Visibility {
     pub fn check(&mut self, exchange: &Exchange, findings: &mut Findings) -> Verdict {
-        let requested = format!("{:?}", exchange.request);
+        let request = format!("{:?}", exchange.request);
         self.received.clear();
         self.hidden = hidden_names(exchange);
-        self.hidden.retain(|name| !requested.contains(name));
+        self.hidden.retain(|name| !request.contains(name));
         check_list(exchange, findings)?;
-        self.check_twin(exchange, requested, findings)
+        self.check_twin(exchange, request, findings)
     }
 
     /// Takes more bytes of the last response, and checks that they contain no hidden name.
@@ -46,7 +46,7 @@ impl Visibility {
     fn check_twin(
         &mut self,
         exchange: &Exchange,
-        requested: String,
+        request: String,
         findings: &mut Findings,
     ) -> Verdict {
         let twin = self.twin.take();
@@ -60,14 +60,14 @@ impl Visibility {
             _ => {}
         }
         let api = exchange.request.api().name;
-        let returned = format!("{response:?}");
-        if requested.contains(HIDDEN) {
-            self.twin = Some((api.into(), returned, exchange.sent.offset));
+        let response = format!("{response:?}");
+        if request.contains(HIDDEN) {
+            self.twin = Some((api.into(), response, exchange.sent.offset));
         } else if let Some((_, hidden, _)) = twin.filter(|(twin_api, _, offset)| {
-            requested.contains(ABSENT) && twin_api == api && offset == exchange.turn.offsets.end()
+            request.contains(ABSENT) && twin_api == api && offset == exchange.turn.offsets.end()
         }) {
             require!(
-                hidden.replace(HIDDEN, ABSENT) == returned,
+                hidden.replace(HIDDEN, ABSENT) == response,
                 "hidden-name",
                 "a hidden topic gets another refusal than an absent one: {exchange}"
             );
@@ -115,7 +115,7 @@ fn check_list(exchange: &Exchange, findings: &mut Findings) -> Verdict {
             "wrongly-denied",
             "{name} is missing: {exchange}"
         );
-        findings.count_many("topic-left-out", (!is_listed).into());
+        findings.count_if("topic-left-out", !is_listed);
     }
     Ok(())
 }

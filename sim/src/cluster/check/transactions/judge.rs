@@ -65,21 +65,17 @@ fn writes_in(
         let records = records_in(header, body)?;
         return Ok(records.iter().map(|it| (written(it), it.offset)).collect());
     }
-    let numbers = group_records(header, body)?
-        .into_iter()
-        .map(|it| match it.change {
+    let mut writes = Vec::new();
+    for record in group_records(header, body)? {
+        let number = match record.change {
             Change::Offset(_, _, Some(value)) => value.metadata.parse().ok(),
             _ => None,
-        });
-    let numbers = numbers.map(|it| {
-        it.ok_or((
-            "never-sent",
-            format!("{} has no client's offset", header.words()),
-        ))
-    });
-    numbers
-        .map(|it| Ok((Written::Offset(it?), header.base_offset)))
-        .collect()
+        };
+        let text = || format!("{} has no client's offset", header.words());
+        let number = number.ok_or_else(|| ("never-sent", text()))?;
+        writes.push((Written::Offset(number), header.base_offset));
+    }
+    Ok(writes)
 }
 
 impl Judge {
@@ -91,7 +87,8 @@ impl Judge {
     /// Checks the replicas that a shard's turn has changed, and its coordinators.
     pub fn look(
         &mut self,
-        (place, shard): (ShardAddress, &Shard),
+        place: ShardAddress,
+        shard: &Shard,
         monitor: &Monitor,
         findings: &mut Findings,
     ) -> Verdict {
@@ -99,17 +96,11 @@ impl Judge {
             return Ok(());
         }
         self.none_hangs(monitor)?;
-        for replica in shard
-            .replicas()
-            .filter(|it| shard.has_recovered() && monitor.changed.contains(&it.log().id()))
-        {
+        let replicas = shard.replicas().filter(|_| shard.has_recovered());
+        for replica in replicas.filter(|it| monitor.changed.contains(&it.log().id())) {
             let id = replica.log().id();
             // A replica that has just started does not know its topic's configs yet.
-            let compacts = monitor
-                .topics
-                .get(&id.topic)
-                .is_some_and(|it| it.effective().compacts);
-            self.look_at_replica(place, replica, compacts)?;
+            self.look_at_replica(place, replica, monitor.compacts(id))?;
             self.compare_ledger(place, shard, replica, &monitor.commits[&id], findings)?;
         }
         Ok(())
@@ -150,12 +141,9 @@ impl Judge {
                 header.producer_id,
                 least.unwrap_or(&0)
             );
+            let ended = fold.take(header, marker);
             // The producer of the topic with unclean elections judges its own transactions.
-            for base in fold
-                .take(header, marker)
-                .into_iter()
-                .filter(|_| name != UNCLEAN)
-            {
+            for base in ended.into_iter().filter(|_| name != UNCLEAN) {
                 let writes = writes_in(&commits.batches[&base], name == OFFSETS_TOPIC)?;
                 let marked = |(what, offset)| ((what, id, offset), marker == Some(true));
                 self.marked.extend(writes.into_iter().map(marked));
@@ -177,25 +165,25 @@ impl Judge {
         &'a self,
         monitor: &'a Monitor,
     ) -> impl Iterator<Item = (PartitionId, i64, i64)> + 'a {
-        let folds = self.folds.iter().filter(|it| !it.1.open.is_empty());
-        let folds = folds.filter(|it| {
-            monitor.newest().partition(*it.0).is_some() && !monitor.lossy.contains(it.0)
+        let folds = self.folds.iter().filter(|(id, fold)| {
+            !fold.open.is_empty()
+                && monitor.newest().partition(**id).is_some()
+                && !monitor.lossy.contains(id)
         });
         folds.flat_map(|(id, fold)| {
-            fold.open
-                .iter()
-                .map(|(producer, it)| (*id, *producer, it[0]))
+            let open = fold.open.iter();
+            open.map(|(producer, bases)| (*id, *producer, bases[0]))
         })
     }
 
     /// Checks that each transaction that is open in a partition has a coordinator that will end it there.
     fn none_hangs(&self, monitor: &Monitor) -> Verdict {
         for (id, producer, first) in self.open(monitor) {
-            let mut unfinished = self.ledgers.unfinished().map(|it| it.1);
+            let mut unfinished = self.ledgers.unfinished().map(|(_, value)| value);
             let is_known = unfinished
                 .any(|it| it.producer_id == producer && it.partitions().any(|it| it == id));
             require!(
-                is_known ,
+                is_known,
                 "hanging-transaction",
                 "{id:?}: producer {producer} has a transaction open from offset {first}, and no coordinator's record has it"
             );
@@ -210,10 +198,8 @@ impl Judge {
             return Err(("hanging-transaction", text));
         }
         if let Some((name, it)) = self.ledgers.unfinished().next() {
-            let text = format!(
-                "{name}, producer {}, is not complete at its coordinator",
-                it.producer_id
-            );
+            let producer = it.producer_id;
+            let text = format!("{name}, producer {producer}, is not complete at its coordinator");
             return Err(("hanging-transaction", text));
         }
         Ok(())
@@ -255,10 +241,12 @@ impl Judge {
             seen.start
         );
         // A follower cannot know of a transaction whose batches are deleted or compacted. All those have ended.
-        let most = match compacts {
-            true => decided.min(seen.watermark),
-            false if exact < seen.start => fold.stable_from(seen.start, seen.watermark),
-            false => exact,
+        let most = if compacts {
+            decided.min(seen.watermark)
+        } else if exact < seen.start {
+            fold.stable_from(seen.start, seen.watermark)
+        } else {
+            exact
         };
         require!(
             (exact.max(log.start())..=most.max(seen.start)).contains(&seen.stable),
@@ -283,7 +271,7 @@ impl Judge {
         let is_level = state.0 >= 0 && state.1 == fold.end && replica.high_watermark() == fold.end;
         if is_level
             && self.compared.get(&key) != Some(&state)
-            && self.ledgers.compare((shard, id), commits, fold)?
+            && self.ledgers.compare(shard, id, commits, fold)?
         {
             self.compared.insert(key, state);
             findings.count("ledger-replayed");

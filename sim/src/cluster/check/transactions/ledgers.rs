@@ -39,7 +39,7 @@ fn replay<'a>(
     batches: impl Iterator<Item = (&'a i64, &'a (BatchHeader, Bytes))>,
     fold: &CommittedLog,
 ) -> Verdict {
-    for (base, (header, body)) in batches.filter(|it| !it.1 .0.is_control()) {
+    for (base, (header, body)) in batches.filter(|(_, (header, _))| !header.is_control()) {
         let records: Vec<group::Record> = group_records(header, body)?;
         match fold.outcome_of(*base) {
             Some(true) => records.iter().for_each(|it| groups.apply(it)),
@@ -66,13 +66,8 @@ impl Ledgers {
             let record = transaction::Record::decode(&key, stored.value.as_deref());
             let record = record.map_err(|it| ("garbled", it.0.to_string()))?;
             transactions.apply(stored.offset, &record);
-            self.versions
-                .entry(record.id.to_string())
-                .or_default()
-                .push(
-                    stored.offset,
-                    record.value.as_ref().map(|it| TransactionValue::clone(it)),
-                );
+            let versions = self.versions.entry(record.id.to_string()).or_default();
+            versions.push(stored.offset, record.value.as_deref().cloned());
             cue = match record.value.as_ref().map(|it| it.state) {
                 Some(TransactionState::Ongoing) => Some(Cue::Adds),
                 Some(TransactionState::PrepareCommit | TransactionState::PrepareAbort) => {
@@ -85,16 +80,14 @@ impl Ledgers {
     }
 
     pub fn ids(&self) -> impl Iterator<Item = &str> {
-        self.transactions
-            .values()
-            .flat_map(Transactions::all)
-            .map(|(id, _)| id)
+        let all = self.transactions.values().flat_map(Transactions::all);
+        all.map(|(id, _)| id)
     }
 
     /// Returns each ongoing or prepared transaction, with its transactional id.
     pub fn unfinished(&self) -> impl Iterator<Item = (&str, &TransactionValue)> {
         let all = self.transactions.values().flat_map(Transactions::all);
-        all.filter(|it| is_unfinished(it.1))
+        all.filter(|(_, value)| is_unfinished(value))
     }
 
     /// Compares this shard's coordinator of a partition with the replay. Its log must end at the last committed batch.
@@ -102,7 +95,8 @@ impl Ledgers {
     /// Returns whether there was anything to compare.
     pub fn compare(
         &mut self,
-        (shard, id): (&Shard, PartitionId),
+        shard: &Shard,
+        id: PartitionId,
         commits: &Commits,
         fold: &CommittedLog,
     ) -> Result<bool, Violation> {

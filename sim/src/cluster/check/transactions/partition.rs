@@ -39,25 +39,20 @@ impl CommittedLog {
         if let Some(is_commit) = marker {
             ended = self.open.remove(&header.producer_id).unwrap_or_default();
             if let (Some(&first_offset), false) = (ended.first(), is_commit) {
-                self.aborted.insert(
-                    offset,
-                    AbortedTransaction {
-                        producer_id: header.producer_id,
-                        first_offset,
-                    },
-                );
+                let aborted = AbortedTransaction {
+                    producer_id: header.producer_id,
+                    first_offset,
+                };
+                self.aborted.insert(offset, aborted);
             }
             for base in &ended {
-                let batch = self.batches.range_mut(base..).next();
-                batch
-                    .into_iter()
-                    .for_each(|it| it.1 .1 = Some(End { offset, is_commit }));
+                if let Some((_, (_, end))) = self.batches.range_mut(base..).next() {
+                    *end = Some(End { offset, is_commit });
+                }
             }
         } else if header.is_transactional() {
-            self.open
-                .entry(header.producer_id)
-                .or_default()
-                .push(offset);
+            let bases = self.open.entry(header.producer_id).or_default();
+            bases.push(offset);
             self.batches.insert(header.last_offset(), (offset, None));
         }
         self.end = header.next_offset();
@@ -88,11 +83,8 @@ impl CommittedLog {
     ) -> Verdict {
         listed.retain(|it| it.first_offset >= log_start);
         let ended_later = self.aborted.range(offsets.start..).map(|(_, it)| it);
-        let wanted = Vec::from_iter(
-            ended_later
-                .filter(|it| (log_start..offsets.end).contains(&it.first_offset))
-                .cloned(),
-        );
+        let wanted = ended_later.filter(|it| (log_start..offsets.end).contains(&it.first_offset));
+        let wanted = Vec::from_iter(wanted.cloned());
         require!(
             listed == wanted,
             "answer-shape",

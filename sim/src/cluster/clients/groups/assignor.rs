@@ -28,28 +28,21 @@ pub fn by_id(ids: &BTreeSet<PartitionId>) -> Vec<PartitionsById> {
 }
 
 pub fn named_ids(topics: &[PartitionsByName], metadata: &Metadata) -> BTreeSet<PartitionId> {
-    topics
-        .iter()
-        .flat_map(|it| {
-            it.partitions
-                .iter()
-                .map(|index| metadata.partition(&it.topic, *index as u32))
-        })
-        .collect()
+    let ids = topics.iter().flat_map(|it| {
+        let indexes = it.partitions.iter();
+        indexes.map(|index| metadata.partition(&it.topic, *index as u32))
+    });
+    ids.collect()
 }
 
 /// Assigns each topic's partitions to its subscribers round-robin. A partition that another member still owns goes to
 /// nobody (KIP-429). If no member owns any, the first subscriber changes with the generation, so that partitions move.
 pub fn assign(response: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAssignment> {
-    let members = response
-        .members
-        .iter()
-        .filter(|_| !response.skip_assignment);
+    let members = response.members.iter();
+    let members = members.filter(|_| !response.skip_assignment);
     let members = BTreeMap::from_iter(members.map(|it| {
-        (
-            &it.member_id,
-            embedded::read::<Subscription>(&it.metadata).unwrap_or_default(),
-        )
+        let subscription = embedded::read::<Subscription>(&it.metadata);
+        (&it.member_id, subscription.unwrap_or_default())
     }));
     let shift = if members.values().all(|it| it.owned.is_empty()) {
         response.generation_id as usize
@@ -61,27 +54,21 @@ pub fn assign(response: &JoinGroupResponse, metadata: &Metadata) -> Vec<MemberAs
         let taken = BTreeSet::from_iter(others.flat_map(|(_, it)| named_ids(&it.owned, metadata)));
         let mut given = BTreeSet::new();
         for topic in &subscription.topics {
-            let readers = Vec::from_iter(
-                members
-                    .iter()
-                    .filter(|(_, it)| it.topics.contains(topic))
-                    .map(|(id, _)| *id),
-            );
+            let readers = members.iter().filter(|(_, it)| it.topics.contains(topic));
+            let readers = Vec::from_iter(readers.map(|(id, _)| *id));
             let is_its = |it: &PartitionId| {
                 readers[(it.index as usize + shift) % readers.len()] == member
                     && !taken.contains(it)
             };
             given.extend(metadata.partitions_of(topic).into_iter().filter(is_its));
         }
+        let assignment = Assignment {
+            topics: by_name(&given, metadata),
+            user_data: None,
+        };
         MemberAssignment {
             member_id: member.clone(),
-            assignment: embedded::write(
-                &Assignment {
-                    topics: by_name(&given, metadata),
-                    user_data: None,
-                },
-                3,
-            ),
+            assignment: embedded::write(&assignment, 3),
         }
     };
     members.iter().map(of_member).collect()

@@ -49,17 +49,15 @@ pub struct GroupMember {
 }
 
 fn some_topics(cx: &mut Context) -> Vec<String> {
-    cx.draw
-        .pick(&[
-            &FEEDS[..1],
-            &FEEDS[1..2],
-            &FEEDS[..2],
-            &FEEDS[..2],
-            &FEEDS[2..],
-        ])
-        .iter()
-        .map(|it| it.to_string())
-        .collect()
+    let subscriptions = [
+        &FEEDS[..1],
+        &FEEDS[1..2],
+        &FEEDS[..2],
+        &FEEDS[..2],
+        &FEEDS[2..],
+    ];
+    let topics = cx.draw.pick(&subscriptions);
+    topics.iter().map(|it| it.to_string()).collect()
 }
 
 impl GroupMember {
@@ -140,12 +138,8 @@ impl GroupMember {
                 .copied()
                 .filter(|it| is_stable || *it == Action::Dies);
         }
-        if member.is_some_and(|it| {
-            it.config
-                .instance
-                .as_ref()
-                .is_some_and(|it| *it != self.slot.to_string())
-        }) {
+        let instance = member.and_then(|it| it.config.instance.as_ref());
+        if instance.is_some_and(|it| *it != self.slot.to_string()) {
             return Some(Action::Dies);
         }
         let drills = &mut cx.history.drills;
@@ -163,10 +157,8 @@ impl GroupMember {
     }
 
     fn begin(&mut self, action: Action, cx: &mut Context) {
-        cx.findings.trace(
-            "fault",
-            format_args!("{}/{}: {action:?}", self.group, self.slot),
-        );
+        let text = format_args!("{}/{}: {action:?}", self.group, self.slot);
+        cx.findings.trace("fault", text);
         let Some(process) = &mut self.process else {
             return;
         };
@@ -215,13 +207,11 @@ impl GroupMember {
         let drills = &cx.history.drills;
         let member = &mut process.member;
         let spent_us = cx.findings.now_us - drills.changed_us;
-        let is_ordered = drills
-            .drill
-            .as_ref()
-            .is_some_and(|it| it.group == self.group && it.deeds.contains_key(&self.slot));
+        let drill = drills.drill.as_ref().filter(|it| it.group == self.group);
+        let is_ordered = drill.is_some_and(|it| it.deeds.contains_key(&self.slot));
         match process.action.filter(|_| is_ordered) {
             Some(Action::Lingers) => {
-                let reserve_ms = match drills.drill.as_ref().and_then(|it| it.due_fault) {
+                let reserve_ms = match drill.and_then(|it| it.due_fault) {
                     Some((Kind::Pause, _)) => PAUSE_COUNTED_MS,
                     _ => 0,
                 };
@@ -254,13 +244,9 @@ impl GroupMember {
 
     /// Sometimes returns an OffsetCommit or an OffsetFetch to send between heartbeats.
     fn work(&mut self, member: &Membership, cx: &mut Context) -> Option<Request> {
-        let rarity = if cx.history.phase == Phase::Chaos {
-            4
-        } else {
-            16
-        };
+        let is_chaos = cx.history.phase == Phase::Chaos;
         let id = cx.any_of(member.owned.keys())?;
-        match cx.draw.below(rarity) {
+        match cx.draw.below(if is_chaos { 4 } else { 16 }) {
             0 => {}
             1 => {
                 self.version = Some(cx.draw.between(2, 9) as i16);
@@ -377,14 +363,9 @@ impl Script for GroupMember {
         let request = member.request(cx).or_else(|| self.work(member, cx));
         match request {
             Some(Request::JoinGroup(_)) => {
-                self.version = Some(cx.draw.between(
-                    if member.config.instance.is_some() {
-                        5
-                    } else {
-                        1
-                    },
-                    9,
-                ) as i16)
+                let is_static = member.config.instance.is_some();
+                let oldest = if is_static { 5 } else { 1 };
+                self.version = Some(cx.draw.between(oldest, 9) as i16);
             }
             None => self.wakes_us = member.heartbeat_due_us,
             _ => {}
@@ -404,8 +385,8 @@ impl Script for GroupMember {
             self.on_no_response(cx);
             return Ok(true);
         }
-        if let Response::FindCoordinator(returned) = &response {
-            self.coordinator = cx.coordinator(returned)?;
+        if let Response::FindCoordinator(response) = &response {
+            self.coordinator = cx.coordinator(response)?;
             return Ok(true);
         }
         let Some(mut process) = self.process.take() else {
@@ -453,12 +434,8 @@ impl Script for GroupMember {
                 ..Process::default()
             };
         }
-        let drill = cx
-            .history
-            .drills
-            .drill
-            .as_mut()
-            .filter(|it| it.group == self.group && it.orders.is_empty());
+        let drill = cx.history.drills.drill.as_mut();
+        let drill = drill.filter(|it| it.group == self.group && it.orders.is_empty());
         if let Some((_, responses)) = drill.and_then(|it| it.due_fault.as_mut()) {
             *responses = responses.saturating_sub(1);
         }

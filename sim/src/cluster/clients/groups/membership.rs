@@ -10,6 +10,7 @@ use seedlog_core::ids::PartitionId;
 use super::assignor::{assign, by_id, by_name, named_ids};
 use crate::cluster::clients::context::Context;
 use crate::cluster::clients::errors::first_error;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::report::findings::Verdict;
 use crate::cluster::scenario::workload::SHORT_SESSION_MS;
 
@@ -103,15 +104,11 @@ pub struct Membership {
 }
 
 pub fn partition_ids(topics: &[PartitionsById]) -> BTreeSet<PartitionId> {
-    topics
-        .iter()
-        .flat_map(|it| {
-            it.partitions.iter().map(|index| PartitionId {
-                topic: it.topic_id,
-                index: *index as u32,
-            })
-        })
-        .collect()
+    let ids = topics.iter().flat_map(|it| {
+        let indexes = it.partitions.iter();
+        indexes.map(|index| partition_id(it.topic_id, *index))
+    });
+    ids.collect()
 }
 
 impl Membership {
@@ -160,11 +157,8 @@ impl Membership {
 
     pub fn leave(&mut self, will_return: bool) {
         self.lose_partitions();
-        self.state = MemberState::Leaving(if will_return && self.config.instance.is_some() {
-            -2
-        } else {
-            -1
-        });
+        let keeps_place = will_return && self.config.instance.is_some();
+        self.state = MemberState::Leaving(if keeps_place { -2 } else { -1 });
     }
 
     fn lose_partitions(&mut self) {
@@ -176,11 +170,8 @@ impl Membership {
     }
 
     fn subscribed(&self, cx: &Context) -> usize {
-        self.config
-            .topics
-            .iter()
-            .map(|it| cx.history.metadata.partitions_of(it).len())
-            .sum()
+        let count = |topic: &String| cx.history.metadata.partitions_of(topic).len();
+        self.config.topics.iter().map(count).sum()
     }
 
     /// Returns the next request to the coordinator, if one is due.
@@ -294,8 +285,8 @@ impl Membership {
     /// Handles the coordinator's response to the member's last request, or to a commit.
     pub fn on_response(&mut self, response: &Response, cx: &mut Context) -> Verdict {
         match (response, first_error(response)) {
-            (Response::JoinGroup(returned), ErrorCode::MemberIdRequired) => {
-                self.id.clone_from(&returned.member_id)
+            (Response::JoinGroup(response), ErrorCode::MemberIdRequired) => {
+                self.id.clone_from(&response.member_id)
             }
             (_, ErrorCode::None) => self.succeeded(response, cx),
             (_, ErrorCode::StaleMemberEpoch) => {}
@@ -319,31 +310,26 @@ impl Membership {
 
     fn succeeded(&mut self, response: &Response, cx: &mut Context) {
         let given = match response {
-            Response::ConsumerGroupHeartbeat(returned) => {
-                self.epoch = returned.member_epoch;
+            Response::ConsumerGroupHeartbeat(response) => {
+                self.epoch = response.member_epoch;
                 self.state = MemberState::Stable;
-                returned
-                    .assignment
-                    .as_ref()
-                    .map(|it| partition_ids(&it.topics))
+                let assignment = response.assignment.as_ref();
+                assignment.map(|it| partition_ids(&it.topics))
             }
-            Response::JoinGroup(returned) => {
-                self.id.clone_from(&returned.member_id);
-                self.epoch = returned.generation_id;
-                self.state = MemberState::Syncing(assign(returned, &cx.history.metadata));
+            Response::JoinGroup(response) => {
+                self.id.clone_from(&response.member_id);
+                self.epoch = response.generation_id;
+                self.state = MemberState::Syncing(assign(response, &cx.history.metadata));
                 None
             }
-            Response::SyncGroup(returned) => {
+            Response::SyncGroup(response) => {
                 self.state = MemberState::Stable;
                 cx.findings.count("member-synced");
                 cx.findings
-                    .count_many("cooperative-kept", (!self.owned.is_empty()).into());
-                Some(named_ids(
-                    &embedded::read::<Assignment>(&returned.assignment)
-                        .unwrap_or_default()
-                        .topics,
-                    &cx.history.metadata,
-                ))
+                    .count_if("cooperative-kept", !self.owned.is_empty());
+                let assignment: Assignment =
+                    embedded::read(&response.assignment).unwrap_or_default();
+                Some(named_ids(&assignment.topics, &cx.history.metadata))
             }
             Response::Heartbeat(_) => {
                 self.must_rejoin |= self.partitions != self.subscribed(cx);
@@ -354,14 +340,10 @@ impl Membership {
         let Some(given) = given else {
             return;
         };
-        self.revoking = self
-            .owned
-            .keys()
-            .copied()
-            .filter(|it| !given.contains(it))
-            .collect();
+        let owned = self.owned.keys().copied();
+        self.revoking = owned.filter(|it| !given.contains(it)).collect();
         cx.findings
-            .count_many("member-revokes", (!self.revoking.is_empty()).into());
+            .count_if("member-revokes", !self.revoking.is_empty());
         for id in given {
             self.owned.entry(id).or_insert(cx.findings.now_us);
         }

@@ -98,45 +98,43 @@ impl GroupOperator {
         let topic = cx.draw.pick(&FEEDS[..2]);
         let index = cx.draw.below(3) as i32;
         let groups = vec![group.to_string()];
-        Some((
-            node,
-            match cx.draw.below(24) {
-                0 if cx.draw.chance(1, 3) => grow(cx)?,
-                1 => Request::DeleteTopics(DeleteTopicsRequest {
-                    topics: vec![probes::named(OWN_TOPIC).into()],
-                    timeout_ms: 1_000,
-                    ..Default::default()
-                }),
-                2 | 3 | 19 | 20 => Request::DeleteGroups(DeleteGroupsRequest { groups }),
-                4 => Request::DescribeGroups(DescribeGroupsRequest {
-                    groups,
-                    ..Default::default()
-                }),
-                5 => Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
-                    groups,
-                    ..Default::default()
-                }),
-                6..=10 => Request::OffsetDelete(OffsetDeleteRequest {
-                    group_id: group.into(),
-                    topics: vec![TopicOffsetDelete {
-                        name: topic.into(),
-                        partitions: vec![PartitionIndex { index }],
-                    }],
-                }),
-                11..=18 => Request::OffsetCommit(commit(
-                    group,
-                    &[
-                        (topic, index),
-                        (topic, (index + 1) % 3),
-                        (OWN_TOPIC, 0),
-                        (OWN_TOPIC, 1),
-                        (OWN_TOPIC, 2),
-                    ],
-                    cx,
-                )),
-                _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], cx),
-            },
-        ))
+        let request = match cx.draw.below(24) {
+            0 if cx.draw.chance(1, 3) => grow(cx)?,
+            1 => Request::DeleteTopics(DeleteTopicsRequest {
+                topics: vec![probes::named(OWN_TOPIC).into()],
+                timeout_ms: 1_000,
+                ..Default::default()
+            }),
+            2 | 3 | 19 | 20 => Request::DeleteGroups(DeleteGroupsRequest { groups }),
+            4 => Request::DescribeGroups(DescribeGroupsRequest {
+                groups,
+                ..Default::default()
+            }),
+            5 => Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+                groups,
+                ..Default::default()
+            }),
+            6..=10 => Request::OffsetDelete(OffsetDeleteRequest {
+                group_id: group.into(),
+                topics: vec![TopicOffsetDelete {
+                    name: topic.into(),
+                    partitions: vec![PartitionIndex { index }],
+                }],
+            }),
+            11..=18 => Request::OffsetCommit(commit(
+                group,
+                &[
+                    (topic, index),
+                    (topic, (index + 1) % 3),
+                    (OWN_TOPIC, 0),
+                    (OWN_TOPIC, 1),
+                    (OWN_TOPIC, 2),
+                ],
+                cx,
+            )),
+            _ => fetch_offsets(group, &[FEEDS[0], FEEDS[1], OWN_TOPIC], cx),
+        };
+        Some((node, request))
     }
 
     /// Whether all groups are stable. Fails if that is overdue.
@@ -144,18 +142,12 @@ impl GroupOperator {
         let history = &*cx.history;
         let drills = &cx.history.drills;
         let now_us = cx.findings.now_us;
-        let Some(sound_us) = history
-            .sound_us
-            .filter(|_| drills.drill.as_ref().is_none_or(|it| it.orders.is_empty()))
-        else {
+        let has_begun = drills.drill.as_ref().is_none_or(|it| it.orders.is_empty());
+        let Some(sound_us) = history.sound_us.filter(|_| has_begun) else {
             return Ok(false);
         };
-        let elections = MEMBER_GROUPS.iter().filter_map(|it| {
-            history
-                .metadata
-                .partitions
-                .get(&cx.offsets_partition_of(it))
-        });
+        let homes = MEMBER_GROUPS.iter().map(|it| cx.offsets_partition_of(it));
+        let elections = homes.filter_map(|it| history.metadata.partitions.get(&it));
         let settled_us = elections
             .map(|it| it.elected_us)
             .fold(sound_us.max(history.phase_since_us), u64::max)
@@ -186,7 +178,7 @@ impl GroupOperator {
         let is_alone = cx.plan.brokers == 1;
         let now_us = cx.findings.now_us;
         cx.findings
-            .count_many("drill", cx.history.drills.drill.take().is_some().into());
+            .count_if("drill", cx.history.drills.drill.take().is_some());
         // A run with one broker is cheap, so it has more drills.
         self.is_done =
             now_us > cx.history.phase_since_us + if is_alone { 20_000_000 } else { 6_000_000 };
@@ -203,27 +195,17 @@ impl GroupOperator {
             _ => None,
         };
         if self.change.is_none() {
-            drill.orders = draw_orders(
-                &cx.history
-                    .drills
-                    .groups
-                    .entry(drill.group)
-                    .or_default()
-                    .absent,
-                &mut cx.draw,
-            );
+            let members = cx.history.drills.groups.entry(drill.group).or_default();
+            drill.orders = draw_orders(&members.absent, &mut cx.draw);
         }
         if !cx.plan.faults.is_empty() && cx.draw.chance(1, 3) {
             // In a cluster, a paused coordinator would hold the members' requests while its successor lets them expire.
-            let kinds = [
-                Kind::Crash,
-                Kind::PowerLoss,
-                if is_alone {
-                    Kind::Pause
-                } else {
-                    Kind::HandOver
-                },
-            ];
+            let interruption = if is_alone {
+                Kind::Pause
+            } else {
+                Kind::HandOver
+            };
+            let kinds = [Kind::Crash, Kind::PowerLoss, interruption];
             drill.due_fault = Some((cx.draw.pick(&kinds), cx.draw.between(1, 12)));
         }
         cx.history.drills.drill = Some(drill);
@@ -260,11 +242,11 @@ impl Script for GroupOperator {
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         use ErrorCode::*;
         let refusals: &[ErrorCode] = match &response {
-            Response::FindCoordinator(returned) => {
-                self.coordinators.extend(
-                    cx.coordinator(returned)?
-                        .map(|it| (returned.coordinators[0].key.clone(), it)),
-                );
+            Response::FindCoordinator(response) => {
+                if let Some(node) = cx.coordinator(response)? {
+                    let group = response.coordinators[0].key.clone();
+                    self.coordinators.insert(group, node);
+                }
                 &[]
             }
             Response::CreateTopics(_) => &[TopicAlreadyExists],

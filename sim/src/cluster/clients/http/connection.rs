@@ -59,12 +59,12 @@ impl ProxyConnection {
 fn judge_response(
     call: &ProxyCall,
     id: PartitionId,
-    returned: &PartitionProduced,
+    response: &PartitionProduced,
     cx: &mut Context,
 ) -> Verdict {
     use ErrorCode::*;
     let is_given_up = !cx.history.proxy.awaits(call.number);
-    let is_explained = match returned.error {
+    let is_explained = match response.error {
         // The producer has abandoned the request, and may have raised its epoch since.
         InvalidProducerEpoch => is_given_up,
         OutOfOrderSequenceNumber if is_given_up => true,
@@ -84,7 +84,7 @@ fn judge_response(
     if is_explained {
         Ok(())
     } else {
-        cx.allows(returned.error, &[])
+        cx.allows(response.error, &[])
     }
 }
 
@@ -107,11 +107,11 @@ impl Script for ProxyConnection {
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let call = self.call.as_ref();
         match (&response, call.zip(call.and_then(|it| it.route))) {
-            (Response::Produce(returned), Some((call, (id, _)))) => {
-                judge_response(call, id, &returned.topics[0].partitions[0], cx)?
+            (Response::Produce(response), Some((call, (id, _)))) => {
+                judge_response(call, id, &response.topics[0].partitions[0], cx)?
             }
-            (Response::InitProducerId(returned), None) => {
-                cx.producer_id(returned)?;
+            (Response::InitProducerId(response), None) => {
+                cx.producer_id(response)?;
             }
             _ => return Err(unexpected_response(&response)),
         }

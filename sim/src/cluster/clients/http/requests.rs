@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog_core::api::{Request, Response};
+use seedlog_core::api::Response;
 use seedlog_core::ids::PartitionId;
 
 use super::sequenced::Sequenced;
@@ -158,17 +158,16 @@ impl Script for Requests {
         }
         self.looks_up_us = now_us + LEADERS_KEPT_US;
         if phase == Phase::Chaos && self.sequenced.is_none() && cx.draw.chance(1, 3) {
-            let request = Request::InitProducerId(Default::default());
-            return Some((cx.any_node(), request));
+            return Some(cx.producer_id_request());
         }
         Some(cx.fetch_metadata())
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::InitProducerId(returned) = &response else {
+        let Response::InitProducerId(response) = &response else {
             return Err(unexpected_response(&response));
         };
-        self.sequenced = cx.producer_id(returned)?.map(Sequenced::new);
+        self.sequenced = cx.producer_id(response)?.map(Sequenced::new);
         Ok(true)
     }
 

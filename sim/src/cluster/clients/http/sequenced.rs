@@ -7,7 +7,7 @@ use seedlog_core::ids::PartitionId;
 use crate::cluster::clients::context::Context;
 use crate::cluster::history::proxy::HttpRequest;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Sequenced {
     producer_id: i64,
     /// The epoch and the next sequence of each partition.
@@ -20,9 +20,7 @@ impl Sequenced {
     pub fn new(producer_id: i64) -> Sequenced {
         Sequenced {
             producer_id,
-            next: BTreeMap::new(),
-            last: None,
-            repeats_left: 0,
+            ..Sequenced::default()
         }
     }
 
@@ -44,13 +42,14 @@ impl Sequenced {
         }
         if let Some(last) = self.last.take() {
             let id = last.records[0].0;
-            let next = self.next.entry(id).or_default();
+            let (epoch, sequence) = self.next.entry(id).or_default();
             // After a failure, the old sequence may or may not be used up.
-            *next = if proxy.last_sequenced == last.producer.map(|it| (id, it)) {
-                (next.0, next.1 + last.records.len() as i32)
+            if proxy.last_sequenced == last.producer.map(|it| (id, it)) {
+                *sequence += last.records.len() as i32;
             } else {
-                (next.0 + 1, 0)
-            };
+                *epoch += 1;
+                *sequence = 0;
+            }
         }
         let request = new_request(cx);
         let (epoch, sequence) = *self.next.entry(request.records[0].0).or_default();

@@ -35,12 +35,9 @@ impl MixedBatch {
         cx: &mut Context,
     ) -> MixedBatch {
         let record = |size: &usize| {
-            cx.history.record(
-                route.id,
-                cx.draw.below(8) as u8,
-                *size,
-                time + cx.draw.below(5) as i64,
-            )
+            let key = cx.draw.below(8) as u8;
+            let timestamp = time + cx.draw.below(5) as i64;
+            cx.history.record(route.id, key, *size, timestamp)
         };
         let records = Vec::from_iter(sizes.iter().map(record));
         MixedBatch {

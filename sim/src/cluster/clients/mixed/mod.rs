@@ -37,17 +37,15 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
             ],
         ]);
         all.push(TopicPlan::new(EXPIRING, 2, replicas, retention));
+        let timestamp_type = if is_stamped(plan) {
+            "LogAppendTime"
+        } else {
+            "CreateTime"
+        };
         // Valid timestamps are up to 30 days old, and invalid ones are 10 days ahead.
         let configs = [
             ("max.message.bytes", &BATCH_MAX.to_string()[..]),
-            (
-                TIMESTAMP_TYPE,
-                if is_stamped(plan) {
-                    "LogAppendTime"
-                } else {
-                    "CreateTime"
-                },
-            ),
+            (TIMESTAMP_TYPE, timestamp_type),
             (
                 "message.timestamp.before.max.ms",
                 draw.pick(&["3024000000", "9223372036854775807"]),
@@ -70,15 +68,11 @@ pub fn topics(plan: &Plan) -> Vec<TopicPlan> {
         all.extend(compacted_topics(replicas, &mut draw));
     }
     if plan.flush_messages > 0 {
-        all.push(TopicPlan::new(
-            UNSYNCED,
-            1,
-            1,
-            &[
-                ("flush.messages", &plan.flush_messages.to_string()),
-                ("flush.ms", &FLUSH_MS.to_string()),
-            ],
-        ));
+        let configs = [
+            ("flush.messages", &plan.flush_messages.to_string()[..]),
+            ("flush.ms", &FLUSH_MS.to_string()),
+        ];
+        all.push(TopicPlan::new(UNSYNCED, 1, 1, &configs));
     }
     all
 }

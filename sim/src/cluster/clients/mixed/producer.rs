@@ -13,7 +13,6 @@ use super::{by_topic, is_lasting, some_led_by};
 use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::Phase;
-use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Verdict, Violation};
 use crate::cluster::scenario::workload::{PLAIN, STAMPED};
 
@@ -36,13 +35,9 @@ pub struct MixedProducer {
 
 fn request(batches: &[MixedBatch], acks: i16, by_id: bool) -> Request {
     let rows = batches.iter().map(|it| {
-        (
-            &it.route,
-            PartitionProduce {
-                index: it.route.id.index as i32,
-                records: Some(it.bytes.clone()),
-            },
-        )
+        let index = it.route.id.index as i32;
+        let records = Some(it.bytes.clone());
+        (&it.route, PartitionProduce { index, records })
     });
     Request::Produce(ProduceRequest {
         acks,
@@ -62,10 +57,8 @@ impl MixedProducer {
     }
 
     fn batch(&mut self, route: &Route, is_alone: bool, cx: &mut Context) -> MixedBatch {
-        let known = self
-            .id
-            .zip(self.sequences.get(&route.id).copied())
-            .filter(|_| is_alone);
+        let sequence = self.sequences.get(&route.id).copied();
+        let known = self.id.zip(sequence).filter(|_| is_alone);
         let batch = match (cx.draw.below(20), known) {
             (0, _) => MixedBatch::invalid(route, cx),
             (1, Some((id, _))) if self.epoch > 0 => MixedBatch::refused(
@@ -82,21 +75,17 @@ impl MixedProducer {
                 cx,
             ),
             _ => {
-                let next = self
-                    .sequences
-                    .entry(route.id)
-                    .or_insert(self.first_sequence);
+                let first = self.first_sequence;
+                let next = self.sequences.entry(route.id).or_insert(first);
                 let batch = MixedBatch::valid(route, self.id.map(|id| (id, self.epoch, *next)), cx);
                 *next = next.wrapping_add(batch.records.len() as i32) & i32::MAX;
                 return batch;
             }
         };
         cx.findings.count("bad-batch");
-        batch
-            .records
-            .iter()
-            .try_for_each(|it| cx.history.refused(it))
-            .expect("they are new");
+        for record in &batch.records {
+            cx.history.refused(record).expect("it is new");
+        }
         batch
     }
 
@@ -122,10 +111,7 @@ impl MixedProducer {
             1
         };
         for _ in 0..count {
-            let batches = chosen
-                .iter()
-                .map(|it| self.batch(it, count == 1, cx))
-                .collect();
+            let batches = Vec::from_iter(chosen.iter().map(|it| self.batch(it, count == 1, cx)));
             self.open.push_back(batches);
         }
         Some(leader)
@@ -140,20 +126,19 @@ impl MixedProducer {
     fn produced(
         &mut self,
         batch: MixedBatch,
-        returned: &PartitionProduced,
+        response: &PartitionProduced,
         cx: &mut Context,
     ) -> Verdict {
         let id = batch.route.id;
-        if returned.error == ErrorCode::None {
-            for (record, offset) in batch.records.into_iter().zip(returned.base_offset..) {
+        if response.error == ErrorCode::None {
+            for (record, offset) in batch.records.into_iter().zip(response.base_offset..) {
                 cx.history.acknowledged(id, &Record { offset, ..record })?;
             }
             return Ok(());
         }
-        let is_stale =
-            returned.error == ErrorCode::OutOfOrderSequenceNumber && cx.may_be_deposed(id);
-        if !cx.findings.excuses(Excuse::FormerLeader, is_stale) {
-            cx.allows(returned.error, batch.refusal.as_slice())?;
+        let is_out_of_order = response.error == ErrorCode::OutOfOrderSequenceNumber;
+        if !(is_out_of_order && cx.excuses_former_leader(id)) {
+            cx.allows(response.error, batch.refusal.as_slice())?;
         }
         self.retry(batch);
         Ok(())
@@ -191,11 +176,7 @@ impl Script for MixedProducer {
             self.is_silent && self.open.iter().flatten().any(|it| it.refusal.is_some());
         let by_id =
             !self.open.iter().flatten().all(|it| is_lasting(&it.route)) || cx.draw.chance(1, 4);
-        self.unsent = self
-            .open
-            .iter()
-            .map(|it| request(it, acks, by_id))
-            .collect();
+        self.unsent = Vec::from_iter(self.open.iter().map(|it| request(it, acks, by_id)));
         if self.must_be_closed || (!self.is_silent && cx.draw.chance(1, 6)) {
             self.unsent
                 .push(Request::DescribeCluster(Default::default()));
@@ -206,11 +187,9 @@ impl Script for MixedProducer {
     fn pipelined(&mut self, cx: &mut Context) -> Vec<(u64, Request)> {
         // Without a producer id, the order is guaranteed only within a connection.
         if let Some(sender) = self.id.or(cx.call.conn.map(|it| -(it.0 as i64))) {
-            self.open
-                .iter()
-                .flatten()
-                .flat_map(|it| &it.records)
-                .for_each(|it| cx.history.sent_by(sender, it));
+            for record in self.open.iter().flatten().flat_map(|it| &it.records) {
+                cx.history.sent_by(sender, record);
+            }
         }
         if self.is_silent {
             cx.findings.count("acks-0");
@@ -225,12 +204,11 @@ impl Script for MixedProducer {
                 && cx.history.sound_us.is_some()
                 && batches.iter().all(is_safe)
             {
-                cx.history.unacknowledged.extend(
-                    batches
-                        .into_iter()
-                        .filter(|it| [PLAIN, STAMPED].contains(&&it.route.name[..]))
-                        .flat_map(|it| it.records),
-                );
+                let is_kept = |it: &MixedBatch| [PLAIN, STAMPED].contains(&&it.route.name[..]);
+                let kept = batches.into_iter().filter(is_kept);
+                cx.history
+                    .unacknowledged
+                    .extend(kept.flat_map(|it| it.records));
             }
         }
         self.unsent.drain(..).map(|it| (0, it)).collect()
@@ -238,8 +216,8 @@ impl Script for MixedProducer {
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         match &response {
-            Response::InitProducerId(returned) => {
-                if let Some(id) = cx.producer_id(returned)? {
+            Response::InitProducerId(response) => {
+                if let Some(id) = cx.producer_id(response)? {
                     let near_end = i32::MAX - cx.draw.below(10) as i32;
                     *self = MixedProducer {
                         id: Some(id),
@@ -248,10 +226,10 @@ impl Script for MixedProducer {
                     };
                 }
             }
-            Response::Produce(returned) => {
-                let rows = returned.topics.iter().flat_map(|it| &it.partitions);
-                for (batch, returned) in self.open.pop_front().into_iter().flatten().zip(rows) {
-                    self.produced(batch, returned, cx)?;
+            Response::Produce(response) => {
+                let rows = response.topics.iter().flat_map(|it| &it.partitions);
+                for (batch, response) in self.open.pop_front().into_iter().flatten().zip(rows) {
+                    self.produced(batch, response, cx)?;
                 }
             }
             _ => {
@@ -266,10 +244,9 @@ impl Script for MixedProducer {
     }
 
     fn on_no_response(&mut self, _: &mut Context) {
-        std::mem::take(&mut self.open)
-            .into_iter()
-            .flatten()
-            .for_each(|it| self.retry(it));
+        for batch in std::mem::take(&mut self.open).into_iter().flatten() {
+            self.retry(batch);
+        }
     }
 
     fn timeout_us(&self, cx: &mut Context) -> u64 {

@@ -39,10 +39,8 @@ fn some_epoch(route: &Route, cx: &mut Context) -> i32 {
 fn list_offsets(routes: &[&Route], cx: &mut Context) -> Request {
     let rows = routes.iter().map(|route| {
         let end = cx.history.log(route.id).end();
-        let known = cx
-            .history
-            .timestamp_at(route.id, cx.draw.below(end as u64 + 1) as i64)
-            .unwrap_or(0);
+        let offset = cx.draw.below(end as u64 + 1) as i64;
+        let known = cx.history.timestamp_at(route.id, offset).unwrap_or(0);
         let recent = cx.wall_ms() - cx.draw.below(5_000) as i64;
         let timestamp = cx.draw.pick(&[
             LATEST,
@@ -56,14 +54,12 @@ fn list_offsets(routes: &[&Route], cx: &mut Context) -> Request {
             known,
             recent,
         ]);
-        (
-            *route,
-            PartitionOffsetQuery {
-                index: route.id.index as i32,
-                current_leader_epoch: some_epoch(route, cx),
-                timestamp,
-            },
-        )
+        let query = PartitionOffsetQuery {
+            index: route.id.index as i32,
+            current_leader_epoch: some_epoch(route, cx),
+            timestamp,
+        };
+        (*route, query)
     });
     Request::ListOffsets(ListOffsetsRequest {
         topics: by_topic(rows, false),
@@ -97,17 +93,15 @@ impl MixedReader {
                     (0..=5, _) => (end, -1),
                     _ => (cx.draw.between(start as u64, end as u64) as i64, -1),
                 };
-            (
-                *route,
-                PartitionFetch {
-                    index: route.id.index as i32,
-                    current_leader_epoch: some_epoch(route, cx),
-                    fetch_offset,
-                    last_fetched_epoch,
-                    max_bytes: cx.draw.pick(&[1_000, 8_000, 30_000]),
-                    ..Default::default()
-                },
-            )
+            let partition = PartitionFetch {
+                index: route.id.index as i32,
+                current_leader_epoch: some_epoch(route, cx),
+                fetch_offset,
+                last_fetched_epoch,
+                max_bytes: cx.draw.pick(&[1_000, 8_000, 30_000]),
+                ..Default::default()
+            };
+            (*route, partition)
         });
         Request::Fetch(FetchRequest {
             topics: by_topic(rows, by_id),
@@ -135,10 +129,8 @@ impl MixedReader {
 
 impl Script for MixedReader {
     fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
-        let leader = cx
-            .any_of(routes.values())
-            .filter(|_| cx.has_mixed_load())?
-            .leader;
+        let route = cx.any_of(routes.values());
+        let leader = route.filter(|_| cx.has_mixed_load())?.leader;
         self.open.clear();
         let trimmed = routes
             .values()
@@ -184,20 +176,18 @@ impl Script for MixedReader {
                     "Metadata creates a topic that the client does not want"
                 );
             }
-            Response::Fetch(returned) => {
-                for (route, returned) in routes
-                    .iter()
-                    .zip(returned.topics.iter().flat_map(|it| &it.partitions))
-                {
-                    cx.allows(returned.error, &[ErrorCode::OffsetOutOfRange])?;
+            Response::Fetch(response) => {
+                let partitions = response.topics.iter().flat_map(|it| &it.partitions);
+                for (route, response) in routes.iter().zip(partitions) {
+                    cx.allows(response.error, &[ErrorCode::OffsetOutOfRange])?;
                     // A replica that has copied a compacted log has not seen every epoch.
-                    let last = batches_of(&returned.records)?
+                    let last = batches_of(&response.records)?
                         .pop()
                         .filter(|_| is_lasting(route) && route.name != KEYED);
                     self.positions.extend(last.map(|(header, _)| {
                         (route.id, (header.next_offset(), header.leader_epoch))
                     }));
-                    if returned.error == ErrorCode::OffsetOutOfRange {
+                    if response.error == ErrorCode::OffsetOutOfRange {
                         self.positions.remove(&route.id);
                     }
                 }
@@ -209,10 +199,7 @@ impl Script for MixedReader {
     }
 
     fn timeout_us(&self, cx: &mut Context) -> u64 {
-        cx.draw.pick(&[
-            300_000,
-            PATIENT_US + 4_000 * WAIT_MAX_MS as u64,
-            PATIENT_US + 4_000 * WAIT_MAX_MS as u64,
-        ])
+        let patient_us = PATIENT_US + 4_000 * WAIT_MAX_MS as u64;
+        cx.draw.pick(&[300_000, patient_us, patient_us])
     }
 }

@@ -60,24 +60,20 @@ impl Script for SessionReader {
                 1..=20 if *offset >= 0 => *offset,
                 _ => cx.history.log(*id).end(),
             };
-            (std::mem::replace(offset, fetch_offset) != fetch_offset).then(|| {
-                (
-                    route,
-                    PartitionFetch {
-                        index: id.index as i32,
-                        fetch_offset,
-                        max_bytes: 4_000,
-                        ..Default::default()
-                    },
-                )
-            })
+            let partition = PartitionFetch {
+                index: id.index as i32,
+                fetch_offset,
+                max_bytes: 4_000,
+                ..Default::default()
+            };
+            (std::mem::replace(offset, fetch_offset) != fetch_offset).then_some((route, partition))
         });
         request.topics = by_topic(moved, false);
         Some((self.node, Request::Fetch(request)))
     }
 
     fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
-        let Response::Fetch(returned) = &response else {
+        let Response::Fetch(response) = &response else {
             return Err(unexpected_response(&response));
         };
         let has_reconnected = std::mem::replace(&mut self.conn, cx.call.conn) != self.conn;
@@ -87,17 +83,17 @@ impl Script for SessionReader {
             ErrorCode::None
         };
         require!(
-            returned.error == expected
-                || (has_reconnected && returned.error == ErrorCode::FetchSessionIdNotFound),
+            response.error == expected
+                || (has_reconnected && response.error == ErrorCode::FetchSessionIdNotFound),
             "session",
             "a fetch in a session gets {}",
-            returned.error.name()
+            response.error.name()
         );
-        for row in returned.topics.iter().flat_map(|it| &it.partitions) {
+        for row in response.topics.iter().flat_map(|it| &it.partitions) {
             cx.allows(row.error, &[ErrorCode::OffsetOutOfRange])?;
         }
-        self.id = if returned.error == ErrorCode::None {
-            returned.session_id
+        self.id = if response.error == ErrorCode::None {
+            response.session_id
         } else {
             0
         };

@@ -10,7 +10,6 @@ use crate::choices::Choices;
 use crate::cluster::clients::context::{Call, Context, Routes, Script};
 use crate::cluster::clients::errors::first_error;
 use crate::cluster::history::{records_of, Phase};
-use crate::cluster::report::excuses::Excuse;
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{TABLE, WINDOWED};
 
@@ -55,10 +54,8 @@ impl TableClient {
             timestamp: time_ms + offset * 7 % 50,
             ..Record::default()
         };
-        let batch = records::build(
-            &Vec::from_iter((self.end..self.end + count).map(record)),
-            self.producer,
-        );
+        let records = Vec::from_iter((self.end..self.end + count).map(record));
+        let batch = records::build(&records, self.producer);
         if let Some((_, _, sequence)) = &mut self.producer {
             *sequence += count as i32;
         }
@@ -75,16 +72,12 @@ impl Script for TableClient {
         let compacts = self.topic == TABLE;
         self.is_keyless = compacts && cx.draw.chance(1, 40);
         if self.is_keyless {
-            return Some((
-                route.leader,
-                route.produce(records::build(&[Record::default()], None), 1_000),
-            ));
+            let batch = records::build(&[Record::default()], None);
+            return Some((route.leader, route.produce(batch, 1_000)));
         }
         if compacts && cx.draw.chance(3, 5) {
-            return Some((
-                route.leader,
-                Request::Fetch(route.fetch(self.position, cx.draw.between(1, 8_000) as i32)),
-            ));
+            let request = route.fetch(self.position, cx.draw.between(1, 8_000) as i32);
+            return Some((route.leader, Request::Fetch(request)));
         }
         if self.batch.is_none() {
             if compacts && (self.producer.is_none() || cx.draw.chance(1, 15)) {
@@ -99,8 +92,8 @@ impl Script for TableClient {
         let error = first_error(&response);
         let id = cx.history.metadata.partition(self.topic, 0);
         match &response {
-            Response::InitProducerId(returned) => {
-                self.producer = cx.producer_id(returned)?.map(|id| (id, 0, 0))
+            Response::InitProducerId(response) => {
+                self.producer = cx.producer_id(response)?.map(|id| (id, 0, 0))
             }
             Response::Produce(_) if self.is_keyless => {
                 require!(
@@ -110,8 +103,8 @@ impl Script for TableClient {
                     error.name()
                 );
             }
-            Response::Produce(returned) if error == ErrorCode::None => {
-                let offset = returned.topics[0].partitions[0].base_offset;
+            Response::Produce(response) if error == ErrorCode::None => {
+                let offset = response.topics[0].partitions[0].base_offset;
                 require!(
                     self.producer.is_none() || offset == self.end,
                     "duplicated",
@@ -120,13 +113,10 @@ impl Script for TableClient {
                 );
                 self.end += self.batch.take().map_or(0, |(_, count)| count);
             }
-            Response::Fetch(returned) if !cx.may_retry(error) => {
-                self.position = records_of(&returned.topics[0].partitions[0].records)?.1
+            Response::Fetch(response) if !cx.may_retry(error) => {
+                self.position = records_of(&response.topics[0].partitions[0].records)?.1
             }
-            _ if cx.findings.excuses(
-                Excuse::FormerLeader,
-                error == ErrorCode::OutOfOrderSequenceNumber && cx.may_be_deposed(id),
-            ) => {}
+            _ if error == ErrorCode::OutOfOrderSequenceNumber && cx.excuses_former_leader(id) => {}
             _ => cx.allows(error, &[])?,
         }
         Ok(error == ErrorCode::None)

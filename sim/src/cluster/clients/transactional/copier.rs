@@ -22,7 +22,7 @@ use crate::cluster::report::findings::Violation;
 use crate::cluster::scenario::plan::Plan;
 use crate::cluster::scenario::workload::{TransactionsPlan, SHORT_SESSION_MS, TRANSACTION_GROUPS};
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Copier {
     producer: Producer,
     member: Membership,
@@ -58,13 +58,7 @@ impl Copier {
                 protocol,
                 plan.workload.first_topic(),
             )),
-            coordinator: None,
-            positions: BTreeMap::new(),
-            fetching: Fetching::default(),
-            inputs: Vec::new(),
-            may_pause: false,
-            is_rebalancing: false,
-            served_in: Phase::Chaos,
+            ..Copier::default()
         }
     }
 
@@ -138,10 +132,8 @@ impl Copier {
         };
         let Some(position) = self.positions.get(&route.id) else {
             self.fetching.route = route.clone();
-            return Some((
-                coordinator,
-                route.fetch_offset(self.member.config.group, true),
-            ));
+            let request = route.fetch_offset(self.member.config.group, true);
+            return Some((coordinator, request));
         };
         self.fetching = Fetching::new(route, *position, READ_COMMITTED);
         Some(self.fetching.call(route.leader, cx))
@@ -161,15 +153,15 @@ impl Copier {
         Ok(true)
     }
 
-    fn fetched_offset(&mut self, returned: &GroupOffsets, cx: &mut Context) -> ErrorCode {
-        if returned.error != ErrorCode::None {
-            return returned.error;
+    fn fetched_offset(&mut self, response: &GroupOffsets, cx: &mut Context) -> ErrorCode {
+        if response.error != ErrorCode::None {
+            return response.error;
         }
-        let returned = &returned.topics[0].partitions[0];
-        match returned.error {
+        let response = &response.topics[0].partitions[0];
+        match response.error {
             ErrorCode::None => {
                 self.positions
-                    .insert(self.fetching.route.id, returned.offset.max(0));
+                    .insert(self.fetching.route.id, response.offset.max(0));
             }
 
             ErrorCode::UnstableOffsetCommit => cx.findings.count("offset-unstable"),
@@ -185,11 +177,11 @@ impl Copier {
     ) -> Result<bool, Violation> {
         self.is_rebalancing = false;
         let error = match response {
-            Response::FindCoordinator(returned) => {
-                self.coordinator = cx.coordinator(returned)?;
+            Response::FindCoordinator(response) => {
+                self.coordinator = cx.coordinator(response)?;
                 return Ok(self.coordinator.is_some());
             }
-            Response::OffsetFetch(returned) => self.fetched_offset(&returned.groups[0], cx),
+            Response::OffsetFetch(response) => self.fetched_offset(&response.groups[0], cx),
             _ => {
                 let before = (self.member.identity(), self.member.owned.clone());
                 self.member.on_response(response, cx)?;

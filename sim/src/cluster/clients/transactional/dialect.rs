@@ -3,13 +3,14 @@
 use seedlog_core::api::Request;
 use seedlog_core::error_code::ErrorCode;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
     /// Protocol v1 from before PRODUCER_FENCED. The producer cannot bump its own epoch.
     Old,
     /// Protocol v1: the producer adds partitions itself, and keeps its epoch across transactions.
     V1,
     /// Protocol v2: a Produce adds its partition, and each EndTxn raises the epoch (KIP-890).
+    #[default]
     V2,
     /// Flink's sink, which produces as v2 and ends transactions as v1.
     Mixed,

@@ -44,7 +44,7 @@ enum InFlight {
     Step,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Producer {
     id: String,
     pub dialect: Dialect,
@@ -74,20 +74,8 @@ impl Producer {
             id: id.into(),
             dialect,
             is_careless,
-            timeout_ms: 0,
-            process: 0,
-            session: None,
             needs_epoch: true,
-            coordinator: None,
-            group_coordinator: None,
-            open: None,
-            in_flight: None,
-            version: None,
-            pipelined: Vec::new(),
-            failed: 0,
-            reconnects: false,
-            stalls_until_us: 0,
-            has_committed: None,
+            ..Producer::default()
         }
     }
 
@@ -316,14 +304,14 @@ impl Producer {
     pub fn on_response(&mut self, response: Response, cx: &mut Context) -> Result<bool, Violation> {
         let in_flight = self.in_flight;
         let reaction = match (&response, in_flight) {
-            (Response::FindCoordinator(returned), _) => {
-                return self.found(returned, cx).map(|()| true)
+            (Response::FindCoordinator(response), _) => {
+                return self.found(response, cx).map(|()| true)
             }
-            (Response::InitProducerId(returned), Some(InFlight::Init(place))) => {
-                self.initialized(returned, place, cx)?
+            (Response::InitProducerId(response), Some(InFlight::Init(place))) => {
+                self.initialized(response, place, cx)?
             }
-            (Response::Produce(returned), Some(InFlight::Step)) => {
-                return self.produced(&returned.topics[0].partitions[0], cx)
+            (Response::Produce(response), Some(InFlight::Step)) => {
+                return self.produced(&response.topics[0].partitions[0], cx)
             }
             // An earlier response on this connection has ended the step.
             (Response::Produce(_), _) => return Ok(false),
@@ -416,12 +404,12 @@ impl Producer {
     fn answered(&mut self, response: &Response, cx: &mut Context) -> Result<Reaction, Violation> {
         let step = self.open.as_ref().and_then(|it| it.steps.front()).cloned();
         let reaction = match (response, step) {
-            (Response::AddPartitionsToTxn(returned), _) => self.added(returned, cx)?,
-            (Response::AddOffsetsToTxn(returned), _) => {
-                self.judge(Responder::Coordinator, returned.error, cx)?
+            (Response::AddPartitionsToTxn(response), _) => self.added(response, cx)?,
+            (Response::AddOffsetsToTxn(response), _) => {
+                self.judge(Responder::Coordinator, response.error, cx)?
             }
-            (Response::TxnOffsetCommit(returned), Some(Step::CommitOffset(offset))) => {
-                return self.committed_offset(&offset, returned.topics[0].partitions[0].error, cx)
+            (Response::TxnOffsetCommit(response), Some(Step::CommitOffset(offset))) => {
+                return self.committed_offset(&offset, response.topics[0].partitions[0].error, cx)
             }
             (Response::OffsetCommit(_), Some(Step::CommitOutside(_))) => {
                 cx.allows(first_error(response), &[])?;
@@ -431,8 +419,8 @@ impl Producer {
                 cx.allows(first_error(response), &[ErrorCode::UnstableOffsetCommit])?;
                 return Ok(Reaction::Done);
             }
-            (Response::EndTxn(returned), Some(Step::End(is_commit))) => {
-                return self.ended(is_commit, returned, cx)
+            (Response::EndTxn(response), Some(Step::End(is_commit))) => {
+                return self.ended(is_commit, response, cx)
             }
             (other, _) => return Err(unexpected_response(other)),
         };
@@ -452,23 +440,16 @@ impl Producer {
         response: &AddPartitionsToTxnResponse,
         cx: &mut Context,
     ) -> Result<Reaction, Violation> {
-        let errors = || {
-            response
-                .topics
-                .iter()
-                .flat_map(|it| &it.partitions)
-                .map(|it| it.error)
+        let partitions = response.topics.iter().flat_map(|it| &it.partitions);
+        let mut errors = partitions.map(|it| it.error);
+        let is_cause = |it: &ErrorCode| *it != ErrorCode::OperationNotAttempted;
+        let Some(first) = errors.clone().find(is_cause) else {
+            let text = "AddPartitionsToTxn fails, and names no cause";
+            return Err(("answer-shape", text.into()));
         };
-        let first = errors().find(|it| *it != ErrorCode::OperationNotAttempted);
-        let first = first.ok_or_else(|| {
-            (
-                "answer-shape",
-                "AddPartitionsToTxn fails, and names no cause".into(),
-            )
-        })?;
         let is_unknown = first == ErrorCode::UnknownTopicOrPartition;
         let fits = |it| it == first || (is_unknown && it == ErrorCode::OperationNotAttempted);
-        if !errors().all(fits) {
+        if !errors.all(fits) {
             return Err(("answer-shape", "AddPartitionsToTxn has two outcomes".into()));
         }
         // A recreated topic may have fewer partitions.
@@ -498,12 +479,8 @@ impl Producer {
             return Ok(Reaction::Abort);
         }
         let reaction = self.judge(Responder::Leader, error, cx)?;
-        let write = cx
-            .history
-            .outcomes
-            .writes
-            .get_mut(&Written::Offset(offset.number));
-        if let Some(write) = write {
+        let writes = &mut cx.history.outcomes.writes;
+        if let Some(write) = writes.get_mut(&Written::Offset(offset.number)) {
             write.is_acknowledged = reaction == Reaction::Done;
         }
         Ok(reaction)
@@ -543,7 +520,7 @@ impl Producer {
     /// Handles the response to the oldest batch in flight.
     fn produced(
         &mut self,
-        returned: &PartitionProduced,
+        response: &PartitionProduced,
         cx: &mut Context,
     ) -> Result<bool, Violation> {
         let step = self.open.as_ref().and_then(|it| it.steps.front());
@@ -556,7 +533,7 @@ impl Producer {
             batch.route.id,
             batch.sequence,
             self.failed > 0,
-            returned.error,
+            response.error,
             cx,
         )?;
         let (Some(open), Some(session)) = (&mut self.open, &mut self.session) else {
@@ -569,7 +546,7 @@ impl Producer {
             Reaction::Done => {
                 batches.remove(self.failed);
                 open.has_added = true;
-                batch.acknowledge(returned.base_offset, session, cx)?;
+                batch.acknowledge(response.base_offset, session, cx)?;
             }
             Reaction::Retry => self.failed += 1,
             Reaction::Abort | Reaction::Restart => {

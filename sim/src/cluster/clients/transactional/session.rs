@@ -72,12 +72,10 @@ impl Circumstances<'_> {
     /// Whether a former coordinator may have decided the response, from state that its successor has changed since.
     fn may_be_stale(&self, responder: Responder, cx: &Context) -> bool {
         let home = cx.coordinator_of(self.id);
+        let metadata = &cx.history.metadata;
         match responder {
             Responder::Coordinator => cx.may_be_deposed(home),
-            Responder::Leader => cx
-                .history
-                .metadata
-                .may_have_former_leader(home, cx.call.sent_us),
+            Responder::Leader => metadata.may_have_former_leader(home, cx.call.sent_us),
         }
     }
 
@@ -95,11 +93,10 @@ impl Circumstances<'_> {
         let is_fenced = error == fenced || error == InvalidProducerIdMapping;
         let has_expired = error == InvalidProducerIdMapping && cx.plan.expires_ids();
         let is_stale = (is_fenced || error == not_open) && self.may_be_stale(responder, cx);
+        let is_ended_late = error == not_open && self.is_exposed;
         if has_expired
             || (is_fenced && self.may_be_fenced(cx))
-            || cx
-                .findings
-                .excuses(Excuse::LateEnd, error == not_open && self.is_exposed)
+            || cx.findings.excuses(Excuse::LateEnd, is_ended_late)
             || cx.findings.excuses(Excuse::FormerLeader, is_stale)
         {
             return Ok(Reaction::Restart);
@@ -134,11 +131,7 @@ impl Circumstances<'_> {
         }
         let reaction = self.judge(Responder::Leader, error, cx)?;
         // A former leader has not seen the abort, and mistakes a reused sequence for a retry.
-        let is_void = is_doubtful
-            && (error != ErrorCode::None
-                || cx
-                    .findings
-                    .excuses(Excuse::FormerLeader, cx.may_be_deposed(id)));
+        let is_void = is_doubtful && (error != ErrorCode::None || cx.excuses_former_leader(id));
         Ok(if is_void { Reaction::Abort } else { reaction })
     }
 }

@@ -11,7 +11,7 @@ use crate::cluster::history::{written, Promise, MARKER_KEYS};
 use crate::cluster::report::findings::Verdict;
 
 /// A batch for one partition. Its records are made when it is first sent.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Batch {
     pub route: Route,
     /// For each record, the input that it is a copy of.
@@ -67,9 +67,7 @@ impl Batch {
         Batch {
             route: route.clone(),
             inputs,
-            is_response_lost: false,
-            sequence: 0,
-            records: Vec::new(),
+            ..Batch::default()
         }
     }
 

@@ -35,11 +35,8 @@ impl Writer {
     }
 
     fn choose_partitions(&self, routes: &Routes, cx: &mut Context) -> Vec<Route> {
-        let doubtful = self
-            .producer
-            .session()
-            .into_iter()
-            .flat_map(|it| &it.doubtful);
+        let session = self.producer.session();
+        let doubtful = session.into_iter().flat_map(|it| &it.doubtful);
         let mut chosen = Vec::from_iter(doubtful.filter_map(|it| routes.get(it)).cloned());
         for _ in 0..cx.draw.between(1, 3) {
             let route = cx.any_of(routes.values());
@@ -97,10 +94,9 @@ impl Writer {
         let aborts = matches!(ending.last(), Some(Step::End(false)));
         if let Some(Step::Produce(batches)) = steps.last_mut() {
             let is_lost = aborts && dialect.adds_partitions() && cx.draw.chance(1, 4);
-            batches
-                .last_mut()
-                .into_iter()
-                .for_each(|it| it.is_response_lost = is_lost);
+            if let Some(last) = batches.last_mut() {
+                last.is_response_lost = is_lost;
+            }
         }
         if dialect != Dialect::Mixed && cx.draw.chance(1, 4) {
             steps.extend(Writer::offsets(routes, cx).unwrap_or_default());

@@ -8,6 +8,8 @@ use seedlog_core::ids::{PartitionId, Uuid};
 
 use super::event::{name_of, Event, Kind, METADATA_NAME};
 use super::transactions;
+use crate::cluster::check::responses::arrivals::rows;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::records_of;
 use crate::cluster::report::facts::Fact;
 
@@ -70,10 +72,8 @@ impl<'a> Words<'a> {
     }
 
     fn id(&self, topic: &TopicRef, index: i32) -> PartitionId {
-        let named = self.names.iter().find(|it| *it.1 == topic.name);
-        let topic = named.map_or(topic.id, |it| *it.0);
-        let index = index as u32;
-        PartitionId { topic, index }
+        let named = self.names.iter().find(|(_, name)| **name == topic.name);
+        partition_id(named.map_or(topic.id, |(id, _)| *id), index)
     }
 
     fn about(&mut self, id: PartitionId, phrase: String) {
@@ -103,26 +103,15 @@ impl<'a> Words<'a> {
         let group = group_of(request).map(|it| format!(" of group {it}"));
         let api = request.api().name;
         let colon = if self.phrases.is_empty() { "" } else { ": " };
-        self.event.text = format!(
-            "{api}{}{colon}{}",
-            group.unwrap_or_default(),
-            self.phrases.join("; ")
-        );
+        let phrases = self.phrases.join("; ");
+        self.event.text = format!("{api}{}{colon}{phrases}", group.unwrap_or_default());
         self.event
     }
 
     fn produced(&mut self, request: &ProduceRequest, response: &ProduceResponse) {
-        let counts = request
-            .topics
-            .iter()
-            .flat_map(|it| &it.partitions)
-            .map(record_count);
-        let parts = response
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        for ((topic, part), count) in parts.zip(counts) {
-            let id = self.id(&topic.topic, part.index);
+        let counts = rows(&request.topics).map(|(_, it)| record_count(it));
+        for ((topic, part), count) in rows(&response.topics).zip(counts) {
+            let id = self.id(topic, part.index);
             let from = part.base_offset;
             if self.succeeded(id, part.error) {
                 self.about(id, format!("{} acknowledged", offsets(from, from + count)));
@@ -131,25 +120,22 @@ impl<'a> Words<'a> {
         }
     }
 
-    fn fetched(&mut self, id: PartitionId, returned: &PartitionFetched) {
-        if !self.succeeded(id, returned.error) {
+    fn fetched(&mut self, id: PartitionId, response: &PartitionFetched) {
+        if !self.succeeded(id, response.error) {
             return;
         }
-        let (records, end) = records_of(&returned.records).unwrap_or_default();
+        let (records, end) = records_of(&response.records).unwrap_or_default();
         let read = records
             .first()
             .map_or("no record".into(), |it| offsets(it.offset, end));
-        let start = returned.log_start_offset;
-        let watermark = returned.high_watermark;
-        let isolation = transactions::isolation(returned);
-        self.about(
-            id,
-            format!("{read}, log start {start}, high watermark {watermark}{isolation}"),
-        );
-        let first = records.first();
-        self.event
-            .facts
-            .extend(first.map(|it| Fact::Records(id, it.offset..end)));
+        let start = response.log_start_offset;
+        let watermark = response.high_watermark;
+        let isolation = transactions::isolation(response);
+        let phrase = format!("{read}, log start {start}, high watermark {watermark}{isolation}");
+        self.about(id, phrase);
+        if let Some(first) = records.first() {
+            self.event.facts.push(Fact::Records(id, first.offset..end));
+        }
     }
 
     fn assigned(
@@ -157,19 +143,15 @@ impl<'a> Words<'a> {
         request: &ConsumerGroupHeartbeatRequest,
         response: &ConsumerGroupHeartbeatResponse,
     ) {
-        self.outcome(
-            response.error,
-            format!("{} has epoch {}", request.member_id, response.member_epoch),
-        );
+        let success = format!("{} has epoch {}", request.member_id, response.member_epoch);
+        self.outcome(response.error, success);
         let Some(assignment) = &response.assignment else {
             return;
         };
         let mut names = Vec::new();
         for assigned in &assignment.topics {
             for index in &assigned.partitions {
-                let topic = assigned.topic_id;
-                let index = *index as u32;
-                let id = PartitionId { topic, index };
+                let id = partition_id(assigned.topic_id, *index);
                 names.push(name_of(id, self.names));
                 self.event
                     .facts
@@ -186,21 +168,15 @@ impl<'a> Words<'a> {
     }
 
     fn committed(&mut self, request: &OffsetCommitRequest, response: &OffsetCommitResponse) {
-        let errors = response
-            .topics
-            .iter()
-            .flat_map(|it| &it.partitions)
-            .map(|it| it.error);
+        let results = response.topics.iter().flat_map(|it| &it.partitions);
         let parts = request
             .topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        for ((topic, part), error) in parts.zip(errors) {
+        for ((topic, part), error) in parts.zip(results.map(|it| it.error)) {
             let id = self.id(&topic.topic, part.index);
-            self.outcome(
-                error,
-                format!("{} committed at {}", name_of(id, self.names), part.offset),
-            );
+            let success = format!("{} committed at {}", name_of(id, self.names), part.offset);
+            self.outcome(error, success);
             if error == ErrorCode::None {
                 self.event
                     .facts
@@ -211,32 +187,22 @@ impl<'a> Words<'a> {
 
     fn of_partitions(&mut self, response: &Response) {
         match response {
-            Response::Fetch(returned) => {
-                for (topic, parts) in returned.topics.iter().map(PerTopic::parts) {
-                    parts
-                        .iter()
-                        .for_each(|it| self.fetched(self.id(topic, it.index), it));
+            Response::Fetch(response) => {
+                for (topic, part) in rows(&response.topics) {
+                    self.fetched(self.id(topic, part.index), part);
                 }
             }
-            Response::ListOffsets(returned) => {
-                for (topic, part) in returned
-                    .topics
-                    .iter()
-                    .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
-                {
-                    let id = self.id(&topic.topic, part.index);
+            Response::ListOffsets(response) => {
+                for (topic, part) in rows(&response.topics) {
+                    let id = self.id(topic, part.index);
                     if self.succeeded(id, part.error) {
                         self.about(id, format!("offset {}", part.offset));
                     }
                 }
             }
-            Response::DeleteRecords(returned) => {
-                for (topic, part) in returned
-                    .topics
-                    .iter()
-                    .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
-                {
-                    let id = self.id(&topic.topic, part.index);
+            Response::DeleteRecords(response) => {
+                for (topic, part) in rows(&response.topics) {
+                    let id = self.id(topic, part.index);
                     if self.succeeded(id, part.error) {
                         self.about(id, format!("now starts at {}", part.low_watermark));
                         self.event.facts.push(Fact::LogStart(id));
@@ -257,10 +223,8 @@ impl<'a> Words<'a> {
             Response::OffsetFetch(it) => {
                 let group = it.groups.first()?;
                 let part = group.topics.first().and_then(|it| it.partitions.first());
-                (
-                    group.error,
-                    format!("offset {}", part.map_or(-1, |it| it.offset)),
-                )
+                let offset = part.map_or(-1, |it| it.offset);
+                (group.error, format!("offset {offset}"))
             }
             Response::JoinGroup(it) => (it.error, format!("generation {}", it.generation_id)),
             Response::SyncGroup(it) => (it.error, done()),
@@ -283,24 +247,18 @@ impl<'a> Words<'a> {
 pub fn describe_request(request: &Request, names: &BTreeMap<Uuid, String>) -> Event {
     let mut words = Words::new(request, names);
     match request {
-        Request::Produce(requested) => {
-            for topic in &requested.topics {
-                for part in &topic.partitions {
-                    let count = record_count(part);
-                    let plural = if count == 1 { "" } else { "s" };
-                    words.about(
-                        words.id(&topic.topic, part.index),
-                        format!("{count} record{plural}"),
-                    );
-                }
+        Request::Produce(request) => {
+            for (topic, part) in rows(&request.topics) {
+                let count = record_count(part);
+                let plural = if count == 1 { "" } else { "s" };
+                let id = words.id(topic, part.index);
+                words.about(id, format!("{count} record{plural}"));
             }
         }
-        Request::Fetch(requested) => {
-            for topic in &requested.topics {
-                for part in &topic.partitions {
-                    let id = words.id(&topic.topic, part.index);
-                    words.about(id, format!("from {}", part.fetch_offset));
-                }
+        Request::Fetch(request) => {
+            for (topic, part) in rows(&request.topics) {
+                let id = words.id(topic, part.index);
+                words.about(id, format!("from {}", part.fetch_offset));
             }
         }
         Request::ConsumerGroupHeartbeat(it) => {
@@ -324,16 +282,15 @@ pub fn describe_response(
 ) -> Event {
     let mut words = Words::new(request, names);
     match (request, response) {
-        (Request::Produce(requested), Response::Produce(returned)) => {
-            words.produced(requested, returned)
+        (Request::Produce(request), Response::Produce(response)) => {
+            words.produced(request, response)
         }
-        (Request::OffsetCommit(requested), Response::OffsetCommit(returned)) => {
-            words.committed(requested, returned)
+        (Request::OffsetCommit(request), Response::OffsetCommit(response)) => {
+            words.committed(request, response)
         }
-        (
-            Request::ConsumerGroupHeartbeat(requested),
-            Response::ConsumerGroupHeartbeat(returned),
-        ) => words.assigned(requested, returned),
+        (Request::ConsumerGroupHeartbeat(request), Response::ConsumerGroupHeartbeat(response)) => {
+            words.assigned(request, response)
+        }
         _ => {
             words.of_whole(response);
             words.of_partitions(response);

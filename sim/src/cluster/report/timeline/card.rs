@@ -21,11 +21,9 @@ impl Explanation {
         let at = seconds(self.findings.now_us);
         let seen = seen.replace('\n', " ");
         lines.push(format!("  seen     {at} s: {seen:.SEEN_CHARS_MAX$}{more}"));
-        lines.extend(
-            self.disputed
-                .iter()
-                .map(|it| format!("  record   {}", it.text)),
-        );
+        for record in &self.disputed {
+            lines.push(format!("  record   {}", record.text));
+        }
         if let Some(event) = self.earlier.map(|it| &self.events[it]) {
             let at = seconds(event.at_us);
             let what = self.sentence(event);

@@ -14,15 +14,19 @@ struct Cell {
     replica: Option<ReplicaOffsets>,
 }
 
+fn replica_text(replica: Option<ReplicaOffsets>) -> String {
+    replica.map_or(".".into(), |it| {
+        let role = it.leads.map_or("F".into(), |epoch| format!("L{epoch}"));
+        format!("{role} {}/{}", it.watermark, it.end)
+    })
+}
+
 impl Cell {
     fn text(self) -> String {
-        match self.replica {
-            _ if !self.is_up => "down".into(),
-            None => ".".into(),
-            Some(it) => {
-                let role = it.leads.map_or("F".into(), |epoch| format!("L{epoch}"));
-                format!("{role} {}/{}", it.watermark, it.end)
-            }
+        if self.is_up {
+            replica_text(self.replica)
+        } else {
+            "down".into()
         }
     }
 }
@@ -35,7 +39,7 @@ impl Explanation {
             let is_general = it.subjects.is_empty() && it.kind != Kind::Call;
             !it.is_routine && (is_general || is_near(it))
         };
-        let mut returned = Vec::from_iter(self.events.iter().map(is_news));
+        let mut is_shown = Vec::from_iter(self.events.iter().map(is_news));
         if self.findings.violation.is_some() {
             let all = self.events.iter().enumerate().rev();
             // Requests are omitted, because each response repeats the subject of its request.
@@ -43,9 +47,9 @@ impl Explanation {
             let near =
                 all.filter(|(_, it)| is_near(it) && it.kind != Kind::Heartbeat && !is_request(it));
             let last = near.take(LAST_EVENTS).map(|it| it.0);
-            last.chain(self.earlier).for_each(|at| returned[at] = true);
+            last.chain(self.earlier).for_each(|at| is_shown[at] = true);
         }
-        returned
+        is_shown
     }
 
     fn heading(&self, log: &str, width: usize) -> Vec<String> {
@@ -69,25 +73,14 @@ impl Explanation {
     /// Returns the events of the partition or group in focus. Omits routine events, except the last before a failure.
     pub fn columns(&self) -> String {
         let log = Explanation::log_of(&self.subject);
-        let replicas = self
-            .events
-            .iter()
-            .filter(|it| it.concerns(&log))
-            .map(|it| it.replica);
-        let widths = replicas.map(|replica| {
-            Cell {
-                is_up: true,
-                replica,
-            }
-            .text()
-            .len()
-        });
+        let events = self.events.iter().filter(|it| it.concerns(&log));
+        let widths = events.map(|it| replica_text(it.replica).len());
         let width = widths.fold("down".len(), usize::max) + 2;
         let mut lines = self.heading(&log, width);
         let mut cells = vec![Cell::default(); self.nodes];
         // A client that retries gets the same error many times. The error is shown again only after another event.
-        let mut told_calls = Vec::new();
-        for ((at, event), is_told) in self.events.iter().enumerate().zip(self.selection(&log)) {
+        let mut shown_calls = Vec::new();
+        for ((at, event), is_shown) in self.events.iter().enumerate().zip(self.selection(&log)) {
             if let Lane::Node(node) = event.lane {
                 match event.kind {
                     Kind::Start | Kind::Death => {
@@ -103,7 +96,7 @@ impl Explanation {
                     _ => {}
                 }
             }
-            if !is_told {
+            if !is_shown {
                 continue;
             }
             let sentence = self.sentence(event);
@@ -111,20 +104,18 @@ impl Explanation {
             match event.kind {
                 Kind::Call if event.is_routine || is_earlier => {}
                 Kind::Call | Kind::Replication
-                    if !event.is_routine && told_calls.contains(&sentence) =>
+                    if !event.is_routine && shown_calls.contains(&sentence) =>
                 {
                     continue
                 }
-                Kind::Call | Kind::Replication => told_calls.push(sentence.clone()),
+                Kind::Call | Kind::Replication => shown_calls.push(sentence.clone()),
                 Kind::State if event.is_routine || event.subjects.is_empty() => {}
-                _ => told_calls.clear(),
+                _ => shown_calls.clear(),
             }
             let states = String::from_iter(cells.iter().map(|it| format!("{:width$}", it.text())));
             let mark = if is_earlier { "EARLIER " } else { "" };
-            lines.push(format!(
-                "{:>11}  {states}{mark}{sentence}",
-                seconds(event.at_us)
-            ));
+            let at = seconds(event.at_us);
+            lines.push(format!("{at:>11}  {states}{mark}{sentence}"));
         }
         lines.join("\n") + "\n"
     }

@@ -24,11 +24,8 @@ impl Disputed {
         }
         let marker = world.transactions.fold(id)?.marker_of(header);
         let end = marker.map_or("no marker has ended its transaction".into(), |it| {
-            format!(
-                "its {} marker is at offset {}",
-                outcome(it.is_commit),
-                it.offset
-            )
+            let outcome = outcome(it.is_commit);
+            format!("its {outcome} marker is at offset {}", it.offset)
         });
         let owner = world.history.outcomes.ids.get(&header.producer_id);
         Some(Disputed {

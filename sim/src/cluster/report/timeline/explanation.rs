@@ -39,12 +39,8 @@ pub fn explain(plan: &Plan, options: Options) -> Explanation {
     let mut world = run_until(world, u64::MAX);
     let mut events = world.timeline.take().unwrap_or_default().events;
     events.sort_by_key(|it| it.at_us);
-    let inside = world
-        .monitor
-        .contradicted
-        .0
-        .take()
-        .filter(|_| !options.clients_only);
+    let inside = world.monitor.contradicted.0.take();
+    let inside = inside.filter(|_| !options.clients_only);
     let fact = world.history.contradicted.0.take().or(inside);
     let fact = fact.filter(|_| world.findings.violation.is_some());
     let disputed = world.history.outcomes.disputed.iter();
@@ -141,10 +137,8 @@ impl Explanation {
         if subject.contains('/') {
             subject.into()
         } else {
-            format!(
-                "{OFFSETS_TOPIC}/{}",
-                partition_of(subject, OFFSETS_PARTITIONS)
-            )
+            let index = partition_of(subject, OFFSETS_PARTITIONS);
+            format!("{OFFSETS_TOPIC}/{index}")
         }
     }
 

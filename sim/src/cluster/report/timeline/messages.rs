@@ -73,10 +73,8 @@ fn pulled(it: &Pulled) -> Phrases {
         .iter()
         .map(|it| (it.position.id, continuation(it)));
     let watermarks = it.watermarks.iter().map(|it| {
-        (
-            it.id,
-            format!("high watermark {} in epoch {}", it.offset, it.leader_epoch),
-        )
+        let text = format!("high watermark {} in epoch {}", it.offset, it.leader_epoch);
+        (it.id, text)
     });
     batches.chain(watermarks).collect()
 }
@@ -98,11 +96,9 @@ fn phrases(message: &PeerMessage) -> Phrases {
         PeerMessage::Request(it) => of_metadata(format!("forwarded {}", api(it.key))),
         PeerMessage::Response(it) if it.key < 0 => of_metadata("not the controller".into()),
         PeerMessage::Response(it) => of_metadata(format!("response to {}", api(it.key))),
-        PeerMessage::AlterIsr(it) => it
-            .changes
-            .iter()
-            .map(|it| (it.id, isr_change(it)))
-            .collect(),
+        PeerMessage::AlterIsr(it) => {
+            Vec::from_iter(it.changes.iter().map(|it| (it.id, isr_change(it))))
+        }
         PeerMessage::Pull(it) => pull(it),
         PeerMessage::Pulled(it) => pulled(it),
         PeerMessage::CopyWanted(it) => {
@@ -110,11 +106,8 @@ fn phrases(message: &PeerMessage) -> Phrases {
         }
         PeerMessage::Copied(it) => {
             let count = batch_count(&it.batches);
-            let from = it.asked.offset;
-            vec![(
-                it.asked.id,
-                format!("a copy of {count} batches from {from}"),
-            )]
+            let text = format!("a copy of {count} batches from {}", it.asked.offset);
+            vec![(it.asked.id, text)]
         }
         PeerMessage::Enlist(_)
         | PeerMessage::Enlisted(_)
@@ -138,10 +131,8 @@ fn phrases(message: &PeerMessage) -> Phrases {
 pub fn sent(message: &PeerMessage, names: &BTreeMap<Uuid, String>) -> Event {
     let mut by_partition = BTreeMap::<String, Vec<String>>::new();
     for (id, phrase) in phrases(message) {
-        by_partition
-            .entry(name_of(id, names))
-            .or_default()
-            .push(phrase);
+        let name = name_of(id, names);
+        by_partition.entry(name).or_default().push(phrase);
     }
     let parts = by_partition
         .iter()

@@ -45,10 +45,8 @@ fn replica_text(name: &str, old: Option<ReplicaOffsets>, new: ReplicaOffsets) ->
         let role = new.leads.map_or(String::new(), |epoch| {
             format!(", and leads it in epoch {epoch}")
         });
-        return (
-            format!("opens {name} with log end {}{role}", new.end),
-            false,
-        );
+        let text = format!("opens {name} with log end {}{role}", new.end);
+        return (text, false);
     };
     let mut phrases = Vec::new();
     match new.leads {
@@ -85,11 +83,14 @@ fn replica_text(name: &str, old: Option<ReplicaOffsets>, new: ReplicaOffsets) ->
     ];
     let changes = changes.iter().filter(|it| it.0);
     phrases.extend(changes.map(|(_, what, offset)| format!("{what} {offset}")));
-    match phrases.is_empty() {
-        true => (format!("has no leader to follow in {name}"), is_routine),
-        false if is_routine => (format!("{} in {name}", phrases.join(", ")), true),
-        false => (phrases.join(", "), false),
-    }
+    let text = if phrases.is_empty() {
+        format!("has no leader to follow in {name}")
+    } else if is_routine {
+        format!("{} in {name}", phrases.join(", "))
+    } else {
+        phrases.join(", ")
+    };
+    (text, is_routine)
 }
 
 /// Describes an event that a shard reports to its operator, and returns whether the event is routine.
@@ -349,10 +350,8 @@ impl World {
     }
 
     fn observe_replica(&mut self, node: usize, id: PartitionId, new: ReplicaOffsets) {
-        let known = self
-            .timeline
-            .as_mut()
-            .and_then(|it| it.replicas.insert((node, id), new));
+        let timeline = self.timeline.as_mut();
+        let known = timeline.and_then(|it| it.replicas.insert((node, id), new));
         if known == Some(new) {
             return;
         }
@@ -383,23 +382,15 @@ impl World {
         }
         let old = std::mem::replace(&mut timeline.image, new.clone());
         let mut changes = broker_changes(&old, new);
-        for (id, state) in self
-            .monitor
-            .partitions()
-            .filter(|it| old.partition(it.0) != Some(it.1))
-        {
+        let partitions = self.monitor.partitions();
+        for (id, state) in partitions.filter(|(id, it)| old.partition(*id) != Some(*it)) {
             let name = name_of(id, &self.monitor.names);
             changes.push((partition_text(&name, state), Some(name)));
         }
-        for (_, topic) in old
-            .topics()
-            .iter()
-            .filter(|it| !new.topics().contains_key(it.0))
-        {
-            changes.push((
-                format!("topic {} is deleted", topic.name()),
-                Some(METADATA_NAME.into()),
-            ));
+        let topics = old.topics().iter();
+        for (_, topic) in topics.filter(|(id, _)| !new.topics().contains_key(id)) {
+            let text = format!("topic {} is deleted", topic.name());
+            changes.push((text, Some(METADATA_NAME.into())));
         }
         let events = changes.into_iter().map(|(text, subject)| Event {
             at_us: self.now_us,
@@ -415,10 +406,8 @@ impl World {
 fn broker_changes(old: &Image, new: &Image) -> Vec<(String, Option<String>)> {
     let mut texts = Vec::new();
     if let Some(it) = new.controller().filter(|it| old.controller() != Some(it)) {
-        texts.push(format!(
-            "n{} is the controller in epoch {}",
-            it.node.0, it.epoch
-        ));
+        let node = it.node.0;
+        texts.push(format!("n{node} is the controller in epoch {}", it.epoch));
     }
     for node in new.members().keys() {
         match (old.unfenced(*node).is_some(), new.unfenced(*node).is_some()) {

@@ -92,11 +92,11 @@ pub fn describe_response(response: &Response) -> Option<(ErrorCode, String)> {
 }
 
 /// Describes a fetched partition's last stable offset and aborted transactions. Empty if none is open or aborted.
-pub fn isolation(returned: &PartitionFetched) -> String {
-    let stable = returned.last_stable_offset;
-    let is_held = (0..returned.high_watermark).contains(&stable);
+pub fn isolation(response: &PartitionFetched) -> String {
+    let stable = response.last_stable_offset;
+    let is_held = (0..response.high_watermark).contains(&stable);
     let held = is_held.then(|| format!(", last stable offset {stable}"));
-    let aborted = returned.aborted.iter().flatten().map(|it| {
+    let aborted = response.aborted.iter().flatten().map(|it| {
         let producer = it.producer_id;
         let first = it.first_offset;
         format!(", producer {producer} aborted from {first}")
@@ -121,21 +121,14 @@ pub fn sent(message: &PeerMessage) -> Vec<(PartitionId, String)> {
             } else {
                 format!("is it in the transaction of {id}?")
             };
-            it.partitions
-                .iter()
-                .map(|it| (it.id, text.clone()))
-                .collect()
+            Vec::from_iter(it.partitions.iter().map(|it| (it.id, text.clone())))
         }
-        PeerMessage::Enlisted(returned) => {
+        PeerMessage::Enlisted(response) => {
             let text = |error: ErrorCode| match error {
-                ErrorCode::None => format!("producer {} may write", returned.producer_id),
-                _ => format!("producer {} gets {}", returned.producer_id, error.name()),
+                ErrorCode::None => format!("producer {} may write", response.producer_id),
+                _ => format!("producer {} gets {}", response.producer_id, error.name()),
             };
-            returned
-                .partitions
-                .iter()
-                .map(|it| (it.id, text(it.error)))
-                .collect()
+            Vec::from_iter(response.partitions.iter().map(|it| (it.id, text(it.error))))
         }
         PeerMessage::Markers(it) => {
             let all = it.markers.iter();

@@ -168,11 +168,8 @@ fn partition(line: &mut Line, plan: &Plan) -> Result<(usize, u32), TextError> {
         return Err(line.error(format!("name a partition, such as {name}/0")));
     }
     // Only partition 0 of a standard topic can be named, because the seed decides whether there are more.
-    let partitions = plan
-        .workload
-        .topics
-        .get(topic)
-        .map_or(1, |it| it.partitions);
+    let declared = plan.workload.topics.get(topic);
+    let partitions = declared.map_or(1, |it| it.partitions);
     let what = format!("a partition of {name}");
     let index = line.parse(index, &what, 0, u64::from(partitions) - 1)?;
     Ok((topic, index as u32))

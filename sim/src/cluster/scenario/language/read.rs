@@ -157,11 +157,8 @@ fn check_header(text: &str, plan: &Plan) -> Result<(), TextError> {
         }
     }
     if plan.mixed_clients == 0 {
-        refuse_above_zero(
-            text,
-            "sessions",
-            "sessions needs mixed_clients, whose topics it reads",
-        )?;
+        let why = "sessions needs mixed_clients, whose topics it reads";
+        refuse_above_zero(text, "sessions", why)?;
     }
     Ok(())
 }

@@ -116,11 +116,8 @@ fn declarations(workload: &Workload) -> Vec<String> {
     }
     if let Some(mut transactions) = workload.transactions {
         let mut defaults = TransactionsPlan::DEFAULT;
-        lines.push(feature(
-            "transactions",
-            &transactions.settings(),
-            &defaults.settings(),
-        ));
+        let settings = transactions.settings();
+        lines.push(feature("transactions", &settings, &defaults.settings()));
     }
     if let Some(mut http) = workload.http {
         let mut defaults = HttpPlan::DEFAULT;

@@ -70,10 +70,8 @@ impl Plan {
             pipeliners: draw.pick(&[0, 1, 2]),
             mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
             racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
-            abuser: Choices::new(seed, "cluster-abuser", 0).chance(1, 5).into(),
-            sustained: Choices::new(seed, "cluster-sustained", 0)
-                .chance(1, 3)
-                .into(),
+            abuser: has(seed, "cluster-abuser", 5).into(),
+            sustained: has(seed, "cluster-sustained", 3).into(),
             balancer: balancer(seed, brokers),
             security: has(seed, "security", 6).into(),
             tasks: (seed % TASKS_ONE_IN == 5).into(),
@@ -219,26 +217,19 @@ impl Plan {
         .concat()
         {
             let at_ms = draw.between(500, self.chaos_ms);
-            let for_ms = match kind {
+            let longest_ms = match kind {
                 Kind::StuckFolder | Kind::ClockJump => continue,
                 Kind::FullDisk | Kind::SlowJobs | Kind::HoldMetadata => 3_000,
                 _ => 300,
             };
-            self.insert(Fault::new(
-                at_ms,
-                kind,
-                Target::Node(0),
-                draw.below(for_ms),
-                draw.below(10_000),
-            ));
+            let for_ms = draw.below(longest_ms);
+            let value = draw.below(10_000);
+            self.insert(Fault::new(at_ms, kind, Target::Node(0), for_ms, value));
             if kind == Kind::Reshard && draw.chance(2, 3) {
-                self.insert(Fault::new(
-                    at_ms,
-                    draw.pick(&[Kind::PowerLoss, Kind::Reshard]),
-                    Target::Next(Cue::Starts),
-                    0,
-                    4 * draw.below(2_500) + 3,
-                ));
+                let restart = draw.pick(&[Kind::PowerLoss, Kind::Reshard]);
+                let target = Target::Next(Cue::Starts);
+                let value = 4 * draw.below(2_500) + 3;
+                self.insert(Fault::new(at_ms, restart, target, 0, value));
             }
         }
     }
@@ -272,15 +263,9 @@ impl Plan {
         let end_ms = self.chaos_ms.min(transactions::CHAOS_MAX_MS);
         for _ in 0..2 {
             let at_ms = draw.between(1_000, end_ms);
-            let node = draw.below(self.brokers);
+            let target = Target::Node(draw.below(self.brokers) as usize);
             let for_ms = up_to_one_of(draw, &[300, 2_000, 5_000]);
-            self.insert(Fault::new(
-                at_ms,
-                kind,
-                Target::Node(node as usize),
-                for_ms,
-                draw.below(10_000),
-            ));
+            self.insert(Fault::new(at_ms, kind, target, for_ms, draw.below(10_000)));
         }
     }
 
@@ -480,15 +465,12 @@ fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
     let node = Target::Node(draw.below(brokers as u64) as usize);
     let late = draw.pick(&[Kind::HoldMetadata, Kind::HoldSent, Kind::Stop]);
     let away_ms = draw.between(100, 600);
+    let proposer = Target::Next(Cue::AltersIsr);
+    let leader = Target::Next(Cue::Commits);
     vec![
         (0, Kind::Echo, Target::Controller, 1_500),
         (0, Kind::Stop, node, away_ms),
-        (
-            0,
-            late,
-            Target::Next(Cue::AltersIsr),
-            draw.between(50, 1_000),
-        ),
+        (0, late, proposer, draw.between(50, 1_000)),
         (
             away_ms + draw.below(300),
             Kind::CutBulk,
@@ -496,12 +478,7 @@ fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
             draw.between(500, 3_000),
         ),
         (draw.below(300), Kind::FalseHint, node, 0),
-        (
-            draw.below(900),
-            Kind::Stop,
-            Target::Next(Cue::Commits),
-            draw.between(20, 1_500),
-        ),
+        (draw.below(900), Kind::Stop, leader, draw.between(20, 1_500)),
     ]
 }
 

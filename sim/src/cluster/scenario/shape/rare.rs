@@ -31,12 +31,10 @@ impl Plan {
             // A leader with a full disk has no replica to hand over to, until it cannot even store the metadata.
             23 => {
                 (self.brokers, self.observers, self.controllers) = (5, 3, 2);
-                (
-                    self.journal_kib,
-                    self.pace_ms,
-                    self.chaos_ms,
-                    self.ballast_bytes,
-                ) = (8_192, 100, 19_000, 2_000);
+                self.journal_kib = 8_192;
+                self.pace_ms = 100;
+                self.chaos_ms = 19_000;
+                self.ballast_bytes = 2_000;
                 let full = |node| (500, Kind::FullDisk, Target::Node(node), 14_000);
                 vec![
                     full(1),

@@ -28,10 +28,8 @@ impl Plan {
         self.is_sim_3 = true;
         (self.workload.producers, self.workload.consumers) = (1, 1);
         // A transaction takes several commits, so the run is shorter and slower than others.
-        (self.chaos_ms, self.pace_ms) = (
-            self.chaos_ms.min(CHAOS_MAX_MS),
-            self.pace_ms.clamp(100, 200),
-        );
+        self.chaos_ms = self.chaos_ms.min(CHAOS_MAX_MS);
+        self.pace_ms = self.pace_ms.clamp(100, 200);
         self.faults.retain(|it| it.at_ms < self.chaos_ms);
         // With little memory for tails, open transactions reach the segments.
         self.tail_kib = draw.pick(&[self.tail_kib, 16]);
@@ -83,12 +81,9 @@ impl Plan {
             let configs = [configs, &[("internal.segment.bytes", "4096")]].concat();
             let has_fewest = name == "expiring" && draw.chance(1, 2);
             let replicas = if has_fewest { self.least_copies } else { 3 };
-            self.workload.topics.push(TopicPlan::new(
-                name,
-                draw.pick(&[1, 2]),
-                self.holders().min(replicas),
-                &configs,
-            ));
+            let partitions = draw.pick(&[1, 2]);
+            let topic = TopicPlan::new(name, partitions, self.holders().min(replicas), &configs);
+            self.workload.topics.push(topic);
         }
     }
 
