@@ -21,6 +21,21 @@ impl Instant {
     }
 }
 
+/// Exponential back-off: the wait between attempts doubles from `FIRST_MS` up to `LONGEST_MS`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Backoff<const FIRST_MS: u64, const LONGEST_MS: u64> {
+    wait_ms: u64,
+}
+
+impl<const FIRST_MS: u64, const LONGEST_MS: u64> Backoff<FIRST_MS, LONGEST_MS> {
+    /// Returns the time of the next attempt.
+    pub fn next(&mut self, now: Instant) -> Instant {
+        self.wait_ms = (2 * self.wait_ms).clamp(FIRST_MS, LONGEST_MS);
+        now.plus_millis(self.wait_ms)
+    }
+}
+
 /// The two clocks of one turn, read once by the driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {

@@ -10,28 +10,13 @@ use crate::group::partition_of;
 use crate::ids::{NodeId, PartitionId, ShardId};
 use crate::image::Image;
 use crate::metadata::shard_of;
-use crate::time::Instant;
 use crate::turn::Turn;
 
 /// The most partitions that one datagram names.
 pub const PARTITIONS_PER_DATAGRAM: usize = 1_000;
-/// The first and the longest wait for a response.
-const RESEND_MIN_MS: u64 = 50;
-const RESEND_MAX_MS: u64 = 1_000;
 
 /// The growing waits between the copies of a datagram.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Backoff {
-    wait_ms: u64,
-}
-
-impl Backoff {
-    /// Returns the time of the next retry, for a message that is sent now.
-    pub fn next(&mut self, now: Instant) -> Instant {
-        self.wait_ms = (2 * self.wait_ms).clamp(RESEND_MIN_MS, RESEND_MAX_MS);
-        now.plus_millis(self.wait_ms)
-    }
-}
+pub type Backoff = crate::time::Backoff<50, 1_000>;
 
 fn address_of(turn: &Turn, node: NodeId, shard: impl Fn(u16) -> u16) -> Option<Address> {
     let member = turn.image.members().get(&node)?;

@@ -6,16 +6,13 @@ use seedlog_core::api::{PartitionProduce, ProduceRequest, Request, TopicProduce,
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 use seedlog_core::principal::Identity;
-use seedlog_core::time::Instant;
+use seedlog_core::time::{Backoff, Instant};
 
 use super::requests::{Failure, RecordRef};
 use crate::records::{self, Record};
 
 /// The time that a leader gets for one attempt.
 const ATTEMPT_MS: i32 = 5_000;
-/// The first and the longest wait before an attempt is repeated.
-const BACKOFF_MS: (u64, u64) = (10, 250);
-
 /// The most times that a request with invalid records is halved. Each refused part costs a round trip and quota.
 const SPLITS_MAX: u8 = 6;
 
@@ -39,7 +36,7 @@ pub struct InFlightBatch {
     pub due: Option<Instant>,
     /// The failure that the records get if the batch is given up now.
     pub failure: Failure,
-    pub backoff_ms: u64,
+    pub backoff: Backoff<10, 250>,
 }
 
 impl InFlightBatch {
@@ -79,11 +76,6 @@ impl InFlightBatch {
             message: message.map(Arc::from),
             is_in_doubt: self.failure.is_in_doubt || may_be_appended,
         };
-    }
-
-    pub fn back_off(&mut self, now: Instant) {
-        self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS.0, BACKOFF_MS.1);
-        self.due = Some(now.plus_millis(self.backoff_ms));
     }
 
     /// Whether the leader has refused the batch for something that may be true of only some of its records.

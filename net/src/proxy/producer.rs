@@ -8,7 +8,7 @@ use seedlog_core::batch::sequence_after;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::{Bug, Knobs};
 use seedlog_core::principal::Identity;
-use seedlog_core::time::Instant;
+use seedlog_core::time::{Backoff, Instant};
 
 use super::in_flight::{InFlightBatch, Target};
 use super::partition::{Partition, Slot};
@@ -185,7 +185,7 @@ impl Producer {
         }
         batch.fail(told.error, told.error_message);
         if batch.failure.is_retriable() && !batch.refs.is_empty() {
-            batch.back_off(now);
+            batch.due = Some(batch.backoff.next(now));
             if self.knobs.plants(Bug::ProxyResendsWithNewSequence) {
                 batch.producer.2 = sequence_after(batch.producer.2, batch.records.len() as i32);
             }
@@ -308,7 +308,7 @@ impl Producer {
             producer,
             due: None,
             failure: Failure::new(ErrorCode::RequestTimedOut, false),
-            backoff_ms: 0,
+            backoff: Backoff::default(),
         })
     }
 
