@@ -7,6 +7,8 @@
 pub mod client;
 mod compat;
 #[doc(hidden)]
+pub mod consumer;
+#[doc(hidden)]
 pub mod decoders;
 mod handshake;
 mod legacy;

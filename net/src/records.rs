@@ -99,6 +99,24 @@ pub struct Borrowed<'a> {
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
 }
 
+impl Borrowed<'_> {
+    /// Returns a record that shares its fields with `plain`, the bytes that this one borrows from.
+    #[doc(hidden)]
+    pub fn into_record(self, plain: &Bytes) -> Record {
+        let share = |field: &[u8]| plain.slice_ref(field);
+        let headers = self.headers.into_iter();
+        Record {
+            offset: self.offset,
+            timestamp: self.timestamp,
+            key: self.key.map(share),
+            value: self.value.map(share),
+            headers: headers
+                .map(|(name, value)| (String::from_utf8_lossy(name).into(), value.map(share)))
+                .collect(),
+        }
+    }
+}
+
 /// Calls `take` for each record of a batch. `plain` is the batch's decompressed records section.
 pub fn each<'a>(
     head: &BatchHeader,
@@ -140,18 +158,8 @@ pub fn each_within<'a>(
 /// Returns the records of a batch. `plain` is the batch's decompressed records section.
 pub fn read(head: &BatchHeader, plain: Bytes) -> Result<Vec<Record>, Malformed> {
     let mut records = Vec::new();
-    let keep = |field: &[u8]| plain.slice_ref(field);
     each(head, &plain, |record| {
-        let headers = record.headers.into_iter();
-        records.push(Record {
-            offset: record.offset,
-            timestamp: record.timestamp,
-            key: record.key.map(keep),
-            value: record.value.map(keep),
-            headers: headers
-                .map(|(name, value)| (String::from_utf8_lossy(name).into(), value.map(keep)))
-                .collect(),
-        });
+        records.push(record.into_record(&plain));
         Ok(())
     })?;
     Ok(records)

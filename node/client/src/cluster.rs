@@ -1,13 +1,13 @@
 //! Requests about the cluster as a whole: brokers, the metadata quorum, replica status and reassignments.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::str::FromStr;
 
 use seedlog_base::logging::quorum::NO_CONTROLLER;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+pub use seedlog_net::consumer::TopicPartition;
 
 use crate::error::{check_code, ClientError, ClientErrorKind};
 use crate::routing::{join_host_port, Client};
@@ -26,14 +26,22 @@ pub const CHUNK_SIZE: usize = 200;
 /// The line with which a broker reports a full disk, in the error message of a successful DescribeCluster.
 pub const DISK_FULL: &str = "the disk is full";
 
+/// Unwraps a response of the API `$api`, or returns an error.
+#[macro_export]
+macro_rules! response {
+    ($api:ident, $response:expr) => {
+        match $response {
+            seedlog_core::api::Response::$api(it) => it,
+            other => return Err($crate::error::ClientError::unexpected(&other).into()),
+        }
+    };
+}
+
 /// Sends a request of the API `$api`, and unwraps the response of the same API.
 #[macro_export]
 macro_rules! call {
     ($client:expr, $api:ident, $request:expr) => {
-        match $client.call(&Request::$api($request))? {
-            Response::$api(it) => it,
-            other => return Err($crate::error::ClientError::unexpected(&other).into()),
-        }
+        $crate::response!($api, $client.call(&Request::$api($request))?)
     };
 }
 
@@ -54,28 +62,6 @@ impl FromStr for Selector {
             }
             None => Selector(text.into(), None),
         })
-    }
-}
-
-/// A topic name and a partition index.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TopicPartition {
-    pub topic: String,
-    pub index: i32,
-}
-
-impl TopicPartition {
-    pub fn new(topic: &str, index: i32) -> TopicPartition {
-        TopicPartition {
-            topic: topic.into(),
-            index,
-        }
-    }
-}
-
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, to: &mut fmt::Formatter) -> fmt::Result {
-        write!(to, "{}/{}", self.topic, self.index)
     }
 }
 
@@ -176,9 +162,7 @@ pub fn problems(
 
 /// The one quorum that a DescribeQuorum has asked for. `what` is the subject of an error.
 pub fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {
-    let Response::DescribeQuorum(response) = response else {
-        return Err(ClientError::unexpected(&response));
-    };
+    let response = response!(DescribeQuorum, response);
     let quorum = response
         .topics
         .into_iter()
@@ -431,9 +415,7 @@ pub struct Disk {
 impl Disk {
     /// Reads a broker's response to DescribeLogDirs.
     pub fn new(node: NodeId, response: Response) -> Result<Disk, ClientError> {
-        let Response::DescribeLogDirs(response) = response else {
-            return Err(ClientError::unexpected(&response));
-        };
+        let response = response!(DescribeLogDirs, response);
         let (what, mut disk) = (format!("the disk of broker {}", node.0), Disk::default());
         check_code(response.error, &what, None)?;
         for dir in response.dirs {

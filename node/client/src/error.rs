@@ -281,3 +281,10 @@ pub fn check_code(
         code => Err(ClientError::broker(code, subject, message)),
     }
 }
+
+/// Returns the first error code in a response, or NONE.
+pub fn first_error(response: &Response) -> ErrorCode {
+    let mut first = None;
+    response.for_each_error(|it| _ = first.get_or_insert(it));
+    first.unwrap_or_default()
+}

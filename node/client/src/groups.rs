@@ -7,16 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
+use seedlog_net::consumer::{self, all_offsets_request, Offsets, TopicPartition};
 
 use crate::error::{check_code, with_retries, ClientError};
+use crate::response;
 use crate::routing::Client;
-use crate::topics::{check_topic_id, describe_topic, offsets, topic_ref, LATEST};
+use crate::topics::{check_topic_id, describe_topic, offsets, LATEST};
 
 /// From this many records on, the log and `cluster health` mention the lag of a group.
 pub const LARGE_LAG: i64 = 10_000;
-
-/// An offset for each of some partitions, by topic and index.
-pub type Offsets = BTreeMap<(String, i32), i64>;
 
 /// A group of either protocol.
 #[derive(Debug)]
@@ -40,16 +39,16 @@ pub struct Participant {
     pub client: String,
     /// The client's host.
     pub host: String,
-    /// The assigned partitions, by topic and index.
-    pub owned: Vec<(String, i32)>,
+    /// The assigned partitions.
+    pub owned: Vec<TopicPartition>,
     /// Whether the member has yet to receive its target assignment.
     pub is_behind: bool,
     /// Why the member holds up a rebalance, if that was requested.
     pub why: String,
 }
 
-fn pairs(topic: String, indexes: Vec<i32>) -> impl Iterator<Item = (String, i32)> {
-    indexes.into_iter().map(move |index| (topic.clone(), index))
+fn partitions(topic: String, indexes: Vec<i32>) -> impl Iterator<Item = TopicPartition> {
+    (indexes.into_iter()).map(move |it| TopicPartition::new(&topic, it))
 }
 
 impl From<DescribedConsumerGroup> for Described {
@@ -61,7 +60,7 @@ impl From<DescribedConsumerGroup> for Described {
             client: member.client_id,
             host: member.client_host,
             owned: (member.assignment.topics.into_iter())
-                .flat_map(|it| pairs(it.topic_name, it.partitions))
+                .flat_map(|it| partitions(it.topic_name, it.partitions))
                 .collect(),
             why: member.why,
         });
@@ -85,7 +84,7 @@ impl From<DescribedGroup> for Described {
                 client: member.client_id,
                 host: member.client_host,
                 owned: (given.into_iter().flat_map(|it| it.topics))
-                    .flat_map(|it| pairs(it.topic, it.partitions))
+                    .flat_map(|it| partitions(it.topic, it.partitions))
                     .collect(),
                 is_behind: group.state != "Stable",
                 why: member.why,
@@ -103,11 +102,9 @@ impl From<DescribedGroup> for Described {
 /// The groups that one broker coordinates, in the order of their ids.
 pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, ClientError> {
     let request = Request::ListGroups(ListGroupsRequest::default());
-    let mut groups = with_retries(|| match client.call(&request)? {
-        Response::ListGroups(it) => {
-            check_code(it.error, "list of groups", None).map(|()| it.groups)
-        }
-        other => Err(ClientError::unexpected(&other)),
+    let mut groups = with_retries(|| {
+        let listed = response!(ListGroups, client.call(&request)?);
+        check_code(listed.error, "list of groups", None).map(|()| listed.groups)
     })?;
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
@@ -126,16 +123,12 @@ pub fn describe(
         if groups.is_empty() {
             return Ok(found);
         }
-        let request = DescribeGroupsRequest {
+        let request = Request::DescribeGroups(DescribeGroupsRequest {
             groups,
             why,
             ..DescribeGroupsRequest::default()
-        };
-        let groups = match client.call_with_reconnect(&Request::DescribeGroups(request))? {
-            Response::DescribeGroups(response) => response.groups,
-            other => return Err(ClientError::unexpected(&other)),
-        };
-        for group in groups {
+        });
+        for group in response!(DescribeGroups, client.call_with_reconnect(&request)?).groups {
             if group.error != ErrorCode::GroupIdNotFound {
                 let what = format!("group {}", group.group_id);
                 check_code(group.error, &what, group.error_message.as_deref())?;
@@ -160,11 +153,7 @@ fn consumer_groups(
     if !client.is_served(&request) {
         return Ok(found);
     }
-    let groups = match client.call_with_reconnect(&request)? {
-        Response::ConsumerGroupDescribe(response) => response.groups,
-        other => return Err(ClientError::unexpected(&other)),
-    };
-    for group in groups {
+    for group in response!(ConsumerGroupDescribe, client.call_with_reconnect(&request)?).groups {
         if group.error != ErrorCode::GroupIdNotFound {
             let what = format!("group {}", group.group_id);
             check_code(group.error, &what, group.error_message.as_deref())?;
@@ -188,12 +177,9 @@ pub fn committed(
     client: &mut Client,
     ids: &[String],
 ) -> Result<BTreeMap<String, Offsets>, ClientError> {
-    let request = committed_request(ids);
+    let request = all_offsets_request(ids);
     with_retries(|| {
-        let groups = match client.call_with_reconnect(&request)? {
-            Response::OffsetFetch(response) => response.groups,
-            other => return Err(ClientError::unexpected(&other)),
-        };
+        let groups = response!(OffsetFetch, client.call_with_reconnect(&request)?).groups;
         let mut found = BTreeMap::new();
         // Older versions support only one group, and do not name it.
         for (requested, group) in ids.iter().zip(groups) {
@@ -205,32 +191,10 @@ pub fn committed(
     })
 }
 
-/// Asks for all committed offsets of these groups.
-pub fn committed_request(ids: &[String]) -> Request {
-    let queries = ids.iter().map(|id| GroupOffsetQuery {
-        group_id: id.clone(),
-        topics: None,
-        ..GroupOffsetQuery::default()
-    });
-    Request::OffsetFetch(OffsetFetchRequest {
-        groups: queries.collect(),
-        ..OffsetFetchRequest::default()
-    })
-}
-
-/// Reads one group's part of the response to [`committed_request`].
+/// Reads one group's part of an OffsetFetch response.
 pub fn committed_in(group: &GroupOffsets, id: &str) -> Result<Offsets, ClientError> {
-    let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
-    check_code(group.error, &what, None)?;
-    for topic in &group.topics {
-        for part in &topic.partitions {
-            check_code(part.error, &what, None)?;
-            if part.offset >= 0 {
-                offsets.insert((topic.topic.name.clone(), part.index), part.offset);
-            }
-        }
-    }
-    Ok(offsets)
+    consumer::committed_in(group, |it| it.offset)
+        .map_err(|code| ClientError::broker(code, &format!("offsets of group {id}"), None))
 }
 
 /// Fetches all committed offsets of one group.
@@ -239,62 +203,30 @@ pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, ClientErro
     Ok(found.remove(id).unwrap_or_default())
 }
 
-/// The member on whose behalf offsets are committed.
-#[derive(Clone, Copy, Debug)]
-pub struct MemberEpoch<'a> {
-    /// The member id.
-    pub id: &'a str,
-    /// The member epoch.
-    pub epoch: i32,
-}
-
-/// Commits offsets as the given member, or from outside the group with `None`. If `of` is given, all offsets belong to
-/// that topic, and a recreated topic of the same name does not receive them.
+/// Sends a commit. If `of` is given, all offsets belong to that topic, and a recreated topic of the same name does not
+/// receive them.
 pub fn commit(
     client: &mut Client,
-    group: &str,
-    member: Option<MemberEpoch>,
-    offsets: &Offsets,
+    request: OffsetCommitRequest,
     of: Option<&TopicRef>,
 ) -> Result<(), ClientError> {
-    let mut topics: BTreeMap<&str, Vec<PartitionCommit>> = BTreeMap::new();
-    for ((topic, index), offset) in offsets {
-        topics.entry(topic).or_default().push(PartitionCommit {
-            index: *index,
-            offset: *offset,
-            ..PartitionCommit::default()
-        });
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| TopicCommit {
-        topic: of.cloned().unwrap_or_else(|| topic_ref(name)),
-        partitions,
-    });
-    let request = Request::OffsetCommit(OffsetCommitRequest {
-        group_id: group.to_string(),
-        epoch: member.map_or(-1, |it| it.epoch),
-        member_id: member.map_or("", |it| it.id).into(),
-        topics: topics.collect(),
-        ..OffsetCommitRequest::default()
-    });
+    let group = request.group_id.clone();
+    let request = Request::OffsetCommit(request);
     if let Some(topic) = of.filter(|_| !client.sends_ids(&request)) {
         check_topic_id(client, topic)?;
     }
-    with_retries(|| match client.call_with_reconnect(&request)? {
-        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|result| {
+    with_retries(|| {
+        for result in response!(OffsetCommit, client.call_with_reconnect(&request)?).topics {
             let topic = of.unwrap_or(&result.topic);
-            result.partitions.iter().try_for_each(|part| {
-                if part.error == ErrorCode::UnknownTopicId {
+            for it in &result.partitions {
+                if it.error == ErrorCode::UnknownTopicId {
                     check_topic_id(client, topic)?;
                 }
-                let (name, index) = (&topic.name, part.index);
-                check_code(
-                    part.error,
-                    &format!("commit of {name}/{index} in group {group}"),
-                    None,
-                )
-            })
-        }),
-        other => Err(ClientError::unexpected(&other)),
+                let subject = format!("commit of {}/{} in group {group}", topic.name, it.index);
+                check_code(it.error, &subject, None)?;
+            }
+        }
+        Ok(())
     })
 }
 
@@ -307,10 +239,8 @@ pub fn ends<'a>(
     for name in BTreeSet::from_iter(topics) {
         match describe_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
             Ok(ends) => {
-                found.extend(
-                    ends.into_iter()
-                        .map(|(index, end)| ((name.to_string(), index), end)),
-                );
+                let keyed = |(index, end)| (TopicPartition::new(name, index), end);
+                found.extend(ends.into_iter().map(keyed));
             }
             Err(failure) if failure.code() == ErrorCode::UnknownTopicOrPartition => {}
             Err(failure) => return Err(failure),

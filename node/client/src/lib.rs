@@ -9,8 +9,8 @@
 //! build a request or read a response, and `trouble.rs`.
 #![allow(missing_docs, reason = "the crate offers no API")]
 
-pub mod aborted;
 pub mod access;
+pub mod clock;
 pub mod cluster;
 pub mod connection;
 pub mod error;

@@ -4,19 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+use seedlog_net::consumer::{self, topic_fetch};
 
 use crate::error::{check_code, with_retries, ClientError};
+use crate::response;
 use crate::routing::Client;
 use crate::topics::{topic_ref, Isolation};
 
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
-
-/// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
-pub fn append_time(header: &BatchHeader) -> Option<i64> {
-    (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
-}
 
 /// Requests a producer id and epoch.
 pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
@@ -30,12 +26,10 @@ pub fn init_producer(
     subject: &str,
 ) -> Result<(i64, i16), ClientError> {
     let request = Request::InitProducerId(request);
-    with_retries(|| match client.call_with_reconnect(&request)? {
-        Response::InitProducerId(response) => {
-            check_code(response.error, subject, None)?;
-            Ok((response.producer_id, response.producer_epoch))
-        }
-        other => Err(ClientError::unexpected(&other)),
+    with_retries(|| {
+        let response = response!(InitProducerId, client.call_with_reconnect(&request)?);
+        check_code(response.error, subject, None)?;
+        Ok((response.producer_id, response.producer_epoch))
     })
 }
 
@@ -70,24 +64,7 @@ pub fn produce_of(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
 
 /// Builds a request that fetches each partition from its offset in `next`.
 pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>, isolation: Isolation) -> Request {
-    let partitions = next.iter().map(|(index, offset)| PartitionFetch {
-        follower: None,
-        index: *index,
-        current_leader_epoch: -1,
-        fetch_offset: *offset,
-        last_fetched_epoch: -1,
-        max_bytes: 4 << 20,
-    });
-    Request::Fetch(FetchRequest {
-        max_wait_ms: 500,
-        min_bytes: 1,
-        max_bytes: 16 << 20,
-        isolation: isolation as i8,
-        session_epoch: -1,
-        topics: vec![TopicFetch {
-            topic,
-            partitions: partitions.collect(),
-        }],
-        ..FetchRequest::default()
-    })
+    let positions = next.iter().map(|(index, offset)| (*index, *offset));
+    let topics = vec![topic_fetch(topic, positions, 4 << 20)];
+    Request::Fetch(consumer::fetch_request(topics, isolation, 500, 16 << 20))
 }

@@ -3,36 +3,17 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
-use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::{list_offsets_request, TopicPartition};
+pub use seedlog_net::consumer::{topic_ref, Isolation, EARLIEST, LATEST};
 
 use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::routing::Client;
+use crate::{call, response};
 
 /// The API key of CreateTopics, and its first version that lets the broker choose the replication factor (KIP-464).
 const CREATE_TOPICS: i16 = 19;
 const CHOOSES_REPLICAS: i16 = 4;
-
-/// The ListOffsets timestamp for the log start offset.
-pub const EARLIEST: i64 = -2;
-/// The ListOffsets timestamp for the high watermark.
-pub const LATEST: i64 = -1;
-
-/// Kafka's `isolation.level`, with its number on the wire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Isolation {
-    /// All records, also those of open and of aborted transactions.
-    ReadUncommitted = 0,
-    /// The log ends at the last stable offset, and lacks the records of aborted transactions.
-    ReadCommitted = 1,
-}
-
-/// Refers to a topic by name.
-pub fn topic_ref(name: &str) -> TopicRef {
-    TopicRef {
-        name: name.to_string(),
-        id: Uuid::ZERO,
-    }
-}
 
 /// Requests the metadata of one topic, or of all. It never creates a topic.
 pub fn metadata(
@@ -46,10 +27,8 @@ pub fn metadata(
         topic_operations: topic.is_some(),
         ..MetadataRequest::default()
     };
-    match client.call_with_reconnect(&Request::Metadata(request))? {
-        Response::Metadata(response) => Ok(response.topics),
-        other => Err(ClientError::unexpected(&other)),
-    }
+    let request = Request::Metadata(request);
+    Ok(response!(Metadata, client.call_with_reconnect(&request)?).topics)
 }
 
 /// Requests the metadata of a topic that must exist.
@@ -149,38 +128,17 @@ pub fn isolated_offsets(
     isolation: Isolation,
 ) -> Result<BTreeMap<i32, i64>, ClientError> {
     let name = topic.name();
-    let queries = topic
-        .partitions
-        .iter()
-        .map(|partition| PartitionOffsetQuery {
-            index: partition.index,
-            current_leader_epoch: -1,
-            timestamp,
-        });
-    let request = ListOffsetsRequest {
-        topics: vec![TopicOffsetQuery::new(topic_ref(name), queries.collect())],
-        timeout_ms: 30_000,
-        isolation: isolation as i8,
-    };
-    let request = Request::ListOffsets(request);
-    with_retries(|| match client.call(&request)? {
-        Response::ListOffsets(response) => {
-            let mut offsets = BTreeMap::new();
-            for part in response
-                .topics
-                .into_iter()
-                .flat_map(|topic| topic.partitions)
-            {
-                check_code(
-                    part.error,
-                    &format!("offsets of {name}/{}", part.index),
-                    None,
-                )?;
-                offsets.insert(part.index, part.offset);
-            }
-            Ok(offsets)
+    let indexes = topic.partitions.iter().map(|it| it.index);
+    let partitions = Vec::from_iter(indexes.map(|index| TopicPartition::new(name, index)));
+    let request = list_offsets_request(&partitions, timestamp, isolation, 30_000);
+    with_retries(|| {
+        let topics = response!(ListOffsets, client.call(&request)?).topics;
+        let mut offsets = BTreeMap::new();
+        for it in topics.into_iter().flat_map(|topic| topic.partitions) {
+            check_code(it.error, &format!("offsets of {name}/{}", it.index), None)?;
+            offsets.insert(it.index, it.offset);
         }
-        other => Err(ClientError::unexpected(&other)),
+        Ok(offsets)
     })
 }
 
@@ -194,12 +152,8 @@ pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedCon
         }],
         ..DescribeConfigsRequest::default()
     };
-    let results = match client.call(&Request::DescribeConfigs(request))? {
-        Response::DescribeConfigs(response) => response.results,
-        other => return Err(ClientError::unexpected(&other)),
-    };
     let mut configs = Vec::new();
-    for result in results {
+    for result in call!(client, DescribeConfigs, request).results {
         let what = format!("configs of {name}");
         check_code(result.error, &what, result.error_message.as_deref())?;
         configs.extend(result.configs);
@@ -240,17 +194,15 @@ fn alter_resources(client: &mut Client, resources: Vec<ConfigChanges>) -> Result
         resources,
         validate_only: false,
     };
-    match client.call(&Request::IncrementalAlterConfigs(request))? {
-        Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
-            let what = match it.resource_type {
-                RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
-                _ if it.resource_name.is_empty() => "all brokers",
-                _ => &format!("node {}", it.resource_name),
-            };
-            check_code(it.error, what, it.error_message.as_deref())
-        }),
-        other => Err(ClientError::unexpected(&other)),
-    }
+    let results = call!(client, IncrementalAlterConfigs, request).results;
+    results.iter().try_for_each(|it| {
+        let what = match it.resource_type {
+            RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
+            _ if it.resource_name.is_empty() => "all brokers",
+            _ => &format!("node {}", it.resource_name),
+        };
+        check_code(it.error, what, it.error_message.as_deref())
+    })
 }
 
 /// Increases the number of partitions of a topic to `total`.
@@ -269,16 +221,9 @@ pub fn create_partitions(
         timeout_ms: 30_000,
         validate_only,
     };
-    match client.call(&Request::CreatePartitions(request))? {
-        Response::CreatePartitions(response) => (response.topics.iter()).try_for_each(|it| {
-            check_code(
-                it.error,
-                &format!("topic {name}"),
-                it.error_message.as_deref(),
-            )
-        }),
-        other => Err(ClientError::unexpected(&other)),
-    }
+    let subject = format!("topic {name}");
+    let topics = call!(client, CreatePartitions, request).topics;
+    (topics.iter()).try_for_each(|it| check_code(it.error, &subject, it.error_message.as_deref()))
 }
 
 /// Where a config's value is set.

@@ -6,12 +6,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
 
-use crate::call;
 use crate::cluster::TopicPartition;
-use crate::error::{check_code, with_retries, ClientError};
+use crate::error::{check_code, first_error, with_retries, ClientError};
 use crate::records::init_producer;
 use crate::routing::Client;
 use crate::topics::{metadata, topic_ref};
+use crate::{call, response};
 
 /// The states of a transaction whose markers are not all written.
 pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
@@ -22,9 +22,7 @@ fn subject(id: &str) -> String {
 
 /// Fails with the first error of a response.
 fn check(response: &Response, subject: &str) -> Result<(), ClientError> {
-    let mut first = None;
-    response.for_each_error(|it| _ = first.get_or_insert(it));
-    check_code(first.unwrap_or_default(), subject, None)
+    check_code(first_error(response), subject, None)
 }
 
 /// The holder of a transactional id.
@@ -113,10 +111,7 @@ pub fn list(
         let mut all = Vec::new();
         for response in client.call_all(&request)? {
             check(&response, "list of transactions")?;
-            match response {
-                Response::ListTransactions(it) => all.extend(it.transactions),
-                other => return Err(ClientError::unexpected(&other)),
-            }
+            all.extend(response!(ListTransactions, response).transactions);
         }
         Ok(all)
     })?;

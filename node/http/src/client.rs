@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedlog_client::topics::{topic_ref, Isolation};
+use seedlog_client::response;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::principal::Identity;
+use seedlog_net::consumer::{list_offsets_request, Isolation, TopicPartition, LATEST};
 use tokio::time::{sleep, Instant};
 
 use super::brokers::{metadata_request, Brokers};
@@ -17,22 +18,6 @@ use super::error::{check, ApiError};
 /// How long a temporary error is retried.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
 pub const BACKOFF: Duration = Duration::from_millis(50);
-
-/// Unwraps a response of the API `$api`.
-macro_rules! response {
-    ($api:ident, $response:expr) => {
-        match $response {
-            seedlog_core::api::Response::$api(it) => it,
-            _ => {
-                return Err($crate::error::ApiError::new(
-                    500,
-                    "a broker has responded for another API",
-                ))
-            }
-        }
-    };
-}
-pub(super) use response;
 
 /// Repeats `attempt` while it fails with a temporary error.
 pub async fn with_retries<T>(
@@ -107,31 +92,15 @@ impl Client {
         let leaders = leaders.map_err(|it| ApiError::kafka(it, &subject, None))?;
         let (mut shares, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
         for &index in indexes {
-            shares
-                .entry(leaders.of(index))
-                .or_default()
-                .push(PartitionOffsetQuery {
-                    index,
-                    current_leader_epoch: -1,
-                    timestamp,
-                });
+            let share = shares.entry(leaders.of(index)).or_default();
+            share.push(TopicPartition::new(topic, index));
         }
         for share in shares.into_values() {
-            let index = share[0].index;
-            let request = Request::ListOffsets(ListOffsetsRequest {
-                topics: vec![TopicOffsetQuery::new(topic_ref(topic), share)],
-                timeout_ms: 5_000,
-                isolation: Isolation::ReadCommitted as i8,
-            });
-            let told = self
-                .brokers
-                .call_leader(topic, index, &self.identity, request)
-                .await;
-            let told = response!(
-                ListOffsets,
-                told.map_err(|it| ApiError::kafka(it, &subject, None))?
-            );
-            for it in told.topics.into_iter().flat_map(|it| it.partitions) {
+            let request = list_offsets_request(&share, timestamp, Isolation::ReadCommitted, 5_000);
+            let sent = (self.brokers).call_leader(topic, share[0].index, &self.identity, request);
+            let response = (sent.await).map_err(|it| ApiError::kafka(it, &subject, None))?;
+            let topics = response!(ListOffsets, response).topics;
+            for it in topics.into_iter().flat_map(|it| it.partitions) {
                 check(it.error, &subject)?;
                 found.insert(it.index, it.offset);
             }
@@ -149,10 +118,7 @@ impl Client {
         with_retries(async || {
             // The ends come first, so that no record falls between the two lookups.
             let mut offsets = match timestamp {
-                0.. => {
-                    self.list_offsets(topic, indexes, seedlog_client::topics::LATEST)
-                        .await?
-                }
+                0.. => self.list_offsets(topic, indexes, LATEST).await?,
                 _ => BTreeMap::new(),
             };
             let found = self.list_offsets(topic, indexes, timestamp).await?;
@@ -160,6 +126,16 @@ impl Client {
             Ok(offsets)
         })
         .await
+    }
+
+    /// [`Client::offsets`] for one partition.
+    pub async fn offset(
+        &self,
+        topic: &str,
+        index: i32,
+        time: i64,
+    ) -> Result<Option<i64>, ApiError> {
+        Ok(self.offsets(topic, &[index], time).await?.remove(&index))
     }
 
     /// The broker that coordinates a group.

@@ -8,45 +8,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use seedlog_client::aborted::Aborted;
-use seedlog_client::records::append_time;
-use seedlog_client::topics::{topic_ref, Isolation};
+use seedlog_client::error::first_error;
+use seedlog_client::response;
 use seedlog_core::api::*;
-use seedlog_core::batch::HEADER_LEN;
-use seedlog_core::codec::Malformed;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::QuotaKind;
 use seedlog_core::work::plain;
-use seedlog_net::records::{self, Borrowed};
+use seedlog_net::consumer::Isolation::ReadCommitted;
+use seedlog_net::consumer::{self, topic_ref, Offsets, ReadError, ReadLimits, TopicPartition};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use super::call::Limits;
-use super::client::{response, Client, BACKOFF};
+use super::client::{Client, BACKOFF};
 use super::error::{check, ApiError};
 use super::page::Page;
 
 /// The longest wait at a leader. A reader learns of a revoked right or a new assignment no later.
 const WAIT: Duration = Duration::from_secs(1);
-/// The most bytes of a batch after decompression.
-const PLAIN_BYTES_MAX: u64 = 8 << 20;
-/// The bounds on one record's headers, which grow many times over in JSON.
-const HEADERS_MAX: usize = 10_000;
-const HEADER_NAME_BYTES_MAX: usize = 1 << 20;
+const READ_LIMITS: ReadLimits = ReadLimits {
+    decompress: |attributes, records| plain(attributes, records, 8 << 20).ok(),
+    // Headers grow many times over in JSON.
+    headers_max: 10_000,
+    header_name_bytes_max: 1 << 20,
+};
 
-/// A topic's name and a partition's index.
-pub type Key = (String, i32);
-/// The next offset to read in each partition.
-pub type Positions = BTreeMap<Key, i64>;
+/// The positions in the partitions of one leader, by topic and index.
+type Share = BTreeMap<String, Vec<(i32, i64)>>;
 
 /// What has kept some partitions from being read.
 #[derive(Default)]
 pub struct Obstacles {
     /// The position of these is outside their log.
-    pub out_of_range: Vec<Key>,
+    pub out_of_range: Vec<TopicPartition>,
     /// An error that waiting for a leader does not cure.
     pub lasting: Option<ApiError>,
     /// A partition has no leader that responds.
@@ -54,11 +50,11 @@ pub struct Obstacles {
 }
 
 impl Obstacles {
-    fn add(&mut self, error: ErrorCode, (topic, index): &Key) {
+    fn add(&mut self, error: ErrorCode, partition: &TopicPartition) {
         use ErrorCode::*;
-        let described = || ApiError::kafka(error, &format!("{topic}/{index}"), Option::None);
+        let described = || ApiError::kafka(error, &partition.to_string(), Option::None);
         match error {
-            OffsetOutOfRange => self.out_of_range.push((topic.clone(), *index)),
+            OffsetOutOfRange => self.out_of_range.push(partition.clone()),
             LeaderNotAvailable | NotLeaderOrFollower | RequestTimedOut | OffsetNotAvailable
             | ReplicaNotAvailable => self.passing = Some(described()),
             _ => self.lasting = Some(described()),
@@ -84,30 +80,24 @@ fn rotate<T>(items: &mut [T], turn: usize) {
     items.rotate_left(turn % items.len().max(1));
 }
 
-fn fetch_request(share: &[(Key, i64)], max_bytes: i32, max_wait: Duration, turn: usize) -> Request {
-    let topics = share.chunk_by(|a, b| a.0 .0 == b.0 .0).map(|of_topic| {
-        let mut partitions =
-            Vec::from_iter(of_topic.iter().map(|((_, index), offset)| PartitionFetch {
-                index: *index,
-                fetch_offset: *offset,
-                max_bytes,
-                current_leader_epoch: -1,
-                last_fetched_epoch: -1,
-                follower: None,
-            }));
-        rotate(&mut partitions, scramble(turn));
-        TopicFetch::new(topic_ref(&of_topic[0].0 .0), partitions)
-    });
-    let mut topics = Vec::from_iter(topics);
+fn fetch_request(share: Share, max_bytes: i32, max_wait: Duration, turn: usize) -> Request {
+    let mut topics = Vec::new();
+    for (name, mut positions) in share {
+        rotate(&mut positions, scramble(turn));
+        topics.push(consumer::topic_fetch(
+            topic_ref(&name),
+            positions,
+            max_bytes,
+        ));
+    }
     rotate(&mut topics, turn);
-    Request::Fetch(FetchRequest {
-        max_wait_ms: max_wait.as_millis() as i32,
-        min_bytes: 1,
-        max_bytes,
-        isolation: Isolation::ReadCommitted as i8,
+    let max_wait_ms = max_wait.as_millis() as i32;
+    Request::Fetch(consumer::fetch_request(
         topics,
-        ..FetchRequest::default()
-    })
+        ReadCommitted,
+        max_wait_ms,
+        max_bytes,
+    ))
 }
 
 /// Leaders, topics and partitions must not rotate in step, or some partition would never come first.
@@ -117,63 +107,22 @@ fn scramble(turn: usize) -> usize {
 
 /// Adds a partition's records from `position` on to the page, and moves the position past them.
 fn decode(
-    topic: &str,
-    part: PartitionFetched,
+    partition: &TopicPartition,
+    fetched: &PartitionFetched,
     position: &mut i64,
     page: &mut Page,
 ) -> Result<(), ApiError> {
-    let (mut aborted, index) = (
-        Aborted::new(part.aborted.as_deref().unwrap_or_default()),
-        part.index,
-    );
-    let unreadable = |offset, why: &str| {
-        ApiError::new(
-            ApiError::PERMANENT,
-            format!("{topic}/{index}: cannot read the batch at offset {offset}: {why}"),
-        )
-    };
-    let bytes = match &part.records[..] {
-        [only] => only.clone(),
-        pieces => Bytes::from(pieces.concat()),
-    };
-    for (header, batch) in records::batches(bytes).map_err(|it| unreadable(*position, it.0))? {
-        if !(aborted.covers(&header) || header.is_control() || header.record_count == 0) {
-            let plain = plain(
-                header.attributes,
-                &batch.slice(HEADER_LEN..),
-                PLAIN_BYTES_MAX,
-            );
-            let plain = plain.map_err(|_| {
-                unreadable(
-                    *position,
-                    "it expands to more than 8 MiB; use a Kafka client",
-                )
-            })?;
-            let mut fits = true;
-            let read = records::each_within(&header, &plain, HEADERS_MAX, |record| {
-                if record.headers.iter().map(|it| it.0.len()).sum::<usize>() > HEADER_NAME_BYTES_MAX
-                {
-                    return Err(Malformed("the names of a record's headers are too long"));
-                }
-                if fits && record.offset >= *position {
-                    let timestamp = append_time(&header).unwrap_or(record.timestamp);
-                    let record = Borrowed {
-                        timestamp,
-                        ..record
-                    };
-                    fits = page.add(topic, index, &record);
-                    *position = record.offset + i64::from(fits);
-                }
-                Ok(())
-            });
-            read.map_err(|it| unreadable(*position, it.0))?;
-            if !fits {
-                break;
-            }
-        }
-        *position = header.next_offset().max(*position);
-    }
-    Ok(())
+    let read = consumer::read_partition(fetched, position, READ_LIMITS, |record, _| {
+        page.add(&partition.topic, partition.index, &record)
+    });
+    read.map_err(|error| {
+        let why = match error {
+            ReadError::Malformed(why) => why,
+            ReadError::Decompression { .. } => "it expands to more than 8 MiB; use a Kafka client",
+        };
+        let message = format!("{partition}: cannot read the batch at offset {position}: {why}");
+        ApiError::new(ApiError::PERMANENT, message)
+    })
 }
 
 impl Reader {
@@ -187,17 +136,17 @@ impl Reader {
 
     async fn by_leader(
         client: &Client,
-        positions: &Positions,
+        positions: &Offsets,
         obstacles: &mut Obstacles,
-    ) -> BTreeMap<NodeId, Vec<(Key, i64)>> {
-        let mut shares = BTreeMap::<_, Vec<_>>::new();
+    ) -> BTreeMap<NodeId, Share> {
+        let mut shares = BTreeMap::<_, Share>::new();
         for (key, offset) in positions {
-            let leaders = client.brokers.leaders(&key.0).await;
-            match leaders.and_then(|it| it.of(key.1).ok_or(ErrorCode::LeaderNotAvailable)) {
-                Ok(leader) => shares
-                    .entry(leader)
-                    .or_default()
-                    .push((key.clone(), *offset)),
+            let leaders = client.brokers.leaders(&key.topic).await;
+            match leaders.and_then(|it| it.of(key.index).ok_or(ErrorCode::LeaderNotAvailable)) {
+                Ok(leader) => {
+                    let of_topic = shares.entry(leader).or_default().entry(key.topic.clone());
+                    of_topic.or_default().push((key.index, *offset));
+                }
                 Err(error) => obstacles.add(error, key),
             }
         }
@@ -208,7 +157,7 @@ impl Reader {
     pub async fn read(
         &self,
         client: &Client,
-        positions: &mut Positions,
+        positions: &mut Offsets,
         page: &mut Page,
     ) -> Result<Obstacles, ApiError> {
         client
@@ -224,36 +173,32 @@ impl Reader {
         // The permit also covers the page, which is outside the pool until it is complete.
         let _permit = self.limits.fetches.acquire().await;
         for share in shares {
-            if page.is_full() {
+            let Some((topic, of_topic)) = share.first_key_value().filter(|_| !page.is_full())
+            else {
                 break;
-            }
-            let (first, request) = (
-                &share[0].0,
-                fetch_request(&share, page.room(), Duration::ZERO, scramble(turn)),
-            );
-            let told = match client
-                .brokers
-                .call_leader(&first.0, first.1, &client.identity, request)
-                .await
-            {
-                Ok(told) => response!(Fetch, told),
+            };
+            let (index, _) = of_topic[0];
+            let first = TopicPartition::new(topic, index);
+            let request = fetch_request(share, page.room(), Duration::ZERO, scramble(turn));
+            let sent = (client.brokers).call_leader(&first.topic, index, &client.identity, request);
+            let response = match sent.await {
+                Ok(response) => response!(Fetch, response),
                 Err(error) => {
-                    obstacles.add(error, first);
+                    obstacles.add(error, &first);
                     continue;
                 }
             };
-            check(told.error, "fetch")?;
-            for topic in told.topics {
-                for part in topic.partitions {
-                    let key = (topic.topic.name.clone(), part.index);
+            check(response.error, "fetch")?;
+            for topic in &response.topics {
+                for part in &topic.partitions {
+                    let key = TopicPartition::new(&topic.topic.name, part.index);
                     if part.error != ErrorCode::None {
                         obstacles.add(part.error, &key);
                     } else if let Some(position) =
                         positions.get_mut(&key).filter(|_| !page.is_full())
                     {
-                        obstacles.lasting = decode(&key.0, part, position, page)
-                            .err()
-                            .or(obstacles.lasting);
+                        let failure = decode(&key, part, position, page).err();
+                        obstacles.lasting = failure.or(obstacles.lasting);
                     }
                 }
             }
@@ -262,7 +207,7 @@ impl Reader {
     }
 
     /// Waits until there may be records at these positions, for at most `most`.
-    pub async fn wait(&self, client: &Client, positions: &Positions, most: Duration) {
+    pub async fn wait(&self, client: &Client, positions: &Offsets, most: Duration) {
         for (leader, share) in Reader::by_leader(client, positions, &mut Obstacles::default()).await
         {
             if !self.waits.leaders.borrow_mut().insert(leader) {
@@ -270,13 +215,9 @@ impl Reader {
             }
             let (waits, brokers) = (self.waits.clone(), client.brokers.clone());
             spawn_local(async move {
-                let told = brokers
-                    .wait_for_records(leader, fetch_request(&share, 1, most.min(WAIT), 0))
-                    .await;
-                let mut has_failed = told.is_err();
-                told.iter()
-                    .for_each(|it| it.for_each_error(|_| has_failed = true));
-                if has_failed {
+                let request = fetch_request(share, 1, most.min(WAIT), 0);
+                let response = brokers.wait_for_records(leader, request).await;
+                if !response.is_ok_and(|it| first_error(&it) == ErrorCode::None) {
                     sleep(BACKOFF).await;
                 }
                 waits.leaders.borrow_mut().remove(&leader);

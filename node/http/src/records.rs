@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
 use tokio::time::Instant;
 
 use super::call::{Call, Format};
 use super::error::ApiError;
 use super::page::{self, Framing, Page};
-use super::reader::{Positions, Reader};
+use super::reader::Reader;
 use super::reply::Reply;
 
 /// The default and the limit of `timeout`, in ms.
@@ -38,24 +38,14 @@ pub async fn read(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiErro
     let (client, deadline, mut page) = (&call.client, deadline(call)?, page(call, call.format()?)?);
     let (offset, timestamp) = (call.number("offset")?, call.number("timestamp")?);
     client.partition(topic, index).await?;
-    let at = async |time| {
-        Ok::<_, ApiError>(
-            client
-                .offsets(topic, &[index], time)
-                .await?
-                .remove(&index)
-                .unwrap_or(0),
-        )
-    };
+    let at = async |time| (client.offset(topic, index, time).await).map(|it| it.unwrap_or(0));
     let offset = match (offset, timestamp) {
         (Some(_), Some(_)) => return Err(ApiError::invalid("give offset or timestamp, not both")),
         (Some(offset), None) => offset,
         (None, time) => at(time.unwrap_or(EARLIEST)).await?,
     };
-    let (reader, mut positions) = (
-        Reader::new(call.limits.clone()),
-        Positions::from([((topic.into(), index), offset)]),
-    );
+    let reader = Reader::new(call.limits.clone());
+    let mut positions = Offsets::from([(TopicPartition::new(topic, index), offset)]);
     let mut stream = None;
     loop {
         let before = positions.clone();

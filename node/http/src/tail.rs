@@ -10,9 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::StatusCode;
-use seedlog_client::topics::{EARLIEST, LATEST};
 use seedlog_core::ids::Uuid;
 use seedlog_core::image::QuotaKind;
+use seedlog_net::consumer::{Offsets, TopicPartition, EARLIEST, LATEST};
 use serde_json::json;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_local;
@@ -23,7 +23,7 @@ use super::client::Client;
 use super::error::ApiError;
 use super::login::Session;
 use super::page::{self, Framing, Page};
-use super::reader::{Key, Positions, Reader};
+use super::reader::Reader;
 use super::reply::{self, Reply};
 
 const PARTITIONS_MAX: usize = 64;
@@ -45,7 +45,7 @@ struct Tail {
     /// The client has named no partitions, so it also gets those that are added.
     has_all: bool,
     format: Format,
-    positions: Positions,
+    positions: Offsets,
 }
 
 fn too_many() -> ApiError {
@@ -141,7 +141,7 @@ pub async fn open(call: Call, topic: &str) -> Result<Reply, ApiError> {
         reader: Reader::new(call.limits.clone()),
         positions: offsets
             .into_iter()
-            .map(|(index, offset)| ((topic.into(), index), offset))
+            .map(|(index, offset)| (TopicPartition::new(topic, index), offset))
             .collect(),
         client: call.client,
         session: call.session,
@@ -180,24 +180,19 @@ impl Tail {
         let pairs = Vec::from_iter(
             self.positions
                 .iter()
-                .map(|((_, index), offset)| format!("{index}={offset}")),
+                .map(|(it, offset)| format!("{}={offset}", it.index)),
         );
         format!("id: {}:{}\n\n", self.topic_id.to_base64(), pairs.join(","))
     }
 
     /// Moves a position that has left its log to the nearer end. Returns the event that tells the client.
-    async fn skip_gap(&mut self, key: Key) -> Result<String, ApiError> {
-        let at = async |time| {
-            Ok::<_, ApiError>(
-                self.client
-                    .offsets(&key.0, &[key.1], time)
-                    .await?
-                    .remove(&key.1),
-            )
-        };
-        let (from, start, end) = (self.positions[&key], at(EARLIEST).await?, at(LATEST).await?);
+    async fn skip_gap(&mut self, key: TopicPartition) -> Result<String, ApiError> {
+        let at = async |time| self.client.offset(&key.topic, key.index, time).await;
+        let from = self.positions[&key];
+        let start = at(EARLIEST).await?;
+        let end = at(LATEST).await?;
         let to = from.min(end.unwrap_or(from)).max(start.unwrap_or(0));
-        let gap = json!({"topic": key.0, "partition": key.1, "from": from, "to": to});
+        let gap = json!({"topic": key.topic, "partition": key.index, "from": from, "to": to});
         self.positions.insert(key, to);
         Ok(format!("event: gap\ndata: {gap}\n\n"))
     }
@@ -214,7 +209,8 @@ impl Tail {
             return Err(too_many());
         }
         for index in (self.positions.len()..leaders.nodes.len()).filter(|_| self.has_all) {
-            self.positions.insert((self.topic.clone(), index as i32), 0);
+            let added = TopicPartition::new(&self.topic, index as i32);
+            self.positions.insert(added, 0);
         }
         Ok(())
     }
@@ -227,7 +223,7 @@ impl Tail {
         events.inspect_err(|_| self.positions = before)
     }
 
-    async fn read_events(&mut self, before: &Positions) -> Result<Option<Bytes>, ApiError> {
+    async fn read_events(&mut self, before: &Offsets) -> Result<Option<Bytes>, ApiError> {
         let mut page = Page::new(self.format, Framing::Events, page::BYTES, usize::MAX);
         let obstacles = self
             .reader

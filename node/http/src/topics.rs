@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_client::response;
 use seedlog_client::topics::{EARLIEST, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -9,7 +10,6 @@ use serde_json::{json, Value};
 
 use super::brokers::metadata_request;
 use super::call::Call;
-use super::client::response;
 use super::error::{check, ApiError};
 use super::reply::Reply;
 

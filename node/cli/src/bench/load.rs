@@ -12,6 +12,7 @@ use seedlog_base::random::{self, RandomError};
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use seedlog_client::records::fetch_request;
+use seedlog_client::response;
 use seedlog_client::topics::{
     create_topic, describe_partitions, describe_topic, offsets, topic_ref, Isolation, EARLIEST,
     LATEST,
@@ -121,14 +122,8 @@ impl BenchFlags {
         connection: &mut BrokerConnection,
         next: &mut BTreeMap<i32, i64>,
     ) -> Result<Vec<BatchHeader>, ClientError> {
-        let response = match connection.call(&fetch_request(
-            topic_ref(&self.topic),
-            next,
-            Isolation::ReadUncommitted,
-        ))? {
-            Response::Fetch(response) => response,
-            other => return Err(ClientError::unexpected(&other)),
-        };
+        let request = fetch_request(topic_ref(&self.topic), next, Isolation::ReadUncommitted);
+        let response = response!(Fetch, connection.call(&request)?);
         let mut headers = Vec::new();
         self.each_batch(response, |index, header| {
             next.entry(index)

@@ -11,6 +11,7 @@ use seedlog_core::api::DescribedQuorum;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_net::consumer::Offsets;
 
 use super::status::{troubles, Unhealthy};
 use crate::error::CommandError;
@@ -258,7 +259,7 @@ fn lagging_groups(
     let topics = committed
         .values()
         .flat_map(|it| it.keys())
-        .map(|it| it.0.as_str());
+        .map(|it| it.topic.as_str());
     let ends = groups::ends(client, topics.filter(|it| !offline.contains(it)))
         .map_err(|it| it.to_string())?;
     let mut lags = Vec::from_iter(committed.iter().map(|(group, offsets)| {
@@ -276,9 +277,7 @@ fn lagging_groups(
 }
 
 /// The committed offsets of all groups. Each coordinator knows only its own.
-fn committed_offsets(
-    client: &mut Client,
-) -> Result<BTreeMap<String, groups::Offsets>, ClientError> {
+fn committed_offsets(client: &mut Client) -> Result<BTreeMap<String, Offsets>, ClientError> {
     let (addresses, mut committed) = (client.brokers()?, BTreeMap::new());
     let mut ask = |coordinator: &mut Client| {
         let ids = Vec::from_iter(groups::list(coordinator)?.into_iter().map(|it| it.group_id));

@@ -2,12 +2,6 @@
 
 mod member;
 
-use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, IsTerminal, Write};
-use std::thread;
-use std::time::{Duration, Instant};
-
-use bytes::Bytes;
 use clap::Args;
 use indicatif::ProgressBar;
 use rustix::event::PollFlags;
@@ -15,19 +9,23 @@ use rustix::fs::{fstat, FileType};
 use seedlog_base::logging::nonblocking::is_ready;
 #[cfg(not(test))]
 use seedlog_base::logging::writer::report_error;
-use seedlog_client::aborted::Aborted;
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::{append_time, fetch_request, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
+use seedlog_client::response;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
     check_topic_id, describe_partitions, describe_topic, isolated_offsets, offsets, Isolation,
     EARLIEST, LATEST,
 };
 use seedlog_core::api::*;
-use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
-use seedlog_net::records::{self, Record};
+use seedlog_net::consumer::{read_partition, ReadError, ReadLimits};
+use seedlog_net::records::Record;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::advice::with_advice;
 use crate::error::CommandError;
@@ -37,7 +35,7 @@ use crate::output::{print_line, progress};
 use crate::position::Position;
 use crate::record_text::{separator, Format, Printer};
 use crate::target::Target;
-use member::Member;
+use member::GroupMember;
 
 #[derive(Args, Debug)]
 pub struct Consume {
@@ -100,6 +98,12 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause of a consumer that has nothing to read.
 const IDLE: Duration = Duration::from_millis(100);
+
+const READ_LIMITS: ReadLimits = ReadLimits {
+    decompress: |attributes, records| plain(attributes, records, DECOMPRESSED_BYTES_MAX).ok(),
+    headers_max: usize::MAX,
+    header_name_bytes_max: usize::MAX,
+};
 
 /// The records that a fetch has returned for one partition.
 struct Fetched {
@@ -175,7 +179,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
     }
     if let Some(group) = &options.group {
         let group = find_group(client, group)?;
-        let mut member = Member::new(&group, read, options.from, options.isolation)?;
+        let mut member = GroupMember::new(&group, read, options.from, options.isolation)?;
         return match consume_in_group(client, &mut reader, &mut member, &ends) {
             // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
@@ -217,7 +221,7 @@ pub fn consume(options: &Consume) -> Result<(), CommandError> {
 fn consume_in_group(
     client: &mut Client,
     reader: &mut Reader,
-    member: &mut Member,
+    member: &mut GroupMember,
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), CommandError> {
     let no_signals = |e: io::Error| CommandError::io("cannot install signal handlers", e);
@@ -225,11 +229,11 @@ fn consume_in_group(
     while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         check_output_open()?;
         member.poll(client)?;
-        let mut next = member.next.clone();
+        let mut next = member.positions();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
             let printed = print_more(client, reader, &mut next);
-            member.next.extend(next);
+            member.advance(next);
             printed?;
         } else if options.until_end && member.is_settled(client)? {
             break;
@@ -289,7 +293,7 @@ fn print_more(
         records,
     } in fetched.partitions
     {
-        for record in records.iter().filter(|it| it.offset >= next[&index]) {
+        for record in &records {
             if reader.left == 0 {
                 after = record.offset;
                 break;
@@ -301,7 +305,7 @@ fn print_more(
                 .map_err(CommandError::output)?;
         }
         out.flush().map_err(CommandError::output)?;
-        next.insert(index, after.max(next[&index]));
+        next.insert(index, after);
     }
     fetched.error.map_or(Ok(()), |error| Err(error.into()))
 }
@@ -352,10 +356,7 @@ fn fetch(
     let request = fetch_request(topic.clone(), next, isolation);
     // A retry is safe: the offsets advance only when records are printed.
     with_retries(|| {
-        let response = match client.call_with_reconnect(&request)? {
-            Response::Fetch(response) => response,
-            other => return Err(ClientError::unexpected(&other)),
-        };
+        let response = response!(Fetch, client.call_with_reconnect(&request)?);
         check_code(response.error, "fetch", None)?;
         if is_in_doubt(&response) {
             check_topic_id(client, topic)?;
@@ -407,33 +408,24 @@ fn is_in_doubt(response: &FetchResponse) -> bool {
 fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, ClientError> {
     let what = format!("fetch of {topic}/{} from offset {from}", part.index);
     check_code(part.error, &what, None)?;
-    let (mut after, mut found) = (0, Vec::new());
-    let mut aborted = Aborted::new(part.aborted.as_deref().unwrap_or_default());
-    let batches = records::batches(Bytes::from(part.records.concat()));
-    for (header, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
-        after = header.next_offset();
-        if aborted.covers(&header) || header.is_control() || header.record_count == 0 {
-            // Skip aborted batches, transaction markers, and batches that compaction has emptied.
-            continue;
-        }
-        let inside = batch.slice(HEADER_LEN..);
-        let plain = plain(header.attributes, &inside, DECOMPRESSED_BYTES_MAX).map_err(|_| {
-            let at = header.base_offset;
-            ClientErrorKind::Malformed(format!(
-                "{what}: cannot decompress the batch at offset {at}"
-            ))
-        })?;
-        let read =
-            records::read(&header, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?;
-        found.extend(read.into_iter().map(|record| Record {
-            timestamp: append_time(&header).unwrap_or(record.timestamp),
-            ..record
-        }));
-    }
+    let mut next_offset = from;
+    let mut records = Vec::new();
+    let read = read_partition(part, &mut next_offset, READ_LIMITS, |record, plain| {
+        records.push(record.into_record(plain));
+        true
+    });
+    read.map_err(|error| {
+        ClientErrorKind::Malformed(match error {
+            ReadError::Malformed(why) => why.into(),
+            ReadError::Decompression { base_offset } => {
+                format!("{what}: cannot decompress the batch at offset {base_offset}")
+            }
+        })
+    })?;
     Ok(Fetched {
         index: part.index,
-        next_offset: after,
-        records: found,
+        next_offset,
+        records,
     })
 }
 

@@ -60,10 +60,10 @@ pub fn describe(
         .collect();
     let partitions: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
     // Request the end offsets after the commits, so that no commit appears to be past the end.
-    let ends = groups::ends(client, partitions.iter().map(|(topic, _)| topic.as_str()))?;
+    let ends = groups::ends(client, partitions.iter().map(|it| it.topic.as_str()))?;
     let progress = Vec::from_iter(partitions.into_iter().map(|it| Progress {
-        topic: &it.0,
-        index: it.1,
+        topic: &it.topic,
+        index: it.index,
         committed: committed.get(it).copied(),
         end: ends.get(it).copied(),
         owner: owners.get(it).copied(),

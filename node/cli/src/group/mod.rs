@@ -6,10 +6,11 @@ mod reset;
 
 use clap::Subcommand;
 use seedlog_base::logging::escape;
-use seedlog_client::error::{check_code, with_retries, ClientError};
+use seedlog_client::error::{check_code, with_retries};
 use seedlog_client::groups;
+use seedlog_client::response;
 use seedlog_client::routing::Client;
-use seedlog_core::api::{DeleteGroupsRequest, Request, Response};
+use seedlog_core::api::{DeleteGroupsRequest, Request};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::json;
 
@@ -89,11 +90,9 @@ fn remove(target: &Target, typed: &str, output: Output) -> Result<(), CommandErr
         groups: vec![name.to_string()],
     });
     let subject = format!("group {name}");
-    let deleted = with_retries(|| match client.call(&request)? {
-        Response::DeleteGroups(response) => {
-            (response.groups.iter()).try_for_each(|it| check_code(it.error, &subject, None))
-        }
-        other => Err(ClientError::unexpected(&other)),
+    let deleted = with_retries(|| {
+        let groups = response!(DeleteGroups, client.call(&request)?).groups;
+        (groups.iter()).try_for_each(|it| check_code(it.error, &subject, None))
     });
     deleted.map_err(|error| match error.code() {
         ErrorCode::GroupIdNotFound => describe::not_found(name),

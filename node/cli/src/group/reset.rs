@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{ArgGroup, Args};
 use seedlog_base::logging::escape;
 use seedlog_client::error::ClientError;
-use seedlog_client::groups::{self, Offsets};
+use seedlog_client::groups;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::{Consumer, Offsets, TopicPartition};
 use serde_json::{json, Value};
 
 use crate::error::CommandError;
@@ -59,14 +60,14 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     }
     let committed = groups::committed_by(client, name)?;
     let topics: BTreeSet<&String> = if options.topics.is_empty() {
-        committed.keys().map(|(topic, _)| topic).collect()
+        committed.keys().map(|it| &it.topic).collect()
     } else {
         options.topics.iter().collect()
     };
     let mut planned = Offsets::new();
     for topic in topics {
         let plan = plan(client, options, topic, &committed)?.into_iter();
-        planned.extend(plan.map(|(index, offset)| ((topic.clone(), index), offset)));
+        planned.extend(plan.map(|(index, offset)| (TopicPartition::new(topic, index), offset)));
     }
     if planned.is_empty() {
         return Err(CommandError::failed(format!(
@@ -74,14 +75,14 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
         )));
     }
     if options.execute {
-        let done = groups::commit(client, name, None, &planned, None);
-        done.map_err(|failure| match failure.code() {
+        let request = Consumer::new(name, None).commit_request(&planned, |_| None);
+        groups::commit(client, request, None).map_err(|failure| match failure.code() {
             // A member has joined since the check above.
             ErrorCode::UnknownMemberId => has_members(name),
             _ => failure.into(),
         })?;
     }
-    let rows = (planned.iter()).map(|(it, after)| (&it.0, it.1, committed.get(it), after));
+    let rows = (planned.iter()).map(|(it, after)| (&it.topic, it.index, committed.get(it), after));
     match output {
         Output::Json => {
             let rows = rows.map(|(topic, index, before, after)| {
@@ -130,7 +131,7 @@ fn plan(
     }
     let starts = offsets(client, &topic, EARLIEST)?.into_iter();
     let shifted = starts.filter_map(|(index, start)| {
-        let before = committed.get(&(name.to_string(), index))?;
+        let before = committed.get(&TopicPartition::new(name, index))?;
         let after = before.saturating_add(options.shift?);
         Some((index, after.min(*ends.get(&index)?).max(start)))
     });

@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_client::cluster::{Partitions, TopicPartition};
-use seedlog_client::groups::{committed_in, committed_request, lag, Described, Offsets};
+use seedlog_client::groups::{committed_in, lag, Described};
+use seedlog_client::response;
 use seedlog_client::topics::{Isolation, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
+use seedlog_net::consumer::{all_offsets_request, Offsets};
 use serde_json::{json, Value};
 
 use super::survey::{ask, matches, offset_json, Survey, DESCRIBED_MAX};
-use crate::client::response;
 use crate::error::{check, ApiError};
-
-type Ends = BTreeMap<TopicPartition, i64>;
 
 struct Group {
     described: Described,
@@ -26,7 +25,7 @@ struct Group {
 
 impl Group {
     /// The partitions that have a committed offset or an owner.
-    fn partitions(&self) -> BTreeSet<&(String, i32)> {
+    fn partitions(&self) -> BTreeSet<&TopicPartition> {
         let owned = self.described.members.iter().flat_map(|it| &it.owned);
         self.committed
             .iter()
@@ -36,24 +35,21 @@ impl Group {
     }
 
     /// The lag of all partitions with a committed offset, if there are any and all their ends are known.
-    fn lag(&self, ends: &Ends) -> Option<i64> {
+    fn lag(&self, ends: &Offsets) -> Option<i64> {
         let committed = self.committed.as_ref().filter(|it| !it.is_empty())?;
-        committed
-            .iter()
-            .try_fold(0i64, |sum, ((topic, index), offset)| {
-                let end = ends.get(&TopicPartition::new(topic, *index))?;
-                Some(sum.saturating_add(lag(*offset, *end)))
-            })
+        committed.iter().try_fold(0i64, |sum, (key, offset)| {
+            Some(sum.saturating_add(lag(*offset, *ends.get(key)?)))
+        })
     }
 
-    fn summary(&self, ends: &Ends) -> Value {
+    fn summary(&self, ends: &Offsets) -> Value {
         json!({
             "id": self.described.id,
             "protocol": self.described.protocol,
             "state": self.described.state,
             "coordinator": self.coordinator.0,
             "member_count": self.described.members.len(),
-            "topics": BTreeSet::from_iter(self.partitions().iter().map(|it| &it.0)),
+            "topics": BTreeSet::from_iter(self.partitions().iter().map(|it| &it.topic)),
             "lag": self.lag(ends),
         })
     }
@@ -102,12 +98,8 @@ async fn describe(
     if found.is_empty() {
         return Ok(Vec::new());
     }
-    let ids = Vec::from_iter(found.iter().map(|it| it.id.clone()));
-    let fetched = response!(
-        OffsetFetch,
-        survey.ask(node, committed_request(&ids)).await?
-    )
-    .groups;
+    let request = all_offsets_request(found.iter().map(|it| &it.id));
+    let fetched = response!(OffsetFetch, survey.ask(node, request).await?).groups;
     let fetched = BTreeMap::from_iter(fetched.iter().map(|it| (&it.group_id, it)));
     let groups = found.into_iter().map(|described| {
         let committed = fetched
@@ -123,9 +115,9 @@ async fn describe(
 }
 
 /// The end offsets of the groups' partitions. Call it after [`describe`], so that no commit appears past the end.
-async fn ends(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Ends {
+async fn ends(survey: &Survey<'_>, groups: &[Group], mut all: Partitions) -> Offsets {
     let used = BTreeSet::from_iter(groups.iter().flat_map(Group::partitions));
-    all.retain(|key, _| used.contains(&(key.topic.clone(), key.index)));
+    all.retain(|key, _| used.contains(key));
     survey
         .offsets(&all, LATEST, Isolation::ReadUncommitted)
         .await
@@ -190,10 +182,10 @@ pub async fn one(survey: &Survey<'_>, id: &str) -> Result<Value, ApiError> {
     );
     let partitions = group.partitions().into_iter().map(|key| {
         let committed = group.committed.as_ref().and_then(|it| it.get(key));
-        let end = ends.get(&TopicPartition::new(&key.0, key.1));
+        let end = ends.get(key);
         json!({
-            "topic": key.0,
-            "index": key.1,
+            "topic": key.topic,
+            "index": key.index,
             "committed": offset_json(committed),
             "end": offset_json(end),
             "lag": committed.zip(end).map(|(committed, end)| lag(*committed, *end)),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_client::cluster::{self, Disk, DiskFaults, Partitions, TopicPartition, TIMEOUT_MS};
+use seedlog_client::response;
 use seedlog_client::trouble::{self, KINDS};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
@@ -10,7 +11,6 @@ use seedlog_core::metadata::DATA_LOSS;
 use serde_json::{json, Value};
 
 use super::survey::{ask, matches, node_ids, Survey, PARTITIONS_PER_REQUEST};
-use crate::client::response;
 use crate::error::{check, ApiError};
 
 const TOPICS_PER_PAGE: usize = 12;

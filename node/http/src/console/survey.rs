@@ -10,15 +10,17 @@ use std::time::Duration;
 
 use seedlog_client::cluster::{add_page, Disk, Partitions, TopicPartition};
 use seedlog_client::error::{ClientError, ClientErrorKind};
-use seedlog_client::topics::{topic_ref, Isolation};
+use seedlog_client::response;
+use seedlog_client::topics::Isolation;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::list_offsets_request;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::client::{response, Client};
+use crate::client::Client;
 use crate::error::{check, ApiError};
 
 /// The longest wait for a broker.
@@ -34,7 +36,7 @@ macro_rules! ask {
         $crate::console::survey::ask!($survey, $survey.node(), $api, $request)
     };
     ($survey:expr, $node:expr, $api:ident, $request:expr) => {
-        $crate::client::response!($api, $survey.ask($node, Request::$api($request)).await?)
+        seedlog_client::response!($api, $survey.ask($node, Request::$api($request)).await?)
     };
 }
 pub(super) use ask;
@@ -203,22 +205,12 @@ impl Survey<'_> {
         for (key, it) in partitions.iter().filter(|it| it.1.leader != NodeId::NONE) {
             by_leader.entry(it.leader).or_default().push(key);
         }
-        let query = |key: &&TopicPartition| PartitionOffsetQuery {
-            index: key.index,
-            current_leader_epoch: -1,
-            timestamp,
-        };
+        let timeout_ms = PATIENCE.as_millis() as i32;
         let of_leader = async |(node, keys): (&NodeId, &Vec<&TopicPartition>)| {
             let mut found = Vec::new();
             for some in keys.chunks(PARTITIONS_PER_REQUEST) {
-                let topics = some.chunk_by(|a, b| a.topic == b.topic).map(|it| {
-                    TopicOffsetQuery::new(topic_ref(&it[0].topic), it.iter().map(query).collect())
-                });
-                let request = Request::ListOffsets(ListOffsetsRequest {
-                    topics: topics.collect(),
-                    timeout_ms: PATIENCE.as_millis() as i32,
-                    isolation: isolation as i8,
-                });
+                let request =
+                    list_offsets_request(some.iter().copied(), timestamp, isolation, timeout_ms);
                 found.extend(response!(ListOffsets, self.ask(*node, request).await?).topics);
             }
             Ok(found)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_client::response;
 use seedlog_client::transactions::{age_ms, offline_coordinator, partitions, OPEN_STATES};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
@@ -10,7 +11,6 @@ use serde_json::{json, Value};
 
 use super::survey::{ask, matches, Survey, DESCRIBED_MAX};
 use crate::brokers::metadata_request;
-use crate::client::response;
 use crate::error::{check, ApiError};
 
 /// The most partitions that are named for one transaction.

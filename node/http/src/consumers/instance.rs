@@ -5,33 +5,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_base::random;
-use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_client::error::first_error;
+use seedlog_core::api::Request;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+use seedlog_net::consumer::{
+    Consumer, Member, Offsets, Subscription, TopicPartition, EARLIEST, LATEST,
+};
 
 use super::bodies::Reset;
-use super::member::{Member, Subscription};
-use super::offsets::{self, Committed};
+use super::coordinator;
 use crate::client::Client;
 use crate::error::{check, ApiError};
 use crate::page::Page;
-use crate::reader::{Key, Positions, Reader};
+use crate::reader::Reader;
 
-/// Where its partitions come from.
-enum Source {
-    None,
-    Group(Member),
-    Assigned(BTreeSet<Key>),
-}
+/// The member gives a partition up as soon as it is revoked, so this only has to cover a slow coordinator.
+const REBALANCE_MS: i32 = 60_000;
 
 pub struct Instance {
-    group: String,
+    pub consumer: Consumer,
     reset: Reset,
     auto_commit: bool,
-    source: Source,
-    /// A partition has no position until it is first read or sought.
-    positions: Positions,
-    /// The positions as of the last commit or lookup.
-    committed: Positions,
 }
 
 fn wrong_state(why: &str) -> ApiError {
@@ -39,19 +34,21 @@ fn wrong_state(why: &str) -> ApiError {
 }
 
 /// Looks up where each of these partitions starts for `EARLIEST` or `LATEST`.
-pub async fn positions_at(client: &Client, keys: &[Key], time: i64) -> Result<Positions, ApiError> {
-    let (mut topics, mut found) = (BTreeMap::<_, BTreeSet<_>>::new(), Positions::new());
-    keys.iter()
-        .for_each(|(topic, index)| _ = topics.entry(topic).or_default().insert(*index));
+pub async fn positions_at(
+    client: &Client,
+    keys: &[TopicPartition],
+    time: i64,
+) -> Result<Offsets, ApiError> {
+    let mut topics = BTreeMap::<_, BTreeSet<_>>::new();
+    for key in keys {
+        topics.entry(&key.topic).or_default().insert(key.index);
+    }
+    let mut found = Offsets::new();
     for (topic, indexes) in topics {
-        let offsets = client
-            .offsets(topic, &Vec::from_iter(indexes), time)
-            .await?;
-        found.extend(
-            offsets
-                .into_iter()
-                .map(|(index, offset)| ((topic.clone(), index), offset)),
-        );
+        let indexes = Vec::from_iter(indexes);
+        for (index, offset) in client.offsets(topic, &indexes, time).await? {
+            found.insert(TopicPartition::new(topic, index), offset);
+        }
     }
     Ok(found)
 }
@@ -59,35 +56,9 @@ pub async fn positions_at(client: &Client, keys: &[Key], time: i64) -> Result<Po
 impl Instance {
     pub fn new(group: &str, reset: Reset, auto_commit: bool) -> Instance {
         Instance {
-            group: group.into(),
+            consumer: Consumer::new(group, None),
             reset,
             auto_commit,
-            source: Source::None,
-            positions: Positions::new(),
-            committed: Positions::new(),
-        }
-    }
-
-    pub fn group(&self) -> &str {
-        &self.group
-    }
-
-    pub fn positions(&self) -> &Positions {
-        &self.positions
-    }
-
-    pub fn subscription(&self) -> Option<&Subscription> {
-        match &self.source {
-            Source::Group(member) => Some(member.subscription()),
-            _ => None,
-        }
-    }
-
-    pub fn assignment(&self) -> Vec<Key> {
-        match &self.source {
-            Source::None => Vec::new(),
-            Source::Group(member) => member.owned().cloned().collect(),
-            Source::Assigned(keys) => keys.iter().cloned().collect(),
         }
     }
 
@@ -97,110 +68,95 @@ impl Instance {
         client: &Client,
         subscription: Subscription,
     ) -> Result<(), ApiError> {
-        let former = match &mut self.source {
-            Source::Assigned(_) => {
+        let is_assigned = !self.consumer.assignment().is_empty();
+        let former = match &mut self.consumer.member {
+            Some(member) => Some(member.subscribe(subscription)),
+            None if is_assigned => {
                 return Err(wrong_state(
                     "the instance has assigned partitions, so it cannot subscribe",
                 ))
             }
-            Source::Group(member) => Some(member.subscribe(subscription)),
-            Source::None => {
-                let id = random::uuid()
-                    .map_err(|it| ApiError::unavailable(it.to_string()))?
-                    .to_base64();
-                self.source = Source::Group(Member::new(&self.group, id, subscription));
+            None => {
+                let id = random::uuid().map_err(|it| ApiError::unavailable(it.to_string()))?;
+                let member = Member::new(id.to_base64(), subscription, REBALANCE_MS);
+                self.consumer.member = Some(member);
                 None
             }
         };
         let joined = self.heartbeat(client).await;
-        match (&joined, former, &mut self.source) {
-            (Err(_), Some(former), Source::Group(member)) => drop(member.subscribe(former)),
+        match (&joined, former, &mut self.consumer.member) {
+            (Err(_), Some(former), Some(member)) => drop(member.subscribe(former)),
             (Err(_), ..) => self.leave(client).await,
             _ => {}
         }
         joined
     }
 
-    pub async fn assign(&mut self, client: &Client, keys: BTreeSet<Key>) -> Result<(), ApiError> {
-        if let Source::Group(_) = self.source {
+    pub async fn assign(
+        &mut self,
+        client: &Client,
+        keys: BTreeSet<TopicPartition>,
+    ) -> Result<(), ApiError> {
+        if self.consumer.member.is_some() {
             return Err(wrong_state(
                 "the instance has a subscription, so it cannot be assigned partitions",
             ));
         }
         self.commit_automatically(client).await?;
-        self.positions.retain(|key, _| keys.contains(key));
-        self.committed.retain(|key, _| keys.contains(key));
-        self.source = if keys.is_empty() {
-            Source::None
-        } else {
-            Source::Assigned(keys)
-        };
+        let by_name = keys.into_iter().map(|it| (it, Uuid::ZERO));
+        self.consumer.assign(by_name.collect());
         Ok(())
     }
 
-    /// Gives up all partitions, without a commit.
+    /// Gives up all partitions, without a commit. If the heartbeat fails, the others wait for the session timeout.
     pub async fn leave(&mut self, client: &Client) {
-        (self.positions, self.committed) = Default::default();
-        if let Source::Group(member) = std::mem::replace(&mut self.source, Source::None) {
-            member.leave(client).await;
+        if let Some(request) = self.consumer.leave() {
+            let _ = client.call_coordinator(&self.consumer.group, request).await;
         }
     }
 
     pub async fn heartbeat(&mut self, client: &Client) -> Result<(), ApiError> {
-        let Source::Group(member) = &mut self.source else {
-            return Ok(());
-        };
-        let result = member.heartbeat_if_due(client).await;
-        for key in member.take_revoked() {
-            self.positions.remove(&key);
-            self.committed.remove(&key);
-        }
-        result
+        coordinator::heartbeat_if_due(client, &mut self.consumer).await
     }
 
-    pub fn check_assigned(&self, keys: &[Key]) -> Result<(), ApiError> {
-        let assigned = self.assignment();
-        match keys.iter().find(|it| assigned.binary_search(it).is_err()) {
-            Some((topic, index)) => Err(wrong_state(&format!(
-                "{topic}/{index} is not assigned to this instance"
+    pub fn check_assigned(&self, keys: &[TopicPartition]) -> Result<(), ApiError> {
+        let assigned = self.consumer.assignment();
+        match keys.iter().find(|it| !assigned.contains_key(it)) {
+            Some(key) => Err(wrong_state(&format!(
+                "{key} is not assigned to this instance"
             ))),
             None => Ok(()),
         }
     }
 
-    pub fn seek(&mut self, positions: Positions) {
-        self.positions.extend(positions);
+    pub fn seek(&mut self, positions: Offsets) {
+        self.consumer.positions.extend(positions);
     }
 
-    pub async fn commit(&mut self, client: &Client, offsets: Committed) -> Result<(), ApiError> {
-        let member = match &self.source {
-            Source::Group(member) => Some(member.id_and_epoch()),
-            _ => None,
-        };
-        let mut committed =
-            Positions::from_iter(offsets.iter().map(|(key, it)| (key.clone(), it.0)));
-        let error = if offsets.is_empty() {
-            ErrorCode::None
-        } else {
-            offsets::commit(client, &self.group, member, offsets).await?
-        };
-        if let (Source::Group(member), true) = (&mut self.source, error != ErrorCode::None) {
-            member.hurry();
+    pub async fn commit(
+        &mut self,
+        client: &Client,
+        offsets: Offsets,
+        metadata: impl Fn(&TopicPartition) -> Option<String>,
+    ) -> Result<(), ApiError> {
+        if offsets.is_empty() {
+            return Ok(());
         }
-        check(error, &format!("commit in group {}", self.group))?;
-        committed.retain(|key, _| self.positions.contains_key(key));
-        self.committed.extend(committed);
-        Ok(())
+        let consumer = &mut self.consumer;
+        let request = Request::OffsetCommit(consumer.commit_request(&offsets, metadata));
+        let error = first_error(&client.call_coordinator(&consumer.group, request).await?);
+        if error == ErrorCode::None {
+            consumer.commit_succeeded(offsets);
+        } else if let Some(member) = &mut consumer.member {
+            member.heartbeat_at_once();
+        }
+        check(error, &format!("commit in group {}", consumer.group))
     }
 
     /// Commits the position of each partition that it still has.
     pub async fn commit_delivered(&mut self, client: &Client) -> Result<(), ApiError> {
-        let moved = self
-            .positions
-            .iter()
-            .filter(|(key, at)| self.committed.get(*key) != Some(at));
-        let moved = moved.map(|(key, at)| (key.clone(), (*at, None))).collect();
-        self.commit(client, moved).await
+        let offsets = self.consumer.uncommitted();
+        self.commit(client, offsets, |_| None).await
     }
 
     /// As in Kafka's clients, a refusal for the group's state or a deleted topic is no error. Those records come again.
@@ -216,35 +172,32 @@ impl Instance {
         }
     }
 
-    async fn reset(&mut self, client: &Client, keys: &[Key]) -> Result<(), ApiError> {
+    async fn reset(&mut self, client: &Client, keys: &[TopicPartition]) -> Result<(), ApiError> {
         let time = match (self.reset, keys.first()) {
             (_, None) => return Ok(()),
             (Reset::Earliest, _) => EARLIEST,
             (Reset::Latest, _) => LATEST,
-            (Reset::None, Some((topic, index))) => {
+            (Reset::None, Some(key)) => {
                 return Err(wrong_state(&format!(
-                    "{topic}/{index} has no valid offset, and auto.offset.reset is none"
+                    "{key} has no valid offset, and auto.offset.reset is none"
                 )))
             }
         };
-        self.positions
-            .extend(positions_at(client, keys, time).await?);
+        self.seek(positions_at(client, keys, time).await?);
         Ok(())
     }
 
     /// Finds the position of each new partition.
     pub async fn look_up_positions(&mut self, client: &Client) -> Result<(), ApiError> {
-        let mut new = self.assignment();
-        new.retain(|it| !self.positions.contains_key(it));
+        let new = self.consumer.without_position();
         if new.is_empty() {
             return Ok(());
         }
-        for (key, (offset, _)) in offsets::fetch(client, &self.group, &new).await? {
-            self.committed.insert(key.clone(), offset);
-            self.positions.insert(key, offset);
-        }
-        new.retain(|it| !self.positions.contains_key(it));
-        self.reset(client, &new).await?;
+        let committed = coordinator::committed(client, &self.consumer.group, &new, |it| it.offset);
+        let committed = committed.await?;
+        self.consumer.resume_from(&committed);
+        let uncommitted = self.consumer.without_position();
+        self.reset(client, &uncommitted).await?;
         // Otherwise the next owner would start at a later end, and skip what this one has not processed.
         self.commit_automatically(client).await
     }
@@ -255,15 +208,15 @@ impl Instance {
         client: &Client,
         reader: &Reader,
         page: &mut Page,
-    ) -> Result<Positions, ApiError> {
-        if let Source::None = self.source {
+    ) -> Result<Offsets, ApiError> {
+        if self.consumer.member.is_none() && self.consumer.assignment().is_empty() {
             return Err(wrong_state(
                 "the instance has no subscription and no assigned partitions",
             ));
         }
         self.heartbeat(client).await?;
         self.look_up_positions(client).await?;
-        let mut after = self.positions.clone();
+        let mut after = self.consumer.positions.clone();
         let obstacles = reader.read(client, &mut after, page).await?;
         self.reset(client, &obstacles.out_of_range).await?;
         after.retain(|key, _| !obstacles.out_of_range.contains(key));

@@ -8,23 +8,22 @@ use std::time::Duration;
 use hyper::Method;
 use percent_encoding::{utf8_percent_encode, AsciiSet, NON_ALPHANUMERIC};
 use seedlog_base::random;
-use seedlog_client::topics::{EARLIEST, LATEST};
 use seedlog_core::principal::Principal;
+use seedlog_net::consumer::{Subscription, TopicPartition, EARLIEST, LATEST};
 use serde_json::{json, Value};
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, Instant};
 
 use super::bodies::{Creation, Offsets, Partitions, Seek, Topics};
+use super::coordinator;
 use super::instance::{positions_at, Instance};
-use super::member::Subscription;
-use super::offsets::{self, Committed};
 use crate::call::{Call, Format};
 use crate::client::{with_retries, Client};
 use crate::error::ApiError;
 use crate::json::Object;
 use crate::memory::Charge;
-use crate::reader::{Key, Positions, Reader};
+use crate::reader::Reader;
 use crate::reply::{self, Reply};
 use crate::{guard, records};
 
@@ -74,11 +73,11 @@ async fn maintain(table: Table, address: Address, entry: Rc<Entry>, client: Clie
     entry.instance.lock().await.leave(&client).await;
 }
 
-async fn read_keys(call: &mut Call) -> Result<Vec<Key>, ApiError> {
+async fn read_keys(call: &mut Call) -> Result<Vec<TopicPartition>, ApiError> {
     let partitions = call.read_json::<Partitions>().await?.partitions.0;
     Ok(partitions
         .into_iter()
-        .map(|Object(it)| (it.topic.0, it.partition.0))
+        .map(|Object(it)| TopicPartition::new(&it.topic.0, it.partition.0))
         .collect())
 }
 
@@ -210,10 +209,11 @@ impl Entry {
 
     async fn subscription(&self, call: &Call) -> Result<Reply, ApiError> {
         let instance = self.instance.lock().await;
-        let topics = match instance.subscription() {
-            Some(Subscription::Topics(names)) => names.iter().cloned().collect(),
+        let consumer = &instance.consumer;
+        let topics = match consumer.member.as_ref().map(|it| &it.subscription) {
+            Some(Subscription::Topics(names)) => names.iter().collect(),
             Some(Subscription::Pattern(_)) => {
-                instance.assignment().into_iter().map(|it| it.0).collect()
+                consumer.assignment().keys().map(|it| &it.topic).collect()
             }
             None => BTreeSet::new(),
         };
@@ -222,13 +222,12 @@ impl Entry {
 
     async fn assign(&self, call: &mut Call) -> Result<Reply, ApiError> {
         let keys = BTreeSet::from_iter(read_keys(call).await?);
-        for topic in BTreeSet::from_iter(keys.iter().map(|it| &it.0)) {
+        for topic in BTreeSet::from_iter(keys.iter().map(|it| &it.topic)) {
             let count = call.client.topic(topic, false).await?.partitions.len() as i32;
-            if let Some((_, index)) = keys
-                .iter()
-                .find(|it| it.0 == *topic && !(0..count).contains(&it.1))
-            {
-                return Err(ApiError::no_partition(topic, *index));
+            let is_missing =
+                |it: &&TopicPartition| it.topic == *topic && !(0..count).contains(&it.index);
+            if let Some(key) = keys.iter().find(is_missing) {
+                return Err(ApiError::no_partition(topic, key.index));
             }
         }
         let (charge, mut instance) = (
@@ -242,8 +241,9 @@ impl Entry {
     }
 
     async fn assignment(&self, call: &Call) -> Result<Reply, ApiError> {
-        let keys = self.instance.lock().await.assignment().into_iter();
-        let partitions = keys.map(|(topic, index)| json!({"topic": topic, "partition": index}));
+        let instance = self.instance.lock().await;
+        let keys = instance.consumer.assignment().keys();
+        let partitions = keys.map(|it| json!({"topic": it.topic, "partition": it.index}));
         call.json(&json!({"partitions": Value::from_iter(partitions)}))
     }
 
@@ -252,12 +252,15 @@ impl Entry {
         let body: Option<Offsets> = call.read_optional_json().await?;
         let mut instance = self.instance.lock().await;
         if let Some(given) = body.and_then(|it| it.offsets) {
-            let mut offsets = Committed::new();
+            let mut offsets = BTreeMap::new();
+            let mut metadata = BTreeMap::new();
             for Object(it) in given.0 {
-                let next = it.checked(-1)? + 1;
-                offsets.insert((it.topic.0, it.partition.0), (next, it.metadata));
+                let key = TopicPartition::new(&it.topic.0, it.partition.0);
+                offsets.insert(key.clone(), it.checked(-1)? + 1);
+                metadata.insert(key, it.metadata);
             }
-            instance.commit(&call.client, offsets).await?;
+            let metadata_of = |key: &TopicPartition| metadata[key].clone();
+            instance.commit(&call.client, offsets, metadata_of).await?;
         } else {
             instance.commit_delivered(&call.client).await?;
         }
@@ -265,32 +268,28 @@ impl Entry {
     }
 
     async fn committed(&self, call: &mut Call) -> Result<Reply, ApiError> {
-        let (keys, group) = (
-            read_keys(call).await?,
-            self.instance.lock().await.group().to_string(),
-        );
-        let found = offsets::fetch(&call.client, &group, &keys)
-            .await?
-            .into_iter();
-        let offsets = found.map(|((topic, index), (offset, metadata))| {
-            json!({"topic": topic, "partition": index, "offset": offset, "metadata": metadata.unwrap_or_default()})
+        let keys = read_keys(call).await?;
+        let group = self.instance.lock().await.consumer.group.clone();
+        let found = coordinator::committed(&call.client, &group, &keys, Clone::clone).await?;
+        let offsets = found.into_iter().map(|(key, it)| {
+            json!({"topic": key.topic, "partition": key.index, "offset": it.offset, "metadata": it.metadata.unwrap_or_default()})
         });
         call.json(&json!({"offsets": Value::from_iter(offsets)}))
     }
 
     async fn seek(&self, call: &mut Call) -> Result<Reply, ApiError> {
         let body: Seek = call.read_json().await?;
-        let mut positions = Positions::new();
+        let mut positions = BTreeMap::new();
         for Object(it) in body.offsets.unwrap_or_default().0 {
             let offset = it.checked(0)?;
-            positions.insert((it.topic.0, it.partition.0), offset);
+            positions.insert(TopicPartition::new(&it.topic.0, it.partition.0), offset);
         }
-        let mut by_time = BTreeMap::<_, Vec<Key>>::new();
+        let mut by_time = BTreeMap::<_, Vec<TopicPartition>>::new();
         for Object(it) in body.timestamps.unwrap_or_default().0 {
             by_time
                 .entry(it.ms()?)
                 .or_default()
-                .push((it.topic.0, it.partition.0));
+                .push(TopicPartition::new(&it.topic.0, it.partition.0));
         }
         let mut instance = self.instance.lock().await;
         let keys = positions.keys().chain(by_time.values().flatten());
@@ -338,7 +337,7 @@ impl Entry {
                     .inspect(|_| instance.seek(after));
             };
             instance.seek(after);
-            let positions = instance.positions().clone();
+            let positions = instance.consumer.positions.clone();
             drop(instance);
             self.reader.wait(client, &positions, left).await;
             call.session.identity().await?;

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::UNIX_EPOCH;
 
 use seedlog_client::partitioner::hash_of;
+use seedlog_client::response;
 use seedlog_core::api::{InitProducerIdRequest, Request};
 use seedlog_core::image::QuotaKind;
 use seedlog_net::proxy::{Submission, Written};
@@ -15,7 +16,7 @@ use super::producer::Producer;
 use crate::body::COPIES;
 use crate::brokers::Leaders;
 use crate::call::Call;
-use crate::client::{response, with_retries};
+use crate::client::with_retries;
 use crate::error::{check, ApiError};
 use crate::reply::Reply;
 

@@ -6,13 +6,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog_client::response;
 use seedlog_client::topics::topic_ref;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::principal::Identity;
 use tokio::time::Instant;
 
-use crate::client::{response, Client};
+use crate::client::Client;
 use crate::error::ApiError;
 
 /// A client's right is looked up again after at most this time.

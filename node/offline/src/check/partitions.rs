@@ -1,12 +1,11 @@
 //! Verifies a single broker's partition by fetching it from start to end, and locates the unreadable offset ranges.
 
 use bytes::Bytes;
-use seedlog_core::api::{
-    FetchRequest, ListOffsetsRequest, PartitionFetch, PartitionOffsetQuery, PerTopic, Request,
-    Response, TopicFetch, TopicOffsetQuery, TopicRef,
-};
+use seedlog_core::api::{Request, Response, TopicRef};
 use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::Isolation::ReadUncommitted;
+use seedlog_net::consumer::{fetch_request, list_offsets_request, topic_fetch, TopicPartition};
 
 use super::error::Refusal;
 use super::offline_broker::OfflineBroker;
@@ -114,17 +113,9 @@ impl Partition {
         broker: &mut OfflineBroker,
         timestamp: i64,
     ) -> Result<Result<i64, ErrorCode>, Refusal> {
-        let query = PartitionOffsetQuery {
-            index: self.index,
-            current_leader_epoch: -1,
-            timestamp,
-        };
-        let request = ListOffsetsRequest {
-            topics: vec![TopicOffsetQuery::new(self.topic.clone(), vec![query])],
-            timeout_ms: 30_000,
-            isolation: 0,
-        };
-        match broker.call(Request::ListOffsets(request))? {
+        let partition = TopicPartition::new(&self.topic.name, self.index);
+        let request = list_offsets_request([&partition], timestamp, ReadUncommitted, 30_000);
+        match broker.call(request)? {
             Response::ListOffsets(response) => {
                 let parts = response
                     .topics
@@ -141,23 +132,8 @@ impl Partition {
     }
 
     fn read_from(&self, broker: &mut OfflineBroker, offset: i64) -> Result<Read, Refusal> {
-        let wanted = PartitionFetch {
-            follower: None,
-            index: self.index,
-            current_leader_epoch: -1,
-            fetch_offset: offset,
-            last_fetched_epoch: -1,
-            max_bytes: READ_BYTES,
-        };
-        let request = FetchRequest {
-            max_bytes: READ_BYTES,
-            session_epoch: -1,
-            topics: vec![TopicFetch {
-                topic: self.topic.clone(),
-                partitions: vec![wanted],
-            }],
-            ..FetchRequest::default()
-        };
+        let topic = topic_fetch(self.topic.clone(), [(self.index, offset)], READ_BYTES);
+        let request = fetch_request(vec![topic], ReadUncommitted, 0, READ_BYTES);
         match broker.call(Request::Fetch(request))? {
             Response::Fetch(response) => {
                 let parts = response

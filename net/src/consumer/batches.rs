@@ -1,0 +1,102 @@
+//! Reads the records that a Fetch has returned for one partition.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use seedlog_core::api::{AbortedTransaction, PartitionFetched};
+use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN};
+use seedlog_core::codec::Malformed;
+
+use crate::records::{self, Borrowed};
+
+/// The timestamp of all records of a batch with LogAppendTime. The records themselves still hold the producer's.
+pub fn append_time(header: &BatchHeader) -> Option<i64> {
+    (header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0).then_some(header.max_timestamp)
+}
+
+/// The aborted transactions of one partition in one response. The broker sends their batches too.
+struct Aborted {
+    /// The transactions that begin after the batches so far, the next one last.
+    ahead: Vec<AbortedTransaction>,
+    /// The producer ids of the transactions that have begun, and whose marker is yet to come.
+    open: BTreeSet<i64>,
+}
+
+impl Aborted {
+    /// Takes the next batch. Returns whether it is a marker, or belongs to an aborted transaction.
+    fn hides(&mut self, header: &BatchHeader) -> bool {
+        let has_begun = |it: &mut AbortedTransaction| it.first_offset < header.next_offset();
+        while let Some(begun) = self.ahead.pop_if(has_begun) {
+            self.open.insert(begun.producer_id);
+        }
+        if header.is_control() {
+            self.open.remove(&header.producer_id);
+            return true;
+        }
+        header.is_transactional() && self.open.contains(&header.producer_id)
+    }
+}
+
+/// The bounds on the memory that one batch may take.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadLimits {
+    /// Decompresses the records section of a batch with these attributes. Returns `None` if it is invalid or too large.
+    pub decompress: fn(i16, &Bytes) -> Option<Bytes>,
+    pub headers_max: usize,
+    /// The most bytes in the names of one record's headers.
+    pub header_name_bytes_max: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadError {
+    Malformed(&'static str),
+    Decompression { base_offset: i64 },
+}
+
+/// Passes the records from `position` on to `deliver`, each with the bytes that it borrows from, until `deliver` refuses
+/// one. Moves `position` past the delivered records, and past markers, aborted batches and compacted offsets.
+pub fn read_partition(
+    fetched: &PartitionFetched,
+    position: &mut i64,
+    limits: ReadLimits,
+    mut deliver: impl FnMut(Borrowed, &Bytes) -> bool,
+) -> Result<(), ReadError> {
+    let mut aborted = Aborted {
+        ahead: fetched.aborted.clone().unwrap_or_default(),
+        open: BTreeSet::new(),
+    };
+    aborted.ahead.sort_by_key(|it| Reverse(it.first_offset));
+    let bytes = match &fetched.records[..] {
+        [only] => only.clone(),
+        pieces => Bytes::from(pieces.concat()),
+    };
+    let malformed = |Malformed(why)| ReadError::Malformed(why);
+    for (header, batch) in records::batches(bytes).map_err(malformed)? {
+        if !aborted.hides(&header) && header.record_count > 0 {
+            let base_offset = header.base_offset;
+            let plain = (limits.decompress)(header.attributes, &batch.slice(HEADER_LEN..));
+            let plain = plain.ok_or(ReadError::Decompression { base_offset })?;
+            let mut is_delivered = true;
+            let read = records::each_within(&header, &plain, limits.headers_max, |mut record| {
+                let names = record.headers.iter().map(|(name, _)| name.len());
+                if names.sum::<usize>() > limits.header_name_bytes_max {
+                    return Err(Malformed("the names of a record's headers are too long"));
+                }
+                if is_delivered && record.offset >= *position {
+                    let offset = record.offset;
+                    record.timestamp = append_time(&header).unwrap_or(record.timestamp);
+                    is_delivered = deliver(record, &plain);
+                    *position = offset + i64::from(is_delivered);
+                }
+                Ok(())
+            });
+            read.map_err(malformed)?;
+            if !is_delivered {
+                break;
+            }
+        }
+        *position = header.next_offset().max(*position);
+    }
+    Ok(())
+}

@@ -1,0 +1,16 @@
+//! The consumer and the group member of the command line and the HTTP API. This module is not part of the crate's API.
+//!
+//! A driver sends the requests that [`Consumer`] builds, and reports their results. The driver also finds leaders and
+//! coordinators, and decides how long it retries.
+
+mod batches;
+mod member;
+mod positions;
+mod requests;
+#[cfg(test)]
+mod tests;
+
+pub use batches::{append_time, read_partition, ReadError, ReadLimits};
+pub use member::{is_fenced, Member, Subscription};
+pub use positions::Consumer;
+pub use requests::*;
