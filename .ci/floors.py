@@ -17,7 +17,7 @@ FLOORS = {
     "format2": 8,
     "handle": 5,
     "http": 7,
-    "net": 205,
+    "net": 214,
     "node": 215,
     "offline": 3,
     "server": 33,

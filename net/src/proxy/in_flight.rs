@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use seedlog_core::api::{PartitionProduce, ProduceRequest, Request, TopicProduce, TopicRef};
+use bytes::Bytes;
+use seedlog_core::api::{PartitionProduce, ProduceRequest, Request, TopicProduce};
+use seedlog_core::batch::into_transactional;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
 use seedlog_core::principal::Identity;
 use seedlog_core::time::{Backoff, Instant};
 
 use super::requests::{Failure, RecordRef};
+use crate::consumer::topic_ref;
 use crate::records::{self, Record};
 
 /// The time that a leader gets for one attempt.
@@ -18,6 +20,32 @@ const SPLITS_MAX: u8 = 6;
 
 /// A topic's name and a partition's index.
 pub type Target = (Arc<str>, i32);
+
+/// The producer id and epoch of a producer that serves one client, and writes each partition's records without a gap.
+///
+/// The epoch never changes, because a new one would fence the transaction. So a failed batch, which may have used up
+/// its sequence, also fails all later records of its partition. Each failure is in doubt.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Session {
+    pub id: i64,
+    pub epoch: i16,
+    pub transactional_id: Option<String>,
+}
+
+/// Builds a Produce of one batch, with acks=all.
+pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
+    let records = Some(batch);
+    ProduceRequest {
+        acks: -1,
+        timeout_ms: ATTEMPT_MS,
+        topics: vec![TopicProduce {
+            topic: topic_ref(topic),
+            partitions: vec![PartitionProduce { index, records }],
+        }],
+        ..ProduceRequest::default()
+    }
+}
 
 /// A batch, and the records that it was built from.
 #[derive(Clone, Debug)]
@@ -40,21 +68,15 @@ pub struct InFlightBatch {
 }
 
 impl InFlightBatch {
-    pub fn request(&self) -> Request {
-        let batch = records::build(&self.records, Some(self.producer));
-        let topic = TopicRef {
-            name: self.target.0.to_string(),
-            id: Uuid::ZERO,
-        };
-        let partitions = vec![PartitionProduce {
-            index: self.target.1,
-            records: Some(batch),
-        }];
+    pub fn request(&self, session: Option<&Session>) -> Request {
+        let mut batch = records::build(&self.records, Some(self.producer));
+        if let Some(session) = session.filter(|it| it.transactional_id.is_some()) {
+            batch = into_transactional(&batch, session.id, session.epoch);
+        }
+        let (topic, index) = &self.target;
         Request::Produce(ProduceRequest {
-            acks: -1,
-            timeout_ms: ATTEMPT_MS,
-            topics: vec![TopicProduce { topic, partitions }],
-            ..ProduceRequest::default()
+            transactional_id: session.and_then(|it| it.transactional_id.clone()),
+            ..produce_request(topic, *index, batch)
         })
     }
 
@@ -79,16 +101,16 @@ impl InFlightBatch {
     }
 
     /// Whether the leader has refused the batch for something that may be true of only some of its records.
-    pub fn may_be_split(&self) -> bool {
+    pub fn may_be_split(&self, has_session: bool) -> bool {
         use ErrorCode::*;
         let is_about_records = match self.failure.error {
+            // The first half keeps the sequence, so the leader cannot take both it and an earlier attempt.
+            error if has_session => matches!(error, MessageTooLarge | InvalidTimestamp),
+            _ if self.failure.is_in_doubt => false,
             MessageTooLarge | RecordListTooLarge => true,
             InvalidRecord | InvalidTimestamp | CorruptMessage => self.splits < SPLITS_MAX,
             _ => false,
         };
-        is_about_records
-            && !self.failure.is_in_doubt
-            && self.slot.is_some()
-            && self.records.len() > 1
+        is_about_records && self.slot.is_some() && self.records.len() > 1
     }
 }

@@ -5,6 +5,8 @@
 //!
 //! There is no linger timer. Each client has at most one batch in flight to a partition, and its later records form the
 //! next one. A batch never mixes clients, because the leader checks its sender's ACLs and quotas.
+//!
+//! The command line runs the same producer with a hidden `Session`.
 
 mod in_flight;
 mod partition;
@@ -13,5 +15,9 @@ mod requests;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use in_flight::{produce_request, Session};
+#[doc(hidden)]
+pub use partition::{size_bound, BATCH_BYTES};
 pub use producer::{Action, Attempt, Producer, Submission, TIMEOUT_MS};
 pub use requests::{Failure, Outcome, Ticket, Written};

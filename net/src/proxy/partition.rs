@@ -5,19 +5,20 @@ use std::collections::{BTreeMap, VecDeque};
 use seedlog_core::principal::Identity;
 use seedlog_core::time::Instant;
 
-use super::requests::{RecordRef, Ticket};
+use super::requests::{Failure, RecordRef, Ticket};
 use crate::records::{self, Record};
 
 /// Requests are merged up to this size, which is half of the default `max.message.bytes`.
-const BATCH_BYTES: usize = 512 << 10;
+pub const BATCH_BYTES: usize = 512 << 10;
 /// The most bytes that a record or a header takes beside its contents.
 const FRAMING_BYTES: usize = 32;
 
-fn size_of(record: &Record) -> usize {
+/// An upper bound on the size of a record in a batch.
+pub fn size_bound(record: &Record) -> usize {
     let len = |it: &Option<bytes::Bytes>| it.as_ref().map_or(0, |it| it.len());
     let headers = record.headers.iter();
     let headers: usize = headers
-        .map(|it| FRAMING_BYTES + it.0.len() + len(&it.1))
+        .map(|(name, value)| FRAMING_BYTES + name.len() + len(value))
         .sum();
     FRAMING_BYTES + len(&record.key) + len(&record.value) + headers
 }
@@ -49,7 +50,7 @@ impl Queue {
         record_ref: RecordRef,
         producer: Option<records::Producer>,
     ) {
-        let bytes = size_of(&record);
+        let bytes = size_bound(&record);
         let takes = |pending: &PendingBatch| match producer {
             Some(_) => pending
                 .refs
@@ -79,7 +80,7 @@ impl Queue {
         let (half, splits) = boundary.map_or((middle, splits + 1), |at| (at, splits));
         let second = (records.split_off(half), refs.split_off(half));
         let halves = [second, (records, refs)].into_iter();
-        for (records, refs) in halves.filter(|it| !it.0.is_empty()) {
+        for (records, refs) in halves.filter(|(records, _)| !records.is_empty()) {
             self.pending.push_front(PendingBatch {
                 records,
                 refs,
@@ -124,6 +125,8 @@ pub struct Partition {
     pub ready: VecDeque<Identity>,
     pub slots: Vec<Slot>,
     pub used_at: Instant,
+    /// The failure that has ended a session's writes to this partition.
+    pub failure: Option<Failure>,
 }
 
 impl Partition {
@@ -133,6 +136,7 @@ impl Partition {
             ready: VecDeque::new(),
             slots: Vec::new(),
             used_at: now,
+            failure: None,
         }
     }
 

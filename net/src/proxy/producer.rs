@@ -10,8 +10,8 @@ use seedlog_core::planted::{Bug, Knobs};
 use seedlog_core::principal::Identity;
 use seedlog_core::time::{Backoff, Instant};
 
-use super::in_flight::{InFlightBatch, Target};
-use super::partition::{Partition, Slot};
+use super::in_flight::{InFlightBatch, Session, Target};
+use super::partition::{Partition, PendingBatch, Slot};
 use super::requests::{Failure, Outcome, RecordRef, Requests, Ticket, Written};
 use crate::records::{self, Record};
 
@@ -98,6 +98,7 @@ impl Ids {
 pub struct Producer {
     timeout_ms: u64,
     knobs: Knobs,
+    session: Option<Session>,
     requests: Requests,
     partitions: BTreeMap<Target, Partition>,
     /// The partitions that may be able to start a batch.
@@ -117,6 +118,7 @@ impl Producer {
         Producer {
             timeout_ms,
             knobs,
+            session: None,
             requests: Requests::default(),
             partitions: BTreeMap::new(),
             changed: BTreeSet::new(),
@@ -127,6 +129,32 @@ impl Producer {
             next_attempt: 0,
             swept_at: Instant(0),
         }
+    }
+
+    /// Creates a producer whose requests never time out. Its driver decides when to [`Producer::abandon`] a batch.
+    #[doc(hidden)]
+    pub fn with_session(session: Session, knobs: Knobs) -> Producer {
+        Producer {
+            session: Some(session),
+            ..Producer::new(u64::MAX, knobs)
+        }
+    }
+
+    /// Like [`Producer::submit`], for a driver that has gathered one batch and has only one identity.
+    #[doc(hidden)]
+    pub fn submit_batch(&mut self, now: Instant, target: Target, records: Vec<Record>) -> Ticket {
+        let ticket = (self.requests).add(records.len(), now.plus_millis(self.timeout_ms));
+        let partition = self.partitions.entry(target.clone());
+        let partition = partition.or_insert_with(|| Partition::new(now));
+        let queue = partition.queue_of(Identity::BROKER);
+        queue.pending.push_back(PendingBatch {
+            refs: Vec::from_iter((0..records.len()).map(|index| RecordRef { ticket, index })),
+            records,
+            is_closed: true,
+            ..PendingBatch::default()
+        });
+        self.changed.insert(target);
+        ticket
     }
 
     /// Queues a request. Exactly one [`Action::Finish`] follows.
@@ -196,6 +224,15 @@ impl Producer {
         }
     }
 
+    /// Like [`Producer::responded`] with an error, but the batch is not resent whole.
+    #[doc(hidden)]
+    pub fn abandon(&mut self, attempt: Attempt, error: ErrorCode) {
+        if let Some(mut batch) = self.in_flight.remove(&attempt) {
+            batch.fail(error, None);
+            self.give_up(batch);
+        }
+    }
+
     fn acknowledge(&mut self, batch: InFlightBatch, told: &PartitionProduced) {
         let (id, epoch, sequence) = batch.producer;
         let next = sequence_after(sequence, batch.records.len() as i32);
@@ -213,18 +250,21 @@ impl Producer {
     }
 
     fn give_up(&mut self, mut batch: InFlightBatch) {
-        if batch.may_be_split() {
-            let records = batch
-                .records
-                .split_off(batch.records.len() - batch.refs.len());
-            let partition = self.partitions.get_mut(&batch.target);
-            if let Some(queue) = partition.and_then(|it| it.queues.get_mut(&batch.identity)) {
-                queue.split(records, std::mem::take(&mut batch.refs), batch.splits);
+        let has_session = self.session.is_some();
+        match self.partitions.get_mut(&batch.target) {
+            Some(partition) if batch.may_be_split(has_session) => {
+                let expired = batch.records.len() - batch.refs.len();
+                let records = batch.records.split_off(expired);
+                if let Some(queue) = partition.queues.get_mut(&batch.identity) {
+                    queue.split(records, std::mem::take(&mut batch.refs), batch.splits);
+                }
             }
+            Some(partition) if has_session => partition.failure = Some(batch.failure.clone()),
+            _ => {}
         }
         self.requests
             .resolve(&batch.refs, |_, _| Err(batch.failure.clone()));
-        let is_kept = self.knobs.plants(Bug::ProxyKeepsEpochInDoubt);
+        let is_kept = has_session || self.knobs.plants(Bug::ProxyKeepsEpochInDoubt);
         self.release(&batch, is_kept.then_some(batch.producer));
     }
 
@@ -267,6 +307,12 @@ impl Producer {
     /// Starts a batch for the next client of a partition. Returns `None` if none can start now.
     fn start(&mut self, now: Instant, target: &Target) -> Option<InFlightBatch> {
         let partition = self.partitions.get_mut(target)?;
+        if let Some(failure) = &partition.failure {
+            for queue in partition.queues.values_mut() {
+                let refs = queue.expire(Ticket(u64::MAX));
+                self.requests.resolve(&refs, |_, _| Err(failure.clone()));
+            }
+        }
         let (identity, queue) = loop {
             let identity = partition.ready.front()?;
             if partition
@@ -287,8 +333,9 @@ impl Producer {
                     slots.push(Slot::default());
                 }
                 let free = slots.iter().position(|it| !it.is_busy)?;
-                let Some(producer) = slots[free].producer.or_else(|| self.ids.take(now, free))
-                else {
+                let first = self.session.as_ref().map(|it| (it.id, it.epoch, 0));
+                let known = slots[free].producer.or(first);
+                let Some(producer) = known.or_else(|| self.ids.take(now, free)) else {
                     self.without_id.insert(target.clone());
                     return None;
                 };
@@ -307,7 +354,7 @@ impl Producer {
             slot,
             producer,
             due: None,
-            failure: Failure::new(ErrorCode::RequestTimedOut, false),
+            failure: Failure::new(ErrorCode::RequestTimedOut, self.session.is_some()),
             backoff: Backoff::default(),
         })
     }
@@ -317,7 +364,7 @@ impl Producer {
             attempt,
             identity: batch.identity.clone(),
             target: batch.target.clone(),
-            request: batch.request(),
+            request: batch.request(self.session.as_ref()),
         };
         self.in_flight
             .insert(attempt, InFlightBatch { due: None, ..batch });
@@ -348,7 +395,8 @@ impl Producer {
             self.ids.is_requested = true;
             actions.push(Action::RequestProducerId);
         }
-        if now.millis_since(self.swept_at) >= IDLE_MS {
+        // A session cannot begin a partition again with a new epoch, so it must keep its sequences.
+        if self.session.is_none() && now.millis_since(self.swept_at) >= IDLE_MS {
             self.swept_at = now;
             let is_used = |it: &Partition| now.millis_since(it.used_at) < IDLE_MS;
             self.partitions

@@ -93,6 +93,18 @@ impl Bed {
         ticket
     }
 
+    fn with_session(transactional_id: Option<String>) -> Bed {
+        let session = Session {
+            id: 9,
+            epoch: 3,
+            transactional_id,
+        };
+        Bed {
+            producer: Producer::with_session(session, Knobs::default()),
+            ..Bed::new(Knobs::default())
+        }
+    }
+
     fn submit(&mut self, values: &[&'static str]) -> Ticket {
         self.submit_as("ann", values, None)
     }
@@ -139,6 +151,17 @@ impl Bed {
             self.producer.responded(self.now, attempt, Ok(response));
             self.poll();
         }
+    }
+
+    /// Fails the oldest request before it reaches the leader.
+    fn refuse(&mut self, error: ErrorCode, is_abandoned: bool) {
+        let (attempt, ..) = self.sent.remove(0);
+        if is_abandoned {
+            self.producer.abandon(attempt, error);
+        } else {
+            self.producer.responded(self.now, attempt, Err(error));
+        }
+        self.poll();
     }
 
     fn lose_response(&mut self) {
@@ -338,4 +361,48 @@ fn a_client_that_names_the_brokers_producer_id_repeats_none_of_its_batches() {
     let mistaken = bed.submit_as("bob", &["b"], Some((bed.ids, 0, 0)));
     bed.serve_all();
     assert_ne!(bed.told(mistaken), [Ok(0)]);
+}
+
+#[test]
+fn a_session_keeps_its_epoch_and_its_sequence_across_a_split_and_a_long_pause() {
+    let mut bed = Bed::with_session(None);
+    let first = bed.submit(&["a", "b"]);
+    bed.refuse(ErrorCode::NotLeaderOrFollower, false);
+    bed.pass(1_000);
+    bed.refuse(ErrorCode::MessageTooLarge, true);
+    bed.serve_all();
+    bed.pass(3_600_000);
+    bed.submit(&["c"]);
+    bed.serve_all();
+    assert_eq!(bed.told(first), [Ok(0), Ok(1)]);
+    assert_eq!(
+        Vec::from_iter(bed.batches.into_keys()),
+        [(9, 3, 0), (9, 3, 1), (9, 3, 2)]
+    );
+}
+
+#[test]
+fn a_session_writes_nothing_after_a_failed_batch() {
+    let mut bed = Bed::with_session(None);
+    let first = bed.submit(&["a", "b"]);
+    bed.refuse(ErrorCode::InvalidTimestamp, true);
+    bed.refuse(ErrorCode::InvalidTimestamp, true);
+    let second = bed.submit(&["c"]);
+    assert_eq!([bed.told(first), bed.told(second)].concat(), [Err(true); 3]);
+    assert!(bed.sent.is_empty());
+}
+
+#[test]
+fn a_transactional_session_marks_its_batches() {
+    let mut bed = Bed::with_session(Some("import".into()));
+    let records = vec![Record::default()];
+    bed.producer.submit_batch(bed.now, ("t".into(), 0), records);
+    bed.poll();
+    let (_, _, Request::Produce(mut request)) = bed.sent.remove(0) else {
+        panic!("another request");
+    };
+    let batch = request.topics[0].partitions[0].records.take();
+    let (header, _) = records::batches(batch.expect("a batch")).expect("valid")[0];
+    assert!(header.is_transactional());
+    assert_eq!(request.transactional_id.as_deref(), Some("import"));
 }

@@ -186,16 +186,6 @@ impl Parsed {
         (parsed.record.key, parsed.record.value) = (key, Some(value));
         parsed
     }
-
-    /// An upper bound on the bytes that the record adds to a batch.
-    pub fn size_bound(&self) -> usize {
-        /// The lengths and deltas of a record or a header. For short lines they are most of the size.
-        const OVERHEAD: usize = 32;
-        let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-        let headers =
-            (self.record.headers.iter()).map(|(name, value)| OVERHEAD + name.len() + bytes(value));
-        OVERHEAD + bytes(&self.record.key) + bytes(&self.record.value) + headers.sum::<usize>()
-    }
 }
 
 /// Parses one line.

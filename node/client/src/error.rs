@@ -252,19 +252,28 @@ impl ClientError {
     }
 }
 
-/// Repeats `attempt` while it fails with a temporary error. The retry window starts at the first error.
+/// The retry window of one request. It starts at the first error.
+#[derive(Default)]
+pub struct Retries {
+    first_failure: Option<Instant>,
+}
+
+impl Retries {
+    /// Whether the request is to be retried after this error.
+    pub fn allow(&mut self, error: &ClientError) -> bool {
+        let first_failure = self.first_failure.get_or_insert_with(Instant::now);
+        first_failure.elapsed() < error.retry_for && !outage::has_lasted()
+    }
+}
+
+/// Repeats `attempt` while it fails with a temporary error.
 pub fn with_retries<T>(
     mut attempt: impl FnMut() -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
-    let mut first_failure = None;
+    let mut retries = Retries::default();
     loop {
         match attempt() {
-            Err(error)
-                if first_failure.get_or_insert_with(Instant::now).elapsed() < error.retry_for
-                    && !outage::has_lasted() =>
-            {
-                thread::sleep(RETRY_BACKOFF)
-            }
+            Err(error) if retries.allow(&error) => thread::sleep(RETRY_BACKOFF),
             other => return other,
         }
     }

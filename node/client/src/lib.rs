@@ -3,10 +3,10 @@
 //! A blocking Kafka client, used by the command line.
 //!
 //! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
-//! `security.rs` says how connections encrypt and log in. `topics.rs`, `records.rs`, `groups.rs`, `transactions.rs`,
-//! `cluster.rs` and `access.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and carry no exit
-//! codes and no advice: the command line adds those. The console has its own transport, and shares the functions that
-//! build a request or read a response, and `trouble.rs`.
+//! `security.rs` says how connections encrypt and log in. `producer.rs` drives the sans-IO producer. `topics.rs`,
+//! `records.rs`, `groups.rs`, `transactions.rs`, `cluster.rs` and `access.rs` wrap the requests that commands need.
+//! Errors are typed (`error.rs`), and carry no exit codes and no advice: the command line adds those. The console has
+//! its own transport, and shares the functions that build a request or read a response, and `trouble.rs`.
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 pub mod access;
@@ -18,6 +18,7 @@ pub mod groups;
 pub mod http;
 pub mod outage;
 pub mod partitioner;
+pub mod producer;
 pub mod records;
 pub mod routing;
 pub mod security;

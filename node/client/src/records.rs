@@ -5,61 +5,67 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_net::consumer::{self, topic_fetch};
+use seedlog_net::proxy::{self, Session};
 
 use crate::error::{check_code, with_retries, ClientError};
 use crate::response;
 use crate::routing::Client;
-use crate::topics::{topic_ref, Isolation};
+use crate::topics::Isolation;
 
 /// The maximum size of a decompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
 
 /// Requests a producer id and epoch.
-pub fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
+pub fn new_producer(client: &mut Client) -> Result<Session, ClientError> {
     init_producer(client, InitProducerIdRequest::default(), "a producer id")
 }
 
-/// Sends InitProducerId, and returns the producer id and epoch. `subject` names the request in an error.
+/// Sends InitProducerId. `subject` names the request in an error.
 pub fn init_producer(
     client: &mut Client,
     request: InitProducerIdRequest,
     subject: &str,
-) -> Result<(i64, i16), ClientError> {
+) -> Result<Session, ClientError> {
+    let transactional_id = request.transactional_id.clone();
     let request = Request::InitProducerId(request);
     with_retries(|| {
         let response = response!(InitProducerId, client.call_with_reconnect(&request)?);
         check_code(response.error, subject, None)?;
-        Ok((response.producer_id, response.producer_epoch))
+        Ok(Session {
+            id: response.producer_id,
+            epoch: response.producer_epoch,
+            transactional_id: transactional_id.clone(),
+        })
     })
 }
 
 /// Builds a produce request for one batch, with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
-    Request::Produce(produce_of(topic, index, batch))
+    Request::Produce(ProduceRequest {
+        timeout_ms: produce_timeout_ms(),
+        ..proxy::produce_request(topic, index, batch)
+    })
 }
 
-/// The body of [`produce_request`].
-pub fn produce_of(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
-    let partitions = vec![PartitionProduce {
-        index,
-        records: Some(batch),
-    }];
-    ProduceRequest {
-        acks: -1,
-        // Without a controller, a dead replica never leaves the ISR.
-        timeout_ms: if crate::outage::is_known() {
-            5_000
-        } else {
-            30_000
-        },
-        zstd_allowed: true,
-        by_id: false,
-        topics: vec![TopicProduce {
-            topic: topic_ref(topic),
-            partitions,
-        }],
-        ..Default::default()
+pub(crate) fn produce_timeout_ms() -> i32 {
+    // Without a controller, a dead replica never leaves the ISR.
+    if crate::outage::is_known() {
+        5_000
+    } else {
+        30_000
     }
+}
+
+/// Checks the response to a Produce of one batch. Returns the batch's base offset.
+pub fn base_offset(topic: &str, response: &Response) -> Result<i64, ClientError> {
+    let Response::Produce(produced) = response else {
+        return Err(ClientError::unexpected(response));
+    };
+    let Some(part) = produced.topics.first().and_then(|it| it.partitions.first()) else {
+        return Err(ClientError::unexpected(response));
+    };
+    let subject = format!("produce to {topic}/{}", part.index);
+    check_code(part.error, &subject, part.error_message.as_deref()).map(|()| part.base_offset)
 }
 
 /// Builds a request that fetches each partition from its offset in `next`.

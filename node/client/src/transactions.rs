@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
+use seedlog_net::proxy::Session;
 
 use crate::cluster::TopicPartition;
 use crate::error::{check_code, first_error, with_retries, ClientError};
@@ -46,7 +47,7 @@ impl Producer {
             transaction_timeout_ms: timeout_ms,
             ..Default::default()
         };
-        let (id, epoch) = init_producer(client, request, &subject(transactional_id))?;
+        let Session { id, epoch, .. } = init_producer(client, request, &subject(transactional_id))?;
         Ok(Producer {
             transactional_id: transactional_id.into(),
             id,

@@ -11,7 +11,7 @@ use seedlog_base::logging::writer::Style;
 use seedlog_base::random::{self, RandomError};
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::error::{check_code, with_retries, ClientError, ClientErrorKind};
-use seedlog_client::records::fetch_request;
+use seedlog_client::records::{base_offset, fetch_request};
 use seedlog_client::response;
 use seedlog_client::topics::{
     create_topic, describe_partitions, describe_topic, offsets, topic_ref, Isolation, EARLIEST,
@@ -97,23 +97,8 @@ impl BenchFlags {
 
     /// Waits for the response to the oldest produce request on this connection. Returns its base offset.
     pub fn acknowledged(&self, connection: &mut BrokerConnection) -> Result<i64, ClientError> {
-        self.base_offset(&connection.receive()?.1)
-    }
-
-    /// Checks the response to a produce request. Returns its base offset.
-    pub fn base_offset(&self, response: &Response) -> Result<i64, ClientError> {
-        let Response::Produce(produced) = response else {
-            return Err(ClientError::unexpected(response));
-        };
-        let Some(part) = produced.topics.first().and_then(|it| it.partitions.first()) else {
-            return Err(ClientError::unexpected(response));
-        };
-        check_code(
-            part.error,
-            &format!("produce to {}/{}", self.topic, part.index),
-            part.error_message.as_deref(),
-        )?;
-        Ok(part.base_offset)
+        let (_, response) = connection.receive()?;
+        base_offset(&self.topic, &response)
     }
 
     /// Fetches once and advances the `next` offsets. Returns the header of each batch.

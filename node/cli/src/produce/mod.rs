@@ -116,7 +116,7 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
         .transactional_id
         .as_deref()
         .map(|id| (id, options.transaction_timeout));
-    let mut sender = Sender::new(client, &options.topic, transactional)?;
+    let mut sender = Sender::new(client, &options.topic, transactional, now())?;
     let sent = check(&input, options, doubts, |it| sender.check(it, now()))
         .map(|total| sender.show_progress(total))
         .and_then(|()| match transactional {
@@ -287,7 +287,7 @@ fn send_lines(
         let now = now();
         sender.check(&parsed, now).map_err(Stop::BadLine)?;
         parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
-        sender.add(parsed).map_err(CommandError::from)?;
+        sender.add(parsed, now).map_err(CommandError::from)?;
     }
     Ok(())
 }

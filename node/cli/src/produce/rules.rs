@@ -9,12 +9,13 @@ use seedlog_client::routing::Client;
 use seedlog_client::topics::{describe_topic, topic_configs};
 use seedlog_core::api::{AclOperation, OPERATIONS_OMITTED};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::proxy::size_bound;
 use seedlog_net::records;
 
 use super::line_error::LineError;
 use crate::record_json::Parsed;
 
-/// An upper bound on how much larger a batch of one record is than [`Parsed::size_bound`].
+/// An upper bound on how much larger a batch of one record is than [`size_bound`].
 const BATCH_OVERHEAD: usize = 128;
 
 /// The limits of one topic.
@@ -97,7 +98,7 @@ impl Rules {
             return refused(ErrorCode::InvalidTimestamp, why);
         }
         let most = self.batch_bytes_max;
-        if parsed.size_bound() + BATCH_OVERHEAD > most {
+        if size_bound(record) + BATCH_OVERHEAD > most {
             let size = records::build(std::slice::from_ref(record), None).len();
             if size > most {
                 let why = format!("the record takes {size} bytes, and {topic} allows {most}");

@@ -8,6 +8,7 @@ use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
 use seedlog_client::transactions::{EndError, Producer};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::proxy::Session;
 
 use crate::error::CommandError;
 
@@ -48,8 +49,12 @@ impl Transaction {
         })
     }
 
-    pub fn producer(&self) -> &Producer {
-        &self.producer
+    pub fn session(&self) -> Session {
+        Session {
+            id: self.producer.id,
+            epoch: self.producer.epoch,
+            transactional_id: Some(self.producer.transactional_id.clone()),
+        }
     }
 
     /// Adds a partition, unless that is done. Newer brokers would add it with its first batch, but older ones do not.

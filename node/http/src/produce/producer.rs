@@ -1,10 +1,10 @@
-//! Carries out the actions of the sans-IO producer.
+//! The async driver of the sans-IO producer.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
+use seedlog_client::clock;
 use seedlog_core::api::{InitProducerIdRequest, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::planted::Knobs;
@@ -12,7 +12,7 @@ use seedlog_core::principal::Identity;
 use seedlog_net::proxy::{self, Action, Outcome, Submission, Ticket};
 use tokio::sync::{oneshot, Notify};
 use tokio::task::spawn_local;
-use tokio::time::{timeout_at, Instant};
+use tokio::time::timeout;
 
 use super::writers::Writers;
 use crate::brokers::Brokers;
@@ -24,7 +24,6 @@ struct Inner {
     /// A request's charge stays here, because its records are written even if its client leaves.
     waiting: RefCell<BTreeMap<Ticket, (oneshot::Sender<(Vec<Outcome>, Charge)>, Charge)>>,
     changed: Notify,
-    started: Instant,
     writers: Writers,
 }
 
@@ -39,7 +38,6 @@ impl Producer {
             machine: RefCell::new(proxy::Producer::new(proxy::TIMEOUT_MS, Knobs::default())),
             waiting: RefCell::default(),
             changed: Notify::new(),
-            started: Instant::now(),
             writers: Writers::default(),
         });
         spawn_local(inner.clone().run());
@@ -54,7 +52,7 @@ impl Producer {
     pub async fn produce(&self, submission: Submission, charge: Charge) -> (Vec<Outcome>, Charge) {
         let _unfinished = self.0.brokers.handle().http_work.subscribe();
         let (sender, outcomes) = oneshot::channel();
-        let ticket = self.0.machine.borrow_mut().submit(self.0.now(), submission);
+        let ticket = self.0.machine.borrow_mut().submit(clock::now(), submission);
         self.0.waiting.borrow_mut().insert(ticket, (sender, charge));
         self.0.changed.notify_one();
         outcomes.await.expect("the producer finishes every request")
@@ -62,62 +60,48 @@ impl Producer {
 }
 
 impl Inner {
-    fn now(&self) -> seedlog_core::time::Instant {
-        seedlog_core::time::Instant(self.started.elapsed().as_nanos() as u64)
-    }
-
     async fn run(self: Rc<Self>) {
         loop {
-            let actions = self.machine.borrow_mut().poll(self.now());
+            let actions = self.machine.borrow_mut().poll(clock::now());
             for action in actions {
                 if let Action::Finish(ticket, outcomes) = action {
                     let waiting = self.waiting.borrow_mut().remove(&ticket);
                     // The client may have left.
                     let _ = waiting.map(|(sender, charge)| sender.send((outcomes, charge)));
                 } else {
-                    spawn_local(self.clone().ask_broker(action));
+                    spawn_local(self.clone().send(action));
                 }
             }
             let deadline = self.machine.borrow().next_deadline();
-            match deadline.map(|it| self.started + Duration::from_nanos(it.0)) {
-                Some(deadline) => drop(timeout_at(deadline, self.changed.notified()).await),
+            match deadline.map(clock::until) {
+                Some(wait) => drop(timeout(wait, self.changed.notified()).await),
                 None => self.changed.notified().await,
             }
         }
     }
 
-    async fn ask_broker(self: Rc<Self>, action: Action) {
+    async fn send(self: Rc<Self>, action: Action) {
+        let brokers = &self.brokers;
         if let Action::Send {
             attempt,
             identity,
-            target,
+            target: (topic, index),
             request,
         } = action
         {
-            let response = self
-                .brokers
-                .call_leader(&target.0, target.1, &identity, request)
-                .await;
-            self.machine
-                .borrow_mut()
-                .responded(self.now(), attempt, response);
+            let response = brokers.call_leader(&topic, index, &identity, request).await;
+            let mut machine = self.machine.borrow_mut();
+            machine.responded(clock::now(), attempt, response);
         } else {
             let request = Request::InitProducerId(InitProducerIdRequest::default());
-            let id = match self
-                .brokers
-                .call(
-                    self.brokers.handle().status.node,
-                    &Identity::BROKER,
-                    request,
-                )
-                .await
-            {
+            let node = brokers.handle().status.node;
+            let id = match brokers.call(node, &Identity::BROKER, request).await {
                 Ok(Response::InitProducerId(it)) if it.error == ErrorCode::None => {
                     Some(it.producer_id)
                 }
                 _ => None,
             };
-            self.machine.borrow_mut().add_producer_id(self.now(), id);
+            self.machine.borrow_mut().add_producer_id(clock::now(), id);
         }
         self.changed.notify_one();
     }

@@ -14,7 +14,7 @@ use rustix::event::{epoll, poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use seedlog_client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use seedlog_client::error::ClientError;
-use seedlog_client::records::produce_request;
+use seedlog_client::records::{base_offset, produce_request};
 use seedlog_core::batch::sequence_after;
 
 use super::consumer::{self, Fetcher};
@@ -239,7 +239,7 @@ impl Run<'_> {
         let producer = &mut self.producers[nth];
         for response in producer.connection.receive_ready()? {
             let now = Instant::now();
-            self.options.writing.common.base_offset(&response)?;
+            base_offset(&self.options.writing.common.topic, &response)?;
             let sent = producer.in_flight.pop_front();
             let sent = sent.ok_or_else(|| ClientError::unexpected(&response))?;
             self.report.count(sent.records, sent.bytes);

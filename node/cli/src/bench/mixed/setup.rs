@@ -49,11 +49,11 @@ pub fn prepare(options: &Mixed) -> Result<(Vec<Producer>, Vec<Fetcher<'_>>), Com
     let leaders = patiently(|| common.leaders(None))?;
     let mut producers = Vec::new();
     for leader in leaders.iter().cycle().take(options.connections.into()) {
-        let (id, epoch) = patiently(|| new_producer(client))?;
+        let session = patiently(|| new_producer(client))?;
         producers.push(Producer {
             connection: connect(leader)?,
-            id,
-            epoch,
+            id: session.id,
+            epoch: session.epoch,
             sequences: Vec::from_iter(leader.1.keys().map(|index| (*index, 0))),
             in_flight: VecDeque::new(),
             next_batch: producers.len() as u64,
