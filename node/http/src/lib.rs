@@ -2,9 +2,10 @@
 //!
 //! The broker's two HTTP servers: the metrics port (`metrics.rs`), and the HTTP API with its console.
 //!
-//! The API is a Kafka client inside the broker, on one thread. `server.rs` serves the connections, and `routes.rs` admits
-//! each request and finds its handler. Handlers make Kafka requests under the client's identity (`client.rs`), which a
-//! shard runs or passes to another broker. So the core decides every right, quota and acknowledgement.
+//! The API is a Kafka client inside the broker, on one thread. `server.rs` serves the connections, `path.rs` parses a
+//! request's path, and `routes.rs` admits the request and calls its handler. Handlers make Kafka requests under the
+//! client's identity (`client.rs`), which a shard runs or passes to another broker. So the core decides every right,
+//! quota and acknowledgement.
 #![allow(missing_docs, reason = "the crate offers no API")]
 
 mod body;
@@ -20,6 +21,7 @@ mod login;
 mod memory;
 pub mod metrics;
 mod page;
+mod path;
 mod produce;
 mod reader;
 mod records;

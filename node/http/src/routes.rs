@@ -1,4 +1,4 @@
-//! Admits a request, and passes it to the handler of its route. `openapi.json` describes the same routes.
+//! Admits a request, and passes it to the handler of its route.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -16,6 +16,7 @@ use percent_encoding::percent_decode_str;
 use seedlog_base::config::http::HttpOptions;
 use seedlog_base::config::listeners::Listener;
 use seedlog_core::contract::Origin;
+use seedlog_core::principal::Identity;
 use seedlog_handle::permit::ConnectionPermit;
 use seedlog_handle::Handle;
 
@@ -27,6 +28,7 @@ use super::consumers::Consumers;
 use super::error::ApiError;
 use super::login::{self, Logins, Session};
 use super::memory::Charge;
+use super::path::{PartitionPath, Route};
 use super::produce::{self, Producer};
 use super::reply::{self, Reply};
 use super::{guard, records, tail, topics};
@@ -58,31 +60,6 @@ pub struct Router {
     producer: Producer,
     consumers: Consumers,
     console: Console,
-}
-
-/// The methods of a path. It has none if there is no such route.
-fn methods(path: &[&str]) -> &'static [&'static str] {
-    match path {
-        ["brokers" | "topics" | "openapi.json"] | ["v3", "clusters"] | ["v3", "clusters", _] => {
-            &["GET", "HEAD"]
-        }
-        [] | ["topics", _] | ["topics", _, "partitions", _] => &["GET", "HEAD", "POST"],
-        ["topics", _, "partitions" | "events"]
-        | ["topics", _, "partitions", _, "offsets" | "records"] => &["GET", "HEAD"],
-        ["producers"]
-        | ["consumers", _]
-        | ["v3", "clusters", _, "topics", _, "records" | "records:batch"] => &["POST"],
-        ["consumers", _, "instances", _, rest @ ..] => match rest {
-            [] => &["DELETE"],
-            ["subscription"] => &["GET", "HEAD", "POST", "DELETE"],
-            ["assignments" | "offsets"] => &["GET", "HEAD", "POST"],
-            // A poll moves the positions, so a HEAD would skip records.
-            ["records"] => &["GET"],
-            ["positions"] | ["positions", "beginning" | "end"] => &["POST"],
-            _ => &[],
-        },
-        _ => &[],
-    }
 }
 
 fn segments(head: &Parts) -> Result<Vec<String>, ApiError> {
@@ -127,17 +104,6 @@ fn opens_console(head: &Parts) -> bool {
         && !header(&head.headers, ACCEPT).is_some_and(|it| it.contains("json"))
 }
 
-fn is_tail(head: &Parts) -> bool {
-    let in_topics = head
-        .uri
-        .path()
-        .trim_end_matches('/')
-        .strip_prefix("/topics/");
-    in_topics
-        .and_then(|it| it.split_once('/'))
-        .is_some_and(|(_, rest)| rest == "events")
-}
-
 /// See [`Call::base_url`]. `host` is the request's.
 fn base_url(listener: &Listener, options: &HttpOptions, host: &str) -> String {
     let own_scheme = if listener.has_tls { "https" } else { "http" };
@@ -148,8 +114,8 @@ fn base_url(listener: &Listener, options: &HttpOptions, host: &str) -> String {
     }
 }
 
-fn partition_index(text: &str) -> Result<i32, ApiError> {
-    let index = text.parse().ok().filter(|it| *it >= 0);
+fn partition_index(path: PartitionPath) -> Result<i32, ApiError> {
+    let index = path.index.parse().ok().filter(|it| *it >= 0);
     index.ok_or_else(|| {
         ApiError::new(
             ApiError::NO_PARTITION,
@@ -204,13 +170,8 @@ impl Router {
         // A browser would ask for a password, and then send it with the requests of any page.
         let is_from_browser =
             head.headers.contains_key("sec-fetch-mode") || head.uri.path().starts_with("/ui/");
-        let refusal = if is_tail(&head) {
-            tail::refusal
-        } else {
-            reply::error
-        };
         let served = self.serve(peer, options, head, body).await;
-        let mut reply = served.unwrap_or_else(|error| refusal(&error));
+        let mut reply = served.unwrap_or_else(|error| reply::error(&error));
         let (status, headers) = (reply.status(), reply.headers_mut());
         if let Some(kind) =
             media_type.filter(|_| header(headers, CONTENT_TYPE) == Some(reply::JSON))
@@ -248,23 +209,51 @@ impl Router {
         }
         let segments = segments(&head)?;
         let path = Vec::from_iter(segments.iter().map(String::as_str));
-        let allowed = match path[..] {
-            ["ui", ..] if options.has_console => &["GET", "HEAD"],
-            _ => methods(&path),
+        let Some(route) = Route::parse(&path, options.has_console) else {
+            return Ok(no_route(&[]));
         };
-        if !allowed.contains(&head.method.as_str()) {
-            return Ok(no_route(allowed));
+        if !route.methods().contains(&head.method.as_str()) {
+            return Ok(no_route(route.methods()));
         }
-        if path.is_empty() && !(options.has_console && opens_console(&head)) {
-            self.brokers.check_running()?;
-            return Ok(reply::whole(StatusCode::OK, reply::JSON, "{}\n".into()));
-        }
-        if let Some(reply) = console::asset(head.uri.path()) {
+        let without_login = match route {
+            Route::Root if !(options.has_console && opens_console(&head)) => {
+                self.brokers.check_running()?;
+                Some(reply::whole(StatusCode::OK, reply::JSON, "{}\n".into()))
+            }
+            Route::Root | Route::ConsoleFile => console::asset(head.uri.path()),
+            Route::OpenApi => Some(reply::whole(StatusCode::OK, reply::JSON, OPENAPI.into())),
+            _ => None,
+        };
+        if let Some(reply) = without_login {
             return Ok(reply);
         }
-        if path == ["openapi.json"] {
-            return Ok(reply::whole(StatusCode::OK, reply::JSON, OPENAPI.into()));
+        let base_url = base_url(listener, options, host);
+        let served = match self.log_in(peer, &head).await {
+            Ok((session, identity)) => {
+                let brokers = self.brokers.clone();
+                let call = Call {
+                    client: Client { brokers, identity },
+                    limits: self.limits.clone(),
+                    session,
+                    base_url,
+                    has_verbatim_keys: options.has_verbatim_keys,
+                    head,
+                    body,
+                    charge: Charge::default(),
+                };
+                self.route(call, route).await
+            }
+            Err(error) => Err(error),
+        };
+        match route {
+            Route::Events(_) => served.or_else(|error| Ok(tail::refusal(&error))),
+            _ => served,
         }
+    }
+
+    /// Authenticates a request, and checks that this broker can serve it.
+    async fn log_in(&self, peer: &Peer, head: &Parts) -> Result<(Session, Identity), ApiError> {
+        let listener = &self.listeners[peer.origin.listener];
         let authorization = header(&head.headers, AUTHORIZATION);
         let session = Session::new(
             self.logins.clone(),
@@ -276,85 +265,58 @@ impl Router {
         if !peer.has_logged_in.replace(true) {
             peer.permit.admitted.set_authenticated();
         }
-        self.check_health()?;
-        let call = Call {
-            client: Client {
-                brokers: self.brokers.clone(),
-                identity,
-            },
-            limits: self.limits.clone(),
-            session,
-            base_url: base_url(listener, options, host),
-            has_verbatim_keys: options.has_verbatim_keys,
-            head,
-            body,
-            charge: Charge::default(),
-        };
-        self.route(call, &path).await
-    }
-
-    fn check_health(&self) -> Result<(), ApiError> {
         self.brokers.check_running()?;
         if self.brokers.handle().status.cannot_proxy.load(Relaxed) {
-            Err(ApiError::unavailable(
-                "the HTTP API needs feature level 5; run `seedlog cluster upgrade`",
-            ))
-        } else {
-            Ok(())
+            let why = "the HTTP API needs feature level 5; run `seedlog cluster upgrade`";
+            return Err(ApiError::unavailable(why));
         }
+        Ok((session, identity))
     }
 
     /// Each handler is boxed, so that a request's future is no larger than its own handler needs.
-    async fn route(&self, call: Call, path: &[&str]) -> Result<Reply, ApiError> {
-        let (producer, is_post) = (&self.producer, call.head.method == Method::POST);
-        match *path {
-            ["topics", topic] if is_post => {
+    async fn route(&self, call: Call, route: Route<'_>) -> Result<Reply, ApiError> {
+        let producer = &self.producer;
+        let is_post = call.head.method == Method::POST;
+        match route {
+            Route::Topic(topic) if is_post => {
                 Box::pin(produce::v2::produce(producer, call, topic, None)).await
             }
-            ["topics", topic, "partitions", index] if is_post => {
-                Box::pin(produce::v2::produce(
-                    producer,
-                    call,
-                    topic,
-                    Some(partition_index(index)?),
-                ))
-                .await
+            Route::Partition(it) if is_post => {
+                let index = Some(partition_index(it)?);
+                Box::pin(produce::v2::produce(producer, call, it.topic, index)).await
             }
-            ["v3", "clusters", cluster, "topics", topic, last] => {
+            Route::RecordsV3 {
+                cluster,
+                topic,
+                is_batch,
+            } => {
                 topics::check_cluster(&call, cluster)?;
-                match last {
-                    "records" => Box::pin(produce::v3::produce(producer, call, topic)).await,
-                    _ => Box::pin(produce::v3::produce_batch(producer, call, topic)).await,
+                if is_batch {
+                    Box::pin(produce::v3::produce_batch(producer, call, topic)).await
+                } else {
+                    Box::pin(produce::v3::produce(producer, call, topic)).await
                 }
             }
-            ["consumers", group, ref rest @ ..] => {
-                Box::pin(self.consumers.route(call, group, rest)).await
+            Route::Group(group) => Box::pin(self.consumers.create(call, group)).await,
+            Route::Instance(it) => Box::pin(self.consumers.route(call, it)).await,
+            Route::ConsoleApi(rest) => Box::pin(self.console.route(&call, rest)).await,
+            Route::Brokers => Box::pin(topics::brokers(&call)).await,
+            Route::Producers => Box::pin(produce::new_producer(&call)).await,
+            Route::Clusters(id) => topics::clusters(&call, id),
+            Route::Topics => Box::pin(topics::names(&call)).await,
+            Route::Topic(topic) => Box::pin(topics::topic(&call, topic)).await,
+            Route::Events(topic) => Box::pin(tail::open(call, topic)).await,
+            Route::Partitions(topic) => Box::pin(topics::partitions(&call, topic)).await,
+            Route::Partition(it) => {
+                Box::pin(topics::partition(&call, it.topic, partition_index(it)?)).await
             }
-            ["ui", "api", ref rest @ ..] => Box::pin(self.console.route(&call, rest)).await,
-            _ => Box::pin(route_others(call, path)).await,
+            Route::PartitionOffsets(it) => {
+                Box::pin(topics::offsets(&call, it.topic, partition_index(it)?)).await
+            }
+            Route::PartitionRecords(it) => {
+                Box::pin(records::read(&call, it.topic, partition_index(it)?)).await
+            }
+            Route::Root | Route::OpenApi | Route::ConsoleFile => Ok(no_route(&[])),
         }
-    }
-}
-
-async fn route_others(call: Call, path: &[&str]) -> Result<Reply, ApiError> {
-    match *path {
-        ["brokers"] => topics::brokers(&call).await,
-        ["producers"] => produce::new_producer(&call).await,
-        ["v3", "clusters"] => topics::clusters(&call, None),
-        ["v3", "clusters", cluster] => topics::clusters(&call, Some(cluster)),
-        ["topics"] => topics::names(&call).await,
-        ["topics", topic] => topics::topic(&call, topic).await,
-        ["topics", topic, "events"] => tail::open(call, topic).await,
-        ["topics", topic, "partitions"] => topics::partitions(&call, topic).await,
-        ["topics", topic, "partitions", index] => {
-            topics::partition(&call, topic, partition_index(index)?).await
-        }
-        ["topics", topic, "partitions", index, "offsets"] => {
-            topics::offsets(&call, topic, partition_index(index)?).await
-        }
-        ["topics", topic, "partitions", index, "records"] => {
-            records::read(&call, topic, partition_index(index)?).await
-        }
-        _ => Ok(no_route(&[])),
     }
 }

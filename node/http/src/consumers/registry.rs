@@ -9,7 +9,7 @@ use hyper::Method;
 use percent_encoding::{utf8_percent_encode, AsciiSet, NON_ALPHANUMERIC};
 use seedlog_base::random;
 use seedlog_core::principal::Principal;
-use seedlog_net::consumer::{Subscription, TopicPartition, EARLIEST, LATEST};
+use seedlog_net::consumer::{Subscription, TopicPartition};
 use serde_json::{json, Value};
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
@@ -23,6 +23,7 @@ use crate::client::{with_retries, Client};
 use crate::error::ApiError;
 use crate::json::Object;
 use crate::memory::Charge;
+use crate::path::{InstancePath, Resource};
 use crate::reader::Reader;
 use crate::reply::{self, Reply};
 use crate::{guard, records};
@@ -82,44 +83,33 @@ async fn read_keys(call: &mut Call) -> Result<Vec<TopicPartition>, ApiError> {
 }
 
 impl Consumers {
-    /// Serves a path below `/consumers/GROUP`.
-    pub async fn route(&self, call: Call, group: &str, path: &[&str]) -> Result<Reply, ApiError> {
-        let ["instances", name, rest @ ..] = path else {
-            return self.create(call, group).await;
-        };
-        let address = (
-            call.client.identity.principal.clone(),
-            group.into(),
-            name.to_string(),
-        );
+    pub async fn route(&self, mut call: Call, path: InstancePath<'_>) -> Result<Reply, ApiError> {
+        let principal = call.client.identity.principal.clone();
+        let address = (principal, path.group.into(), path.name.into());
         let entry = self.0.borrow().get(&address).cloned().ok_or_else(|| {
             let why = "this broker has no such instance; it ends after 5 idle minutes, and with its broker";
             ApiError::new(ApiError::NO_INSTANCE, why)
         })?;
         entry.used_at.set(Instant::now());
-        if rest == ["records"] {
-            return entry.poll(&call).await;
-        }
-        if rest.is_empty() {
-            self.0.borrow_mut().remove(&address);
-            return entry.unsubscribe(&call).await;
-        }
-        let (method, mut call) = (call.head.method.clone(), call);
-        match (method, rest) {
-            (Method::POST, ["subscription"]) => entry.subscribe(&mut call).await,
-            (Method::DELETE, _) => entry.unsubscribe(&call).await,
-            (_, ["subscription"]) => entry.subscription(&call).await,
-            (Method::POST, ["assignments"]) => entry.assign(&mut call).await,
-            (_, ["assignments"]) => entry.assignment(&call).await,
-            (Method::POST, ["offsets"]) => entry.commit(&mut call).await,
-            (_, ["offsets"]) => entry.committed(&mut call).await,
-            (_, [_, "beginning"]) => entry.seek_to(&mut call, EARLIEST).await,
-            (_, [_, "end"]) => entry.seek_to(&mut call, LATEST).await,
-            _ => entry.seek(&mut call).await,
+        match (path.resource, call.head.method.clone()) {
+            (Resource::Instance, _) => {
+                self.0.borrow_mut().remove(&address);
+                entry.unsubscribe(&call).await
+            }
+            (Resource::Records, _) => entry.poll(&call).await,
+            (Resource::Subscription, Method::POST) => entry.subscribe(&mut call).await,
+            (Resource::Subscription, Method::DELETE) => entry.unsubscribe(&call).await,
+            (Resource::Subscription, _) => entry.subscription(&call).await,
+            (Resource::Assignments, Method::POST) => entry.assign(&mut call).await,
+            (Resource::Assignments, _) => entry.assignment(&call).await,
+            (Resource::Offsets, Method::POST) => entry.commit(&mut call).await,
+            (Resource::Offsets, _) => entry.committed(&mut call).await,
+            (Resource::Positions, _) => entry.seek(&mut call).await,
+            (Resource::PositionsAt(time), _) => entry.seek_to(&mut call, time).await,
         }
     }
 
-    async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
+    pub async fn create(&self, mut call: Call, group: &str) -> Result<Reply, ApiError> {
         // Without this check of the group's ACLs, anybody could use up the instances or the pool.
         with_retries(async || call.client.coordinator(group).await).await?;
         let body: Creation = call.read_optional_json().await?.unwrap_or_default();

@@ -1,0 +1,130 @@
+//! Parses a path into its route. `openapi.json` describes the same routes.
+
+use seedlog_net::consumer::{EARLIEST, LATEST};
+
+const POST: &[&str] = &["POST"];
+const GET_POST: &[&str] = &["GET", "HEAD", "POST"];
+
+/// The resource that a path names.
+#[derive(Clone, Copy)]
+pub enum Route<'a> {
+    Root,
+    OpenApi,
+    ConsoleFile,
+    /// The segments below `/ui/api/`.
+    ConsoleApi(&'a [&'a str]),
+    Brokers,
+    Producers,
+    /// All clusters, or the one with this id.
+    Clusters(Option<&'a str>),
+    Topics,
+    Topic(&'a str),
+    Events(&'a str),
+    Partitions(&'a str),
+    Partition(PartitionPath<'a>),
+    PartitionOffsets(PartitionPath<'a>),
+    PartitionRecords(PartitionPath<'a>),
+    RecordsV3 {
+        cluster: &'a str,
+        topic: &'a str,
+        is_batch: bool,
+    },
+    Group(&'a str),
+    Instance(InstancePath<'a>),
+}
+
+/// The index is still text, because a bad one is reported only after the login.
+#[derive(Clone, Copy)]
+pub struct PartitionPath<'a> {
+    pub topic: &'a str,
+    pub index: &'a str,
+}
+
+#[derive(Clone, Copy)]
+pub struct InstancePath<'a> {
+    pub group: &'a str,
+    pub name: &'a str,
+    pub resource: Resource,
+}
+
+/// The part of a consumer instance that a path names.
+#[derive(Clone, Copy)]
+pub enum Resource {
+    Instance,
+    Subscription,
+    Assignments,
+    Offsets,
+    Records,
+    Positions,
+    /// The positions at `EARLIEST` or `LATEST`.
+    PositionsAt(i64),
+}
+
+impl<'a> Route<'a> {
+    /// Parses the decoded segments of a path. Returns `None` if there is no such route.
+    pub fn parse(path: &'a [&'a str], has_console: bool) -> Option<Route<'a>> {
+        Some(match *path {
+            [] => Route::Root,
+            ["openapi.json"] => Route::OpenApi,
+            ["ui", "api", ref rest @ ..] if has_console => Route::ConsoleApi(rest),
+            ["ui", ..] if has_console => Route::ConsoleFile,
+            ["brokers"] => Route::Brokers,
+            ["producers"] => Route::Producers,
+            ["v3", "clusters"] => Route::Clusters(None),
+            ["v3", "clusters", id] => Route::Clusters(Some(id)),
+            ["v3", "clusters", cluster, "topics", topic, last @ ("records" | "records:batch")] => {
+                Route::RecordsV3 {
+                    cluster,
+                    topic,
+                    is_batch: last != "records",
+                }
+            }
+            ["topics"] => Route::Topics,
+            ["topics", topic] => Route::Topic(topic),
+            ["topics", topic, "events"] => Route::Events(topic),
+            ["topics", topic, "partitions"] => Route::Partitions(topic),
+            ["topics", topic, "partitions", index, ref rest @ ..] => match rest {
+                [] => Route::Partition(PartitionPath { topic, index }),
+                ["offsets"] => Route::PartitionOffsets(PartitionPath { topic, index }),
+                ["records"] => Route::PartitionRecords(PartitionPath { topic, index }),
+                _ => return None,
+            },
+            ["consumers", group] => Route::Group(group),
+            ["consumers", group, "instances", name, ref rest @ ..] => {
+                let resource = match rest {
+                    [] => Resource::Instance,
+                    ["subscription"] => Resource::Subscription,
+                    ["assignments"] => Resource::Assignments,
+                    ["offsets"] => Resource::Offsets,
+                    ["records"] => Resource::Records,
+                    ["positions"] => Resource::Positions,
+                    ["positions", "beginning"] => Resource::PositionsAt(EARLIEST),
+                    ["positions", "end"] => Resource::PositionsAt(LATEST),
+                    _ => return None,
+                };
+                Route::Instance(InstancePath {
+                    group,
+                    name,
+                    resource,
+                })
+            }
+            _ => return None,
+        })
+    }
+
+    pub fn methods(self) -> &'static [&'static str] {
+        match self {
+            Route::Root | Route::Topic(_) | Route::Partition(_) => GET_POST,
+            Route::Producers | Route::RecordsV3 { .. } | Route::Group(_) => POST,
+            Route::Instance(it) => match it.resource {
+                Resource::Instance => &["DELETE"],
+                Resource::Subscription => &["GET", "HEAD", "POST", "DELETE"],
+                Resource::Assignments | Resource::Offsets => GET_POST,
+                // A poll moves the positions, so a HEAD would skip records.
+                Resource::Records => &["GET"],
+                Resource::Positions | Resource::PositionsAt(_) => POST,
+            },
+            _ => &["GET", "HEAD"],
+        }
+    }
+}
