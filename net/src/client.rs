@@ -115,8 +115,9 @@ impl Connection {
     /// Returns the finalized feature levels in an ApiVersions response, which comes without its length prefix.
     pub fn levels_in(mut frame: Bytes) -> Option<Vec<FinalizedFeature>> {
         frame.try_get_i32().ok()?;
-        let told = ApiVersionsResponse::read(&mut Reader::new(frame, LEVELS_SINCE, Form::Flexible));
-        Some(told.ok()?.finalized_features)
+        let response =
+            ApiVersionsResponse::read(&mut Reader::new(frame, LEVELS_SINCE, Form::Flexible));
+        Some(response.ok()?.finalized_features)
     }
 
     /// Returns the name of the request's API, if the broker serves no version of it that this build knows.
@@ -162,16 +163,16 @@ impl Connection {
     fn frame(&mut self, (key, version): (i16, i16), pieces: &[Bytes]) -> (i32, Bytes) {
         let correlation = self.next_correlation;
         self.next_correlation = self.next_correlation.wrapping_add(1);
-        let mut head = BytesMut::new();
-        head.put_i16(key);
-        head.put_i16(version);
-        head.put_i32(correlation);
-        head.put_i16(self.client_id.len() as i16);
-        head.put_slice(self.client_id.as_bytes());
-        let size: usize = pieces.iter().map(Bytes::len).sum::<usize>() + head.len();
+        let mut header = BytesMut::new();
+        header.put_i16(key);
+        header.put_i16(version);
+        header.put_i32(correlation);
+        header.put_i16(self.client_id.len() as i16);
+        header.put_slice(self.client_id.as_bytes());
+        let size: usize = pieces.iter().map(Bytes::len).sum::<usize>() + header.len();
         let mut frame = BytesMut::with_capacity(4 + size);
         frame.put_i32(size as i32);
-        frame.put_slice(&head);
+        frame.put_slice(&header);
         pieces.iter().for_each(|piece| frame.put_slice(piece));
         (correlation, frame.freeze())
     }
@@ -220,7 +221,7 @@ mod tests {
     use seedlog_core::api::{FetchRequest, MetadataRequest, ProduceRequest, TopicFetch, TopicRef};
     use seedlog_core::ids::Uuid;
 
-    fn answer(served: &[(i16, i16, i16)]) -> Bytes {
+    fn versions_response(served: &[(i16, i16, i16)]) -> Bytes {
         let mut frame = BytesMut::new();
         frame.put_i32(0);
         frame.put_i16(0);
@@ -234,33 +235,33 @@ mod tests {
     }
 
     #[test]
-    fn each_api_is_asked_at_the_highest_version_that_both_know() {
+    fn each_api_uses_the_highest_version_that_both_know() {
         let metadata = Request::Metadata(MetadataRequest::default());
         let produce = Request::Produce(ProduceRequest::default());
         let mut client = Connection::new("test");
         // Two ranges of Kafka 2.1, and one that lies above this build's versions.
-        let told = client.take_versions(answer(&[(3, 0, 7), (1, 0, 10), (0, 99, 100)]));
-        assert!(told.is_ok());
+        let taken = client.take_versions(versions_response(&[(3, 0, 7), (1, 0, 10), (0, 99, 100)]));
+        assert!(taken.is_ok());
         assert_eq!((client.version_of(3), client.version_of(1)), (7, 10));
         assert_eq!(client.request(&metadata).1[6..8], [0, 7]);
         assert_eq!(client.unserved(&metadata), None);
         assert_eq!(client.unserved(&produce), Some("Produce"));
-        for cut in 0..answer(&[(3, 0, 7)]).len() {
-            let short = answer(&[(3, 0, 7)]).slice(..cut);
+        for length in 0..versions_response(&[(3, 0, 7)]).len() {
+            let short = versions_response(&[(3, 0, 7)]).slice(..length);
             assert!(
                 Connection::new("test").take_versions(short).is_err(),
-                "{cut}"
+                "{length}"
             );
         }
     }
 
     #[test]
-    fn produce_and_fetch_are_asked_at_the_last_version_that_has_names() {
+    fn produce_and_fetch_use_the_last_version_that_has_names() {
         let versions = |client: &Connection| [PRODUCE, FETCH].map(|key| client.version_of(key));
         let mut client = Connection::new("test");
         assert_eq!(versions(&client), [12, 12]);
-        let told = client.take_versions(answer(&[(0, 0, 13), (1, 4, 18)]));
-        assert_eq!((told, versions(&client)), (Ok(()), [12, 12]));
+        let taken = client.take_versions(versions_response(&[(0, 0, 13), (1, 4, 18)]));
+        assert_eq!((taken, versions(&client)), (Ok(()), [12, 12]));
     }
 
     #[test]
@@ -278,7 +279,10 @@ mod tests {
                 ..FetchRequest::default()
             });
             let mut client = Connection::new("test");
-            assert_eq!(client.take_versions(answer(&[(1, 4, served)])), Ok(()));
+            assert_eq!(
+                client.take_versions(versions_response(&[(1, 4, served)])),
+                Ok(())
+            );
             let sent = client.request(&request).1[7];
             (sent, client.version_with_ids(&request).is_some())
         };

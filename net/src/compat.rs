@@ -321,20 +321,20 @@ mod tests {
                 ..Default::default()
             });
             response_to_write(&mut response, version, &Address::default());
-            let Response::Metadata(told) = response else {
+            let Response::Metadata(metadata) = response else {
                 unreachable!()
             };
-            let told = &told.topics[0].partitions[0];
+            let partition = &metadata.topics[0].partitions[0];
             assert_eq!(
-                (&told.replicas, &told.isr, told.error),
+                (&partition.replicas, &partition.isr, partition.error),
                 (&nodes(replicas), &nodes(replicas), error)
             );
         }
     }
 
     #[test]
-    fn an_old_transactional_producer_is_not_told_that_its_coordinator_loads() {
-        let answer = |error| {
+    fn an_old_transactional_producer_gets_no_coordinator_load_in_progress() {
+        let response_with = |error| {
             let topics = vec![TopicOutcomes {
                 partitions: vec![PartitionOutcome { index: 0, error }],
                 ..Default::default()
@@ -345,15 +345,15 @@ mod tests {
             (1, ErrorCode::CoordinatorNotAvailable),
             (2, ErrorCode::CoordinatorLoadInProgress),
         ] {
-            let mut told = answer(ErrorCode::CoordinatorLoadInProgress);
-            response_to_write(&mut told, version, &Address::default());
-            assert_eq!(told, answer(error));
+            let mut response = response_with(ErrorCode::CoordinatorLoadInProgress);
+            response_to_write(&mut response, version, &Address::default());
+            assert_eq!(response, response_with(error));
         }
     }
 
     #[test]
-    fn an_old_client_is_told_of_a_new_leader_in_words_that_it_knows() {
-        let answer = |error| {
+    fn an_old_client_gets_an_error_that_it_knows_from_a_new_leader() {
+        let response_with = |error| {
             let topics = vec![PerTopic::new(
                 Default::default(),
                 vec![PartitionOffset::none(0, error)],
@@ -364,9 +364,9 @@ mod tests {
             (4, ErrorCode::LeaderNotAvailable),
             (5, ErrorCode::OffsetNotAvailable),
         ] {
-            let mut told = answer(ErrorCode::OffsetNotAvailable);
-            response_to_write(&mut told, version, &Address::default());
-            assert_eq!(told, answer(error));
+            let mut response = response_with(ErrorCode::OffsetNotAvailable);
+            response_to_write(&mut response, version, &Address::default());
+            assert_eq!(response, response_with(error));
         }
     }
 }

@@ -25,7 +25,7 @@ impl PendingLogin {
     }
 
     /// Counts a frame of this API. Returns the reason to close the connection, if the frame is not allowed.
-    pub fn objection(&mut self, key: i16) -> Option<String> {
+    pub fn reason_to_close(&mut self, key: i16) -> Option<String> {
         self.frames = self.frames.saturating_add(1);
         let allowed = [
             API_VERSIONS,

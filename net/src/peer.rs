@@ -36,11 +36,11 @@ pub fn frame_bytes_max(config: &Config) -> usize {
 ///
 /// # Errors
 /// If the frame has another version, is shorter than its header, or has more than `most` bytes.
-pub fn frame_len(head: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malformed> {
-    let mut head = &head[..];
-    let len = (head.get_u32() as usize).saturating_add(LENGTH_LEN);
+pub fn frame_len(header: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malformed> {
+    let mut header = &header[..];
+    let len = (header.get_u32() as usize).saturating_add(LENGTH_LEN);
     match len {
-        _ if head.get_i16() != VERSION => Err(Malformed(
+        _ if header.get_i16() != VERSION => Err(Malformed(
             "it speaks another protocol, or another version of it",
         )),
         ..HEADER_LEN => Err(Malformed("a frame is shorter than its header")),
@@ -67,12 +67,12 @@ pub(crate) fn framed(write: impl FnOnce(&mut Writer)) -> Vec<Bytes> {
     write(&mut writer);
     let mut pieces = writer.finish();
     let len = HEADER_LEN - LENGTH_LEN + pieces.iter().map(Bytes::len).sum::<usize>();
-    let mut head = Vec::with_capacity(HEADER_LEN);
+    let mut header = Vec::with_capacity(HEADER_LEN);
     // A length that overflows becomes the maximum, which every receiver refuses.
-    head.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
-    head.put_i16(VERSION);
-    head.put_u32((pieces.iter()).fold(0, |crc, piece| crc32c::crc32c_append(crc, piece)));
-    pieces.insert(0, head.into());
+    header.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
+    header.put_i16(VERSION);
+    header.put_u32((pieces.iter()).fold(0, |crc, piece| crc32c::crc32c_append(crc, piece)));
+    pieces.insert(0, header.into());
     pieces
 }
 

@@ -75,11 +75,11 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
 pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
     let mut found = Vec::new();
     while bytes.len() >= HEADER_LEN {
-        let head = match parse_header(&bytes) {
+        let header = match parse_header(&bytes) {
             Err(BatchError::Truncated) => break,
-            head => head.map_err(|_| Malformed("a batch is malformed"))?,
+            header => header.map_err(|_| Malformed("a batch is malformed"))?,
         };
-        found.push((head, bytes.split_to(head.size)));
+        found.push((header, bytes.split_to(header.size)));
     }
     Ok(found)
 }
@@ -119,22 +119,22 @@ impl Borrowed<'_> {
 
 /// Calls `take` for each record of a batch. `plain` is the batch's decompressed records section.
 pub fn each<'a>(
-    head: &BatchHeader,
+    header: &BatchHeader,
     plain: &'a [u8],
     take: impl FnMut(Borrowed<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
-    each_within(head, plain, usize::MAX, take)
+    each_within(header, plain, usize::MAX, take)
 }
 
 /// Like [`each`], but fails at a record with more than `headers_max` headers. A header can take two bytes in the batch,
 /// but takes 32 in memory.
 pub fn each_within<'a>(
-    head: &BatchHeader,
+    header: &BatchHeader,
     mut plain: &'a [u8],
     headers_max: usize,
     mut take: impl FnMut(Borrowed<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
-    for _ in 0..head.record_count {
+    for _ in 0..header.record_count {
         let mut record = take_record(&mut plain)?;
         let headers = record
             .headers
@@ -145,8 +145,8 @@ pub fn each_within<'a>(
             return Err(Malformed("a record has too many headers"));
         }
         take(Borrowed {
-            offset: head.base_offset.wrapping_add(record.offset_delta),
-            timestamp: head.base_timestamp.wrapping_add(record.time_delta),
+            offset: header.base_offset.wrapping_add(record.offset_delta),
+            timestamp: header.base_timestamp.wrapping_add(record.time_delta),
             key: record.key,
             value: record.value,
             headers,
@@ -156,9 +156,9 @@ pub fn each_within<'a>(
 }
 
 /// Returns the records of a batch. `plain` is the batch's decompressed records section.
-pub fn read(head: &BatchHeader, plain: Bytes) -> Result<Vec<Record>, Malformed> {
+pub fn read(header: &BatchHeader, plain: Bytes) -> Result<Vec<Record>, Malformed> {
     let mut records = Vec::new();
-    each(head, &plain, |record| {
+    each(header, &plain, |record| {
         records.push(record.into_record(&plain));
         Ok(())
     })?;

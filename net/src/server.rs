@@ -35,14 +35,14 @@ impl From<Malformed> for Close {
 /// A request whose response has not been written yet.
 #[derive(Clone, Debug)]
 struct Slot {
-    call: RequestId,
+    id: RequestId,
     api: &'static Api,
     version: i16,
     /// The correlation id. `None` for a bare SASL token, whose response has no header.
     correlation: Option<i32>,
     /// The bytes of memory charged for a Produce; 0 for other requests.
     held: u64,
-    answer: Option<Vec<Bytes>>,
+    response: Option<Vec<Bytes>>,
 }
 
 impl Slot {
@@ -62,11 +62,11 @@ const ITEM_BYTES: u64 = 96;
 /// With 49,000 partitions of one record each from 20 clients, a batch takes 560 bytes.
 const BATCH_BYTES: u64 = 512;
 /// The fixed bytes charged for any request but Produce, for its entries in the tables of waiting requests.
-const CALL_BYTES: u64 = 320;
+const REQUEST_BYTES: u64 = 320;
 
 /// The number of pending requests at which an ApiVersions waits undecoded. Its response is built at once, and is
 /// charged to no pool while it waits for earlier responses.
-const HELLOS_MAX: usize = 16;
+const API_VERSIONS_MAX: usize = 16;
 /// The most frames that are split off ahead of decoding, unless they average at least `FRAME_BYTES`. One read may bring
 /// thousands of small frames, and each costs memory beyond its bytes.
 const FRAMES_AT_ONCE: usize = 16;
@@ -107,8 +107,8 @@ pub struct Connection {
     frames: VecDeque<Bytes>,
     frame_bytes: usize,
     /// The bytes after those frames that are not split yet, and the size of the buffer that they keep alive.
-    uncut: Bytes,
-    uncut_bytes: usize,
+    unsplit: Bytes,
+    unsplit_bytes: usize,
     /// The error, if the bytes after the last complete frame do not begin a valid frame.
     bad: Option<Close>,
     /// The length prefix of the incoming frame, as far as it has arrived.
@@ -116,7 +116,7 @@ pub struct Connection {
     /// The bytes of the incoming frame, and the number that are missing.
     partial: BytesMut,
     missing: usize,
-    calls: VecDeque<DecodedRequest>,
+    requests: VecDeque<DecodedRequest>,
     slots: VecDeque<Slot>,
     /// The number of Produce requests in `slots`, and the bytes charged for them.
     produces: usize,
@@ -125,7 +125,7 @@ pub struct Connection {
     /// requests counted as small, they would take the large requests' part of the pool without waiting for it.
     has_wide_produces: bool,
     output: Vec<Bytes>,
-    next_call: u64,
+    next_request_id: u64,
     /// See [`Connection::last_header`].
     last_header: (i16, String),
     has_new_client_id: bool,
@@ -151,8 +151,8 @@ impl Connection {
             limits,
             frames: VecDeque::new(),
             frame_bytes: 0,
-            uncut: Bytes::new(),
-            uncut_bytes: 0,
+            unsplit: Bytes::new(),
+            unsplit_bytes: 0,
             bad: None,
             produces: 0,
             produce_bytes: 0,
@@ -160,10 +160,10 @@ impl Connection {
             length: Length::default(),
             partial: BytesMut::new(),
             missing: 0,
-            calls: VecDeque::new(),
+            requests: VecDeque::new(),
             slots: VecDeque::new(),
             output: Vec::new(),
-            next_call: 0,
+            next_request_id: 0,
             last_header: (API_VERSIONS, String::new()),
             has_new_client_id: false,
             login: None,
@@ -217,11 +217,11 @@ impl Connection {
     /// # Errors
     /// If the next frame to decode has an invalid length.
     pub fn arrived(&mut self, bytes: &[u8]) -> Result<(), Close> {
-        if self.uncut.is_empty() {
-            let rest = self.cut(bytes);
-            self.keep_uncut(Bytes::copy_from_slice(rest));
+        if self.unsplit.is_empty() {
+            let rest = self.split_frames(bytes);
+            self.keep_unsplit(Bytes::copy_from_slice(rest));
         } else {
-            self.keep_uncut([&self.uncut, bytes].concat().into());
+            self.keep_unsplit([&self.unsplit, bytes].concat().into());
         }
         match self.bad.take_if(|_| self.frames.is_empty()) {
             Some(bad) => Err(bad),
@@ -229,17 +229,17 @@ impl Connection {
         }
     }
 
-    fn keep_uncut(&mut self, bytes: Bytes) {
-        self.uncut_bytes = bytes.len();
-        self.uncut = bytes;
+    fn keep_unsplit(&mut self, bytes: Bytes) {
+        self.unsplit_bytes = bytes.len();
+        self.unsplit = bytes;
     }
 
     /// Splits frames off these bytes until enough frames are queued. Returns the remaining bytes.
-    fn cut<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
+    fn split_frames<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
         while !bytes.is_empty() && self.bad.is_none() && !self.has_frames_enough() {
             if self.missing > 0 {
                 let (now, later) = bytes.split_at(bytes.len().min(self.missing));
-                self.make_room();
+                self.grow_frame_buffer();
                 self.partial.extend_from_slice(now);
                 self.missing -= now.len();
                 bytes = later;
@@ -271,12 +271,12 @@ impl Connection {
         count >= FRAMES_AT_ONCE && self.frame_bytes < count * FRAME_BYTES
     }
 
-    fn cut_on(&mut self) {
-        let uncut = std::mem::take(&mut self.uncut);
-        let left = self.cut(&uncut).len();
+    fn split_more_frames(&mut self) {
+        let unsplit = std::mem::take(&mut self.unsplit);
+        let left = self.split_frames(&unsplit).len();
         match left {
-            0 => self.uncut_bytes = 0,
-            left => self.uncut = uncut.slice(uncut.len() - left..),
+            0 => self.unsplit_bytes = 0,
+            left => self.unsplit = unsplit.slice(unsplit.len() - left..),
         }
     }
 
@@ -288,7 +288,7 @@ impl Connection {
     /// Returns the buffer of the incoming frame, so that the driver can read into it without a copy. The driver then
     /// calls [`Connection::filled`].
     pub fn read_buffer(&mut self) -> bytes::buf::Limit<&mut BytesMut> {
-        self.make_room();
+        self.grow_frame_buffer();
         let missing = self.missing;
         (&mut self.partial).limit(missing)
     }
@@ -322,12 +322,12 @@ impl Connection {
         Ok(())
     }
 
-    fn make_room(&mut self) {
+    fn grow_frame_buffer(&mut self) {
         let here = self.partial.len();
         if self.partial.capacity() == here {
             let whole = here + self.missing;
-            let room = whole.min(RESERVE_AT_ONCE.max(here * 2));
-            self.partial.reserve(room - here);
+            let capacity = whole.min(RESERVE_AT_ONCE.max(here * 2));
+            self.partial.reserve(capacity - here);
         }
     }
 
@@ -341,7 +341,7 @@ impl Connection {
 
     /// Returns the number of bytes that have arrived and are not decoded.
     pub fn buffered_bytes(&self) -> usize {
-        self.frame_bytes + self.uncut_bytes + self.partial.len() + self.length.len
+        self.frame_bytes + self.unsplit_bytes + self.partial.len() + self.length.len
     }
 
     /// Describes the next complete request. Returns `None` if there is none, if the connection is paused, or if too
@@ -361,7 +361,7 @@ impl Connection {
             .front()
             .is_some_and(|it| it.starts_with(&[0, 18]));
         let full = self.slots.len() >= self.limits.calls_per_connection
-            || (hello && self.slots.len() >= HELLOS_MAX)
+            || (hello && self.slots.len() >= API_VERSIONS_MAX)
             || (produce && self.has_produces_enough());
         let size = self.frames.front().map_or(0, Bytes::len) as u64;
         let small = size <= self.limits.small_request_bytes && !(produce && self.has_wide_produces);
@@ -376,7 +376,7 @@ impl Connection {
     /// Whether a complete request waits, even if it may not be decoded now. Bytes that have arrived behind a request of
     /// the login count as one.
     pub fn has_frame(&self) -> bool {
-        !self.frames.is_empty() || self.bad.is_some() || !self.uncut.is_empty()
+        !self.frames.is_empty() || self.bad.is_some() || !self.unsplit.is_empty()
     }
 
     /// Decodes the next complete request. Returns `None` if the core has nothing to handle, as for ApiVersions.
@@ -385,7 +385,7 @@ impl Connection {
     /// If the next bytes are not a valid request.
     pub fn decode(&mut self) -> Result<Option<DecodedRequest>, Close> {
         let Some(frame) = self.frames.pop_front() else {
-            self.cut_on();
+            self.split_more_frames();
             return self
                 .bad
                 .take_if(|_| self.frames.is_empty())
@@ -397,7 +397,7 @@ impl Connection {
             _ => self.frame(frame),
         };
         if self.frames.is_empty() {
-            self.cut_on();
+            self.split_more_frames();
         }
         decoded
     }
@@ -406,8 +406,8 @@ impl Connection {
     pub fn receive(&mut self, bytes: Bytes) -> Result<(), Close> {
         self.arrived(&bytes)?;
         while self.has_frame() && (!self.awaits_login() || self.slots.is_empty()) {
-            let call = self.decode()?;
-            self.calls.extend(call);
+            let request = self.decode()?;
+            self.requests.extend(request);
         }
         Ok(())
     }
@@ -419,30 +419,34 @@ impl Connection {
         version: i16,
         correlation: Option<i32>,
     ) -> Result<Slot, Close> {
-        if let Some(reason) = self.login.as_mut().and_then(|it| it.objection(api.key)) {
+        if let Some(reason) = self
+            .login
+            .as_mut()
+            .and_then(|it| it.reason_to_close(api.key))
+        {
             return Err(Close { reason });
         }
         self.last_header.0 = api.key;
-        self.next_call += 1;
+        self.next_request_id += 1;
         Ok(Slot {
-            call: RequestId(self.next_call - 1),
+            id: RequestId(self.next_request_id - 1),
             api,
             version,
             correlation,
             held: 0,
-            answer: None,
+            response: None,
         })
     }
 
     /// Wraps a token that follows SaslHandshake version 0, as kafka-python 2.0 sends them.
     fn bare_token(&mut self, auth_bytes: Bytes) -> Result<DecodedRequest, Close> {
         let slot = self.next_slot(&SaslAuthenticateRequest::API, 0, None)?;
-        let call = slot.call;
-        let held = auth_bytes.len() as u64 + CALL_BYTES;
+        let id = slot.id;
+        let held = auth_bytes.len() as u64 + REQUEST_BYTES;
         self.slots.push_back(slot);
         let request = Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes });
         Ok(DecodedRequest {
-            call,
+            call: id,
             request,
             held,
         })
@@ -458,7 +462,7 @@ impl Connection {
         };
         let api = find(key).ok_or_else(unknown)?;
         let mut slot = self.next_slot(api, version, Some(correlation))?;
-        let call = slot.call;
+        let id = slot.id;
         if !(api.min..=api.max).contains(&version) {
             if key != API_VERSIONS {
                 return Err(unknown());
@@ -466,7 +470,7 @@ impl Connection {
             slot.version = 0;
             let mut writer = slot.writer();
             handshake::unsupported_version().write(&mut writer);
-            self.answer_at_once(slot, writer);
+            self.respond_at_once(slot, writer);
             return Ok(None);
         }
         // The client id keeps its non-flexible encoding in every header version.
@@ -483,7 +487,7 @@ impl Connection {
         if key == API_VERSIONS {
             let mut writer = slot.writer();
             handshake::api_versions(&mut reader, &mut writer, self.level)?;
-            self.answer_at_once(slot, writer);
+            self.respond_at_once(slot, writer);
             return Ok(None);
         }
         let mut request = compat::read_request(key, &mut reader)?;
@@ -495,7 +499,7 @@ impl Connection {
         // leaves three bytes of a longer array count behind.
         let (least, each) = match key {
             PRODUCE => (0, BATCH_BYTES),
-            _ => (CALL_BYTES, ITEM_BYTES),
+            _ => (REQUEST_BYTES, ITEM_BYTES),
         };
         let held = size + least + each * u64::from(reader.items());
         if key == PRODUCE {
@@ -507,31 +511,31 @@ impl Connection {
         }
         self.slots.push_back(slot);
         Ok(Some(DecodedRequest {
-            call,
+            call: id,
             request,
             held,
         }))
     }
 
     /// Queues the response to a request that the core does not see, in request order.
-    fn answer_at_once(&mut self, slot: Slot, answer: Writer) {
-        let answer = Some(answer.finish());
-        self.slots.push_back(Slot { answer, ..slot });
+    fn respond_at_once(&mut self, slot: Slot, body: Writer) {
+        let response = Some(body.finish());
+        self.slots.push_back(Slot { response, ..slot });
         self.flush();
     }
 
     /// Takes the next request that [`Connection::receive`] has decoded.
     pub fn next_request(&mut self) -> Option<DecodedRequest> {
-        self.calls.pop_front()
+        self.requests.pop_front()
     }
 
     /// Encodes the core's response to a request, and queues it in request order.
-    pub fn reply(&mut self, call: RequestId, mut response: Response) {
-        let Some(slot) = self.slots.iter_mut().find(|slot| slot.call == call) else {
+    pub fn reply(&mut self, id: RequestId, mut response: Response) {
+        let Some(slot) = self.slots.iter_mut().find(|slot| slot.id == id) else {
             return;
         };
         self.login = self.login.and_then(|it| it.after(&response, slot.version));
-        slot.answer = Some(match response {
+        slot.response = Some(match response {
             Response::Nothing => Vec::new(),
             // A bare token has no place for an error, so only the close reports one.
             Response::SaslAuthenticate(it) if slot.correlation.is_none() => {
@@ -552,29 +556,33 @@ impl Connection {
 
     /// Moves responses to the output, up to the first request that has none yet.
     fn flush(&mut self) {
-        while self.slots.front().is_some_and(|slot| slot.answer.is_some()) {
+        while self
+            .slots
+            .front()
+            .is_some_and(|slot| slot.response.is_some())
+        {
             let Some(slot) = self.slots.pop_front() else {
                 return;
             };
             // A Produce counts until now, because nothing else accounts for a response that waits for an earlier one.
             self.produces -= usize::from(slot.api.key == PRODUCE);
             self.produce_bytes -= slot.held;
-            let answer = slot.answer.unwrap_or_default();
-            if answer.is_empty() {
+            let response = slot.response.unwrap_or_default();
+            if response.is_empty() {
                 continue;
             }
-            let size: usize = answer.iter().map(Bytes::len).sum();
+            let size: usize = response.iter().map(Bytes::len).sum();
             // Requests and Fetch responses are bounded far below 2 GiB.
-            debug_assert!(i32::try_from(size + 4).is_ok(), "the length of an answer");
+            debug_assert!(i32::try_from(size + 4).is_ok(), "the length of a response");
             let correlation = slot.correlation.map(i32::to_be_bytes);
             let correlation = correlation.as_ref().map_or(&[][..], |it| it);
-            let head = [
+            let header = [
                 &((size + correlation.len()) as i32).to_be_bytes()[..],
                 correlation,
             ]
             .concat();
-            self.output.push(Bytes::from(head));
-            self.output.extend(answer);
+            self.output.push(Bytes::from(header));
+            self.output.extend(response);
         }
     }
 

@@ -20,7 +20,7 @@ pub(super) fn version_of(key: i16, byte: u8) -> (&'static Api, i16) {
 }
 
 /// Returns a request of this API that expects a response.
-pub(super) fn asking(key: i16) -> Option<Request> {
+pub(super) fn request_with_response(key: i16) -> Option<Request> {
     match key {
         0 => Some(Request::Produce(ProduceRequest {
             acks: 1,
@@ -59,24 +59,24 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
     assert!(taken.is_ok() && broker.has_frame() && broker.missing() == 0);
     let decoded = broker.decode();
     assert_eq!(broker.buffered_bytes(), 0, "a frame is taken whole");
-    let call = match decoded {
+    let decoded = match decoded {
         Err(_) => return,
         Ok(None) => {
             // The connection itself has responded, as it does to ApiVersions.
             assert!([17, API_VERSIONS, 36].contains(&api.key));
-            let answer = broker.take_output().concat();
-            let size = answer[..4]
+            let output = broker.take_output().concat();
+            let size = output[..4]
                 .iter()
                 .fold(0, |n, byte| n << 8 | usize::from(*byte));
-            assert_eq!((size, broker.pending_requests()), (answer.len() - 4, 0));
+            assert_eq!((size, broker.pending_requests()), (output.len() - 4, 0));
             return;
         }
-        Ok(Some(call)) => call,
+        Ok(Some(decoded)) => decoded,
     };
-    assert!(call.held >= frame.len() as u64);
-    seen(&call.request);
-    assert_eq!(call.request.api().key, key);
-    assert_eq!(resent(key, version, &call.request), call.request);
+    assert!(decoded.held >= frame.len() as u64);
+    seen(&decoded.request);
+    assert_eq!(decoded.request.api().key, key);
+    assert_eq!(resent(key, version, &decoded.request), decoded.request);
 }
 
 /// Encodes the request as a client, and returns it as a broker decodes it.
@@ -87,9 +87,9 @@ fn resent(key: i16, version: i16, request: &Request) -> Request {
     client.set_version(key, version);
     let (_, frame) = client.request(request);
     let mut broker = server_side();
-    let call = broker.arrived(&frame).and_then(|()| broker.decode());
-    match call {
-        Ok(Some(call)) => call.request,
+    let decoded = broker.arrived(&frame).and_then(|()| broker.decode());
+    match decoded {
+        Ok(Some(decoded)) => decoded.request,
         other => panic!("{other:?} instead of {request:?}"),
     }
 }
@@ -101,15 +101,15 @@ pub fn response(key: i16, input: &[u8]) {
         return;
     };
     let (_, version) = version_of(key, *byte);
-    let (mut client, correlation, _) = asked(key, version);
+    let (mut client, correlation, _) = pending_request(key, version);
     let frame = [&correlation.to_be_bytes()[..], rest].concat();
     let Ok(mut responses) = client.receive(sized(&frame)) else {
         return;
     };
-    let Some((answered, response)) = responses.pop() else {
+    let Some((returned, response)) = responses.pop() else {
         panic!("a whole response was not taken");
     };
-    assert!(answered == correlation && responses.is_empty());
+    assert!(returned == correlation && responses.is_empty());
     // A broker replaces the errors that old clients do not know.
     let mut meant = response.clone();
     if matches!(meant, Response::Fetch(_) | Response::ListOffsets(_)) {
@@ -126,23 +126,23 @@ pub fn response(key: i16, input: &[u8]) {
 }
 
 /// Returns a client that has sent a request, with the request's correlation id and frame.
-fn asked(key: i16, version: i16) -> (client::Connection, i32, Bytes) {
+fn pending_request(key: i16, version: i16) -> (client::Connection, i32, Bytes) {
     let mut client = client::Connection::new("");
     client.set_version(key, version);
-    let request = asking(key).unwrap_or_else(|| panic!("API {key} has a request"));
+    let request = request_with_response(key).unwrap_or_else(|| panic!("API {key} has a request"));
     let (correlation, frame) = client.request(&request);
     (client, correlation, frame)
 }
 
 /// Encodes the response as a broker, and returns it as a client decodes it.
 fn sent_back(key: i16, version: i16, response: &Response) -> Response {
-    let (mut client, _, frame) = asked(key, version);
+    let (mut client, _, frame) = pending_request(key, version);
     let mut broker = server_side();
-    let call = broker.arrived(&frame).and_then(|()| broker.decode());
-    let Ok(Some(call)) = call else {
-        panic!("{call:?} instead of a call");
+    let decoded = broker.arrived(&frame).and_then(|()| broker.decode());
+    let Ok(Some(decoded)) = decoded else {
+        panic!("{decoded:?} instead of a request");
     };
-    broker.reply(call.call, response.clone());
+    broker.reply(decoded.call, response.clone());
     let bytes = broker.take_output().concat();
     match client.receive(bytes.into()).as_deref() {
         Ok([(_, again)]) => again.clone(),

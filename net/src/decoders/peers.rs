@@ -9,7 +9,7 @@ use crate::peer::{decode, encode, frame_len, framed, Hello, HEADER_LEN, HELLO_BY
 pub fn peer_frames(input: &[u8]) {
     if let Some(Ok(len)) = input
         .first_chunk()
-        .map(|head| frame_len(head, HELLO_BYTES_MAX))
+        .map(|header| frame_len(header, HELLO_BYTES_MAX))
     {
         assert!((HEADER_LEN..=HELLO_BYTES_MAX).contains(&len));
     }

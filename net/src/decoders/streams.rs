@@ -5,21 +5,21 @@ use seedlog_core::api::Response;
 use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::decoders::Script;
 
-use super::messages::{asking, server_side, version_of};
+use super::messages::{request_with_response, server_side, version_of};
 use crate::server::Close;
 use crate::{client, records, server};
 use seedlog_core::api::table::APIS;
 
 /// The sizes of the reads in which a stream arrives. They come from the front of the input, and repeat.
-struct Cuts<'a> {
+struct Pieces<'a> {
     sizes: &'a [u8],
     at: usize,
 }
 
-impl<'a> Cuts<'a> {
-    fn new(script: &mut Script<'a>) -> Cuts<'a> {
+impl<'a> Pieces<'a> {
+    fn new(script: &mut Script<'a>) -> Pieces<'a> {
         let len = script.byte() % 8;
-        Cuts {
+        Pieces {
             sizes: script.take(usize::from(len)),
             at: 0,
         }
@@ -39,7 +39,7 @@ impl<'a> Cuts<'a> {
 /// The result of decoding a stream on the broker's side.
 #[derive(Debug, Default, PartialEq)]
 struct Heard {
-    calls: Vec<server::DecodedRequest>,
+    requests: Vec<server::DecodedRequest>,
     closed: Option<Close>,
     output: Vec<u8>,
 }
@@ -51,10 +51,10 @@ impl Heard {
             match broker.decode() {
                 Err(close) => self.closed = Some(close),
                 Ok(None) => {}
-                Ok(Some(call)) => {
-                    let answer = Response::empty(call.request.api().key);
-                    broker.reply(call.call, answer.unwrap_or(Response::Nothing));
-                    self.calls.push(call);
+                Ok(Some(decoded)) => {
+                    let response = Response::empty(decoded.request.api().key);
+                    broker.reply(decoded.call, response.unwrap_or(Response::Nothing));
+                    self.requests.push(decoded);
                 }
             }
             self.output.extend(broker.take_output().concat());
@@ -66,7 +66,7 @@ impl Heard {
 pub fn server_connection(input: &[u8]) {
     let mut script = Script::new(input);
     let framed = script.byte().is_multiple_of(2);
-    let mut cuts = Cuts::new(&mut script);
+    let mut pieces = Pieces::new(&mut script);
     let stream = if framed {
         frames(&mut script)
     } else {
@@ -82,8 +82,8 @@ pub fn server_connection(input: &[u8]) {
     let mut parts = Heard::default();
     let mut rest = &stream[..];
     while !rest.is_empty() && parts.closed.is_none() {
-        let piece = cuts.next(&mut rest);
-        let ended = arrive(&mut other, piece, cuts.at.is_multiple_of(2)).err();
+        let piece = pieces.next(&mut rest);
+        let ended = arrive(&mut other, piece, pieces.at.is_multiple_of(2)).err();
         // Frames are copies, so their bytes count twice while the buffer that they came from is alive.
         assert!(other.buffered_bytes() <= 2 * stream.len());
         parts.decode(&mut other);
@@ -106,9 +106,9 @@ fn arrive(broker: &mut server::Connection, piece: &[u8], by_room: bool) -> Resul
         return broker.arrived(piece);
     }
     let (now, later) = piece.split_at(piece.len().min(missing));
-    let mut room = broker.read_buffer();
-    let fits = now.len().min(bytes::BufMut::remaining_mut(&room));
-    room.put_slice(&now[..fits]);
+    let mut buffer = broker.read_buffer();
+    let fits = now.len().min(bytes::BufMut::remaining_mut(&buffer));
+    buffer.put_slice(&now[..fits]);
     broker.filled(fits);
     broker.arrived(&now[fits..])?;
     broker.arrived(later)
@@ -139,18 +139,18 @@ pub fn client_connection(input: &[u8]) {
         let served = APIS[usize::from(script.byte()) % APIS.len()];
         let (api, version) = version_of(served.key, script.byte());
         client.set_version(api.key, version);
-        if let Some(request) = asking(api.key) {
+        if let Some(request) = request_with_response(api.key) {
             client.request(&request);
         }
     }
-    let mut cuts = Cuts::new(&mut script);
-    let stream = answers(&mut script);
+    let mut pieces = Pieces::new(&mut script);
+    let stream = response_stream(&mut script);
     let mut other = client.clone();
     let whole = client.receive(Bytes::copy_from_slice(&stream));
     let mut parts = Ok(Vec::new());
     let mut rest = &stream[..];
     while let (false, Ok(responses)) = (rest.is_empty(), &mut parts) {
-        let piece = cuts.next(&mut rest);
+        let piece = pieces.next(&mut rest);
         match other.receive(Bytes::copy_from_slice(piece)) {
             Ok(more) => responses.extend(more),
             Err(close) => parts = Err(close),
@@ -161,7 +161,7 @@ pub fn client_connection(input: &[u8]) {
 }
 
 /// Builds response frames with small correlation ids, followed by the rest of the input unchanged.
-fn answers(script: &mut Script) -> Vec<u8> {
+fn response_stream(script: &mut Script) -> Vec<u8> {
     let mut out = BytesMut::new();
     for _ in 0..script.byte() % 5 {
         let correlation = i32::from(script.byte() % 5);
@@ -181,22 +181,22 @@ pub fn fetched(input: &[u8]) {
     let Ok(batches) = records::batches(bytes) else {
         return;
     };
-    let sizes: usize = batches.iter().map(|(head, _)| head.size).sum();
+    let sizes: usize = batches.iter().map(|(header, _)| header.size).sum();
     assert!(sizes <= input.len(), "more batches than bytes");
-    for (head, batch) in batches {
-        assert_eq!(batch.len(), head.size);
-        let Ok(read) = records::read(&head, batch.slice(HEADER_LEN..)) else {
+    for (header, batch) in batches {
+        assert_eq!(batch.len(), header.size);
+        let Ok(read) = records::read(&header, batch.slice(HEADER_LEN..)) else {
             continue;
         };
-        assert_eq!(read.len(), head.record_count as usize);
+        assert_eq!(read.len(), header.record_count as usize);
         // An empty batch is never built.
         if read.is_empty() {
             continue;
         }
         let built = records::build(&read, None);
         let again = records::batches(built.clone()).map(|mut batches| batches.remove(0));
-        let (head, batch) = again.unwrap_or_else(|error| panic!("a built batch: {error:?}"));
-        let again = records::read(&head, batch.slice(HEADER_LEN..));
+        let (header, batch) = again.unwrap_or_else(|error| panic!("a built batch: {error:?}"));
+        let again = records::read(&header, batch.slice(HEADER_LEN..));
         let kept = |records: &[records::Record]| -> Vec<_> {
             let fields = records.iter().map(|record| {
                 let record = record.clone();

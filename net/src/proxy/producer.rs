@@ -65,11 +65,17 @@ pub enum Action {
     Finish(Ticket, Vec<Outcome>),
 }
 
+#[derive(Clone, Copy, Debug)]
+struct SlotId {
+    id: i64,
+    /// The first epoch that no partition has seen.
+    epoch: i16,
+}
+
 /// The producer ids of the slots.
 #[derive(Clone, Debug, Default)]
 struct Ids {
-    /// For each slot, its producer id and the first epoch that no partition has seen.
-    of_slots: BTreeMap<usize, (i64, i16)>,
+    of_slots: BTreeMap<usize, SlotId>,
     unused: Option<i64>,
     /// The time at which to request a producer id.
     due: Option<Instant>,
@@ -79,15 +85,19 @@ struct Ids {
 impl Ids {
     /// Returns a producer id and epoch that no batch has used, or `None` if a new id must be requested first.
     fn take(&mut self, now: Instant, slot: usize) -> Option<records::Producer> {
-        if self.of_slots.get(&slot).is_none_or(|it| it.1 == i16::MAX) {
+        if self
+            .of_slots
+            .get(&slot)
+            .is_none_or(|it| it.epoch == i16::MAX)
+        {
             let Some(id) = self.unused.take() else {
                 self.due = self.due.or((!self.is_requested).then_some(now));
                 return None;
             };
             // Skip epoch 0, which clients use with their own ids: a client that misuses this id shares no sequence.
-            self.of_slots.insert(slot, (id, 1));
+            self.of_slots.insert(slot, SlotId { id, epoch: 1 });
         }
-        let (id, epoch) = self.of_slots.get_mut(&slot)?;
+        let SlotId { id, epoch } = self.of_slots.get_mut(&slot)?;
         *epoch += 1;
         Some((*id, *epoch - 1, 0))
     }
@@ -207,11 +217,11 @@ impl Producer {
         let Some(mut batch) = self.in_flight.remove(&attempt) else {
             return;
         };
-        let told = only_partition(response);
-        if told.error == ErrorCode::None {
-            return self.acknowledge(batch, &told);
+        let produced = only_partition(response);
+        if produced.error == ErrorCode::None {
+            return self.acknowledge(batch, &produced);
         }
-        batch.fail(told.error, told.error_message);
+        batch.fail(produced.error, produced.error_message);
         if batch.failure.is_retriable() && !batch.refs.is_empty() {
             batch.due = Some(batch.backoff.next(now));
             if self.knobs.plants(Bug::ProxyResendsWithNewSequence) {
@@ -233,7 +243,7 @@ impl Producer {
         }
     }
 
-    fn acknowledge(&mut self, batch: InFlightBatch, told: &PartitionProduced) {
+    fn acknowledge(&mut self, batch: InFlightBatch, produced: &PartitionProduced) {
         let (id, epoch, sequence) = batch.producer;
         let next = sequence_after(sequence, batch.records.len() as i32);
         // The records of expired requests are still in the batch, at its front.
@@ -242,8 +252,8 @@ impl Producer {
         self.requests.resolve(&batch.refs, |nth, nth_of_request| {
             let nth = if is_wrong { nth_of_request } else { nth };
             Ok(Written {
-                offset: told.base_offset + (expired + nth) as i64,
-                append_time_ms: Some(told.log_append_time_ms).filter(|it| *it >= 0),
+                offset: produced.base_offset + (expired + nth) as i64,
+                append_time_ms: Some(produced.log_append_time_ms).filter(|it| *it >= 0),
             })
         });
         self.release(&batch, Some((id, epoch, next)));

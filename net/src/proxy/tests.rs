@@ -25,7 +25,7 @@ struct Bed {
     batches: BTreeMap<records::Producer, i64>,
     ids: i64,
     /// Whether each request for a producer id succeeds at once.
-    answers_ids: bool,
+    grants_ids: bool,
 }
 
 impl Bed {
@@ -38,7 +38,7 @@ impl Bed {
             log: Vec::new(),
             batches: BTreeMap::new(),
             ids: 0,
-            answers_ids: true,
+            grants_ids: true,
         }
     }
 
@@ -54,7 +54,7 @@ impl Bed {
                 Action::Finish(ticket, outcomes) => {
                     assert!(self.finished.insert(ticket, outcomes).is_none())
                 }
-                Action::RequestProducerId if !self.answers_ids => {}
+                Action::RequestProducerId if !self.grants_ids => {}
                 Action::RequestProducerId => {
                     self.ids += 1;
                     self.producer.add_producer_id(self.now, Some(self.ids));
@@ -121,16 +121,16 @@ impl Bed {
         let (header, batch) = records::batches(batch).expect("valid").remove(0);
         let records = records::read(&header, batch.slice(HEADER_LEN..)).expect("valid");
         let values = Vec::from_iter(records.into_iter().filter_map(|it| it.value));
-        let mut told = PartitionProduced::default();
+        let mut produced = PartitionProduced::default();
         if values.iter().any(|it| it == "bad") {
-            told.error = ErrorCode::InvalidRecord;
+            produced.error = ErrorCode::InvalidRecord;
         } else {
             let key = (
                 header.producer_id,
                 header.producer_epoch,
                 header.base_sequence,
             );
-            told.base_offset = *self.batches.entry(key).or_insert_with(|| {
+            produced.base_offset = *self.batches.entry(key).or_insert_with(|| {
                 let end = self.log.len();
                 let user = identity.principal.name();
                 self.log
@@ -139,7 +139,7 @@ impl Bed {
             });
         }
         let response = ProduceResponse {
-            topics: vec![TopicProduced::new(TopicRef::default(), vec![told])],
+            topics: vec![TopicProduced::new(TopicRef::default(), vec![produced])],
             ..ProduceResponse::default()
         };
         (attempt, Response::Produce(response))
@@ -171,7 +171,7 @@ impl Bed {
     }
 
     /// Returns each record's offset, or, if the record has failed, whether it is in doubt.
-    fn told(&self, ticket: Ticket) -> Vec<Result<i64, bool>> {
+    fn outcomes(&self, ticket: Ticket) -> Vec<Result<i64, bool>> {
         let short = |it: &Outcome| it.clone().map(|it| it.offset).map_err(|it| it.is_in_doubt);
         self.finished[&ticket].iter().map(short).collect()
     }
@@ -191,7 +191,10 @@ fn a_resent_batch_is_written_once() {
         bed.lose_response();
         bed.pass(1_000);
         bed.serve_all();
-        assert_eq!((bed.told(ticket), bed.log.len()), (vec![Ok(0), Ok(1)], 2));
+        assert_eq!(
+            (bed.outcomes(ticket), bed.log.len()),
+            (vec![Ok(0), Ok(1)], 2)
+        );
     });
 }
 
@@ -205,7 +208,7 @@ fn merged_requests_learn_their_own_offsets() {
         ];
         bed.serve_all();
         assert_eq!(
-            tickets.map(|it| bed.told(it)).concat(),
+            tickets.map(|it| bed.outcomes(it)).concat(),
             [0, 1, 2, 3].map(Ok)
         );
         assert_eq!(bed.batches.len(), 2);
@@ -236,7 +239,7 @@ fn a_batch_in_doubt_is_not_mistaken_for_the_next() {
         let second = bed.submit(&["b"]);
         bed.serve_all();
         assert_eq!(
-            [bed.told(first), bed.told(second)].concat(),
+            [bed.outcomes(first), bed.outcomes(second)].concat(),
             [Err(true), Ok(1)]
         );
     });
@@ -251,8 +254,8 @@ fn an_invalid_record_fails_alone() {
         bed.submit(&["d"]),
     ];
     bed.serve_all();
-    let told = tickets.map(|it| bed.told(it)).concat();
-    assert_eq!(told, [Ok(0), Ok(1), Err(false), Ok(2), Ok(3)]);
+    let outcomes = tickets.map(|it| bed.outcomes(it)).concat();
+    assert_eq!(outcomes, [Ok(0), Ok(1), Err(false), Ok(2), Ok(3)]);
 }
 
 #[test]
@@ -268,7 +271,7 @@ fn an_invalid_record_that_has_timed_out_fails_no_other() {
     bed.pass(TIMEOUT_MS - 1_000);
     bed.serve_all();
     assert_eq!(
-        [bed.told(early), bed.told(late)].concat(),
+        [bed.outcomes(early), bed.outcomes(late)].concat(),
         [Err(true), Ok(1)]
     );
 }
@@ -286,7 +289,7 @@ fn a_request_that_times_out_leaves_the_offsets_of_later_ones_right() {
     bed.pass(TIMEOUT_MS - 1_000);
     bed.serve_all();
     assert_eq!(
-        [bed.told(early), bed.told(late)].concat(),
+        [bed.outcomes(early), bed.outcomes(late)].concat(),
         [Err(true), Ok(2)]
     );
 }
@@ -299,25 +302,25 @@ fn a_record_that_was_never_sent_is_not_in_doubt_and_never_written() {
     bed.producer
         .responded(bed.now, attempt, Err(ErrorCode::LeaderNotAvailable));
     bed.pass(TIMEOUT_MS);
-    assert_eq!(tickets.map(|it| bed.told(it)).concat(), [Err(false); 2]);
+    assert_eq!(tickets.map(|it| bed.outcomes(it)).concat(), [Err(false); 2]);
     assert!(bed.sent.is_empty() && bed.producer.next_deadline().is_none());
 }
 
 #[test]
 fn a_client_is_served_after_its_request_has_timed_out_without_a_producer_id() {
     let bed = &mut Bed::new(Knobs::default());
-    bed.answers_ids = false;
+    bed.grants_ids = false;
     let first = bed.submit(&["a"]);
     bed.pass(TIMEOUT_MS);
     bed.producer.add_producer_id(bed.now, None);
     bed.pass(1_000);
     assert_eq!(bed.producer.next_deadline(), None);
-    bed.answers_ids = true;
+    bed.grants_ids = true;
     let second = bed.submit(&["b"]);
     bed.serve_all();
     bed.pass(TIMEOUT_MS);
     assert_eq!(
-        [bed.told(first), bed.told(second)].concat(),
+        [bed.outcomes(first), bed.outcomes(second)].concat(),
         [Err(false), Ok(0)]
     );
 }
@@ -331,7 +334,7 @@ fn a_client_with_its_own_sequence_may_repeat_a_request() {
     let again = bed.submit_as("ann", &["b", "c"], Some((70, 0, 0)));
     bed.serve_all();
     assert_eq!(
-        [first, other, again].map(|it| bed.told(it)).concat(),
+        [first, other, again].map(|it| bed.outcomes(it)).concat(),
         [1, 2, 3, 1, 2].map(Ok)
     );
 }
@@ -351,7 +354,7 @@ fn a_request_full_of_invalid_records_costs_few_round_trips_and_fails_no_other() 
         bed.poll();
         trips += 1;
     }
-    assert_eq!((trips, bed.told(tickets[2])), (130, vec![Ok(1)]));
+    assert_eq!((trips, bed.outcomes(tickets[2])), (130, vec![Ok(1)]));
 }
 
 #[test]
@@ -360,7 +363,7 @@ fn a_client_that_names_the_brokers_producer_id_repeats_none_of_its_batches() {
     bed.submit(&["a"]);
     let mistaken = bed.submit_as("bob", &["b"], Some((bed.ids, 0, 0)));
     bed.serve_all();
-    assert_ne!(bed.told(mistaken), [Ok(0)]);
+    assert_ne!(bed.outcomes(mistaken), [Ok(0)]);
 }
 
 #[test]
@@ -374,7 +377,7 @@ fn a_session_keeps_its_epoch_and_its_sequence_across_a_split_and_a_long_pause() 
     bed.pass(3_600_000);
     bed.submit(&["c"]);
     bed.serve_all();
-    assert_eq!(bed.told(first), [Ok(0), Ok(1)]);
+    assert_eq!(bed.outcomes(first), [Ok(0), Ok(1)]);
     assert_eq!(
         Vec::from_iter(bed.batches.into_keys()),
         [(9, 3, 0), (9, 3, 1), (9, 3, 2)]
@@ -388,7 +391,10 @@ fn a_session_writes_nothing_after_a_failed_batch() {
     bed.refuse(ErrorCode::InvalidTimestamp, true);
     bed.refuse(ErrorCode::InvalidTimestamp, true);
     let second = bed.submit(&["c"]);
-    assert_eq!([bed.told(first), bed.told(second)].concat(), [Err(true); 3]);
+    assert_eq!(
+        [bed.outcomes(first), bed.outcomes(second)].concat(),
+        [Err(true); 3]
+    );
     assert!(bed.sent.is_empty());
 }
 
