@@ -1,4 +1,4 @@
-//! Builds the requests that look up offsets and fetch records.
+//! Builds the requests that look up topics and offsets, and that fetch records.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -51,6 +51,15 @@ pub fn topic_ref(name: &str) -> TopicRef {
     TopicRef {
         name: name.to_string(),
         id: Uuid::ZERO,
+    }
+}
+
+/// Builds a request for the metadata of these topics. It creates none of them.
+pub fn metadata_request<'a>(topics: impl IntoIterator<Item = &'a str>) -> MetadataRequest {
+    MetadataRequest {
+        topics: Some(topics.into_iter().map(|it| topic_ref(it).into()).collect()),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
     }
 }
 

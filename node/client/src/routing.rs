@@ -7,7 +7,8 @@ use std::collections::btree_map::{BTreeMap, Entry};
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::metadata_request;
 
 use crate::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
@@ -287,15 +288,7 @@ impl Client {
     }
 
     fn refresh_metadata(&mut self, topic: Option<&str>) -> Result<(), ClientError> {
-        let topic = topic.map(|name| TopicRef {
-            name: name.into(),
-            id: Uuid::ZERO,
-        });
-        let request = Request::Metadata(MetadataRequest {
-            topics: Some(topic.into_iter().map(Into::into).collect()),
-            allow_auto_topic_creation: false,
-            ..MetadataRequest::default()
-        });
+        let request = Request::Metadata(metadata_request(topic));
         self.call_with_reconnect(&request).map(drop)
     }
 

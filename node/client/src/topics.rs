@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use seedlog_net::consumer::{list_offsets_request, TopicPartition};
+use seedlog_net::consumer::{list_offsets_request, metadata_request, TopicPartition};
 pub use seedlog_net::consumer::{topic_ref, Isolation, EARLIEST, LATEST};
 
 use crate::error::{check_code, with_retries, ClientError, ClientErrorKind};
@@ -20,14 +20,11 @@ pub fn metadata(
     client: &mut Client,
     topic: Option<&str>,
 ) -> Result<Vec<TopicMetadata>, ClientError> {
-    let topics = topic.map(|name| vec![topic_ref(name).into()]);
-    let request = MetadataRequest {
-        topics,
-        allow_auto_topic_creation: false,
+    let request = Request::Metadata(MetadataRequest {
+        topics: topic.map(|name| vec![topic_ref(name).into()]),
         topic_operations: topic.is_some(),
-        ..MetadataRequest::default()
-    };
-    let request = Request::Metadata(request);
+        ..metadata_request(None)
+    });
     Ok(response!(Metadata, client.call_with_reconnect(&request)?).topics)
 }
 
@@ -142,18 +139,21 @@ pub fn isolated_offsets(
     })
 }
 
-/// All configs of a topic, the inherited ones too.
-pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, ClientError> {
-    let request = DescribeConfigsRequest {
+/// Builds a request for all configs of a topic, the inherited ones too.
+pub fn topic_configs_request(name: &str) -> DescribeConfigsRequest {
+    DescribeConfigsRequest {
         resources: vec![ConfigQuery {
             resource_type: RESOURCE_TOPIC,
             resource_name: name.to_string(),
             keys: None,
         }],
         ..DescribeConfigsRequest::default()
-    };
+    }
+}
+
+pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, ClientError> {
     let mut configs = Vec::new();
-    for result in call!(client, DescribeConfigs, request).results {
+    for result in call!(client, DescribeConfigs, topic_configs_request(name)).results {
         let what = format!("configs of {name}");
         check_code(result.error, &what, result.error_message.as_deref())?;
         configs.extend(result.configs);

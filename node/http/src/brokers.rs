@@ -7,8 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::time::Duration;
 
-use seedlog_client::topics::topic_ref;
-use seedlog_core::api::{MetadataRequest, Request, Response, TopicMetadata};
+use seedlog_core::api::{Request, Response, TopicMetadata};
 use seedlog_core::contract::peer::Proxied;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
@@ -17,6 +16,7 @@ use seedlog_core::principal::{Identity, Principal};
 use seedlog_handle::event::Event;
 use seedlog_handle::Handle;
 use seedlog_net::client::Connection;
+use seedlog_net::consumer::metadata_request;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout, Instant};
 
@@ -59,14 +59,6 @@ pub struct Brokers {
     lookup: Mutex<()>,
     /// Until when a leader has asked each client to pause.
     pauses: RefCell<BTreeMap<(QuotaKind, Principal), Instant>>,
-}
-
-pub fn metadata_request(topic: Option<&str>, creates: bool) -> Request {
-    Request::Metadata(MetadataRequest {
-        topics: topic.map(|name| vec![topic_ref(name).into()]),
-        allow_auto_topic_creation: creates,
-        ..MetadataRequest::default()
-    })
 }
 
 impl Brokers {
@@ -214,7 +206,7 @@ impl Brokers {
         if let Some(known) = self.known_leaders(topic) {
             return Ok(known);
         }
-        let request = metadata_request(Some(topic), false);
+        let request = Request::Metadata(metadata_request([topic]));
         match self
             .call(self.handle.status.node, &Identity::BROKER, request)
             .await?

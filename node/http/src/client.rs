@@ -9,10 +9,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::principal::Identity;
-use seedlog_net::consumer::{list_offsets_request, Isolation, TopicPartition, LATEST};
+use seedlog_net::consumer::{
+    list_offsets_request, metadata_request, Isolation, TopicPartition, LATEST,
+};
 use tokio::time::{sleep, Instant};
 
-use super::brokers::{metadata_request, Brokers};
+use super::brokers::Brokers;
 use super::error::{check, ApiError};
 
 /// How long a temporary error is retried.
@@ -58,14 +60,17 @@ impl Client {
         .await
     }
 
+    pub async fn metadata(&self, request: MetadataRequest) -> Result<MetadataResponse, ApiError> {
+        let response = self.call(Request::Metadata(request)).await?;
+        Ok(response!(Metadata, response))
+    }
+
     /// Describes a topic. With `creates`, the broker's `auto.create.topics.enable` and the ACLs decide as for any client.
     pub async fn topic(&self, name: &str, creates: bool) -> Result<TopicMetadata, ApiError> {
+        let mut request = metadata_request([name]);
+        request.allow_auto_topic_creation = creates;
         with_retries(async || {
-            let topics = response!(
-                Metadata,
-                self.call(metadata_request(Some(name), creates)).await?
-            )
-            .topics;
+            let topics = self.metadata(request.clone()).await?.topics;
             let topic = topics.into_iter().next().unwrap_or_default();
             check(topic.error, &format!("topic {name}")).map(|()| topic)
         })

@@ -3,22 +3,18 @@
 use std::collections::BTreeMap;
 
 use seedlog_client::response;
-use seedlog_client::topics::{EARLIEST, LATEST};
+use seedlog_client::topics::{topic_configs_request, EARLIEST, LATEST};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::metadata_request;
 use serde_json::{json, Value};
 
-use super::brokers::metadata_request;
 use super::call::Call;
 use super::error::{check, ApiError};
 use super::reply::Reply;
 
 pub async fn brokers(call: &Call) -> Result<Reply, ApiError> {
-    let request = Request::Metadata(MetadataRequest {
-        topics: Some(Vec::new()),
-        ..MetadataRequest::default()
-    });
-    let brokers = response!(Metadata, call.client.call(request).await?).brokers;
+    let brokers = call.client.metadata(metadata_request(None)).await?.brokers;
     call.json(&json!({"brokers": Vec::from_iter(brokers.iter().map(|it| it.node.0))}))
 }
 
@@ -50,18 +46,11 @@ pub fn clusters(call: &Call, only: Option<&str>) -> Result<Reply, ApiError> {
 }
 
 pub async fn names(call: &Call) -> Result<Reply, ApiError> {
-    let topics = response!(
-        Metadata,
-        call.client.call(metadata_request(None, false)).await?
-    )
-    .topics;
-    call.json(
-        &topics
-            .iter()
-            .filter(|it| !it.is_internal)
-            .map(|it| it.name())
-            .collect(),
-    )
+    let mut request = metadata_request(None);
+    request.topics = None;
+    let topics = call.client.metadata(request).await?.topics;
+    let listed = topics.iter().filter(|it| !it.is_internal);
+    call.json(&listed.map(|it| it.name()).collect())
 }
 
 fn partition_json(partition: &PartitionMetadata) -> Value {
@@ -71,16 +60,14 @@ fn partition_json(partition: &PartitionMetadata) -> Value {
     json!({"partition": partition.index, "leader": partition.leader.0, "replicas": Value::from_iter(replicas)})
 }
 
+async fn partitions_json(call: &Call, topic: &str) -> Result<Value, ApiError> {
+    let partitions = call.client.topic(topic, false).await?.partitions;
+    Ok(partitions.iter().map(partition_json).collect())
+}
+
 /// A topic's configs. A client that may only describe the topic gets none.
 pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, ApiError> {
-    let request = Request::DescribeConfigs(DescribeConfigsRequest {
-        resources: vec![ConfigQuery {
-            resource_type: RESOURCE_TOPIC,
-            resource_name: topic.into(),
-            keys: None,
-        }],
-        ..DescribeConfigsRequest::default()
-    });
+    let request = Request::DescribeConfigs(topic_configs_request(topic));
     let mut results = response!(DescribeConfigs, call.client.call(request).await?).results;
     let result = results
         .pop()
@@ -90,34 +77,14 @@ pub async fn configs(call: &Call, topic: &str) -> Result<Vec<DescribedConfig>, A
 }
 
 pub async fn topic(call: &Call, name: &str) -> Result<Reply, ApiError> {
-    let partitions = Value::from_iter(
-        call.client
-            .topic(name, false)
-            .await?
-            .partitions
-            .iter()
-            .map(partition_json),
-    );
-    let configs = BTreeMap::from_iter(
-        configs(call, name)
-            .await?
-            .into_iter()
-            .map(|it| (it.name, it.value)),
-    );
+    let partitions = partitions_json(call, name).await?;
+    let configs = configs(call, name).await?.into_iter();
+    let configs = BTreeMap::from_iter(configs.map(|it| (it.name, it.value)));
     call.json(&json!({"name": name, "configs": configs, "partitions": partitions}))
 }
 
 pub async fn partitions(call: &Call, topic: &str) -> Result<Reply, ApiError> {
-    call.json(
-        &call
-            .client
-            .topic(topic, false)
-            .await?
-            .partitions
-            .iter()
-            .map(partition_json)
-            .collect(),
-    )
+    call.json(&partitions_json(call, topic).await?)
 }
 
 pub async fn partition(call: &Call, topic: &str, index: i32) -> Result<Reply, ApiError> {

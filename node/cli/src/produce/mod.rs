@@ -20,9 +20,10 @@ use clap::Args;
 use seedlog_base::config::encoding::UTF8_MARK;
 use seedlog_client::error::ClientError;
 use seedlog_client::routing::Client;
-use seedlog_client::topics::{describe_topic, metadata, topic_ref};
+use seedlog_client::topics::{describe_topic, metadata};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_net::consumer::metadata_request;
 
 use crate::error::CommandError;
 use crate::output::{bar_of, counted};
@@ -141,9 +142,8 @@ pub fn produce(options: &Produce) -> Result<(), CommandError> {
 /// Lets the broker create the topic, as for any producer.
 fn create_topic(client: &mut Client, name: &str) -> Result<(), ClientError> {
     client.call(&Request::Metadata(MetadataRequest {
-        topics: Some(vec![topic_ref(name).into()]),
         allow_auto_topic_creation: true,
-        ..MetadataRequest::default()
+        ..metadata_request([name])
     }))?;
     let Err(missing) = describe_topic(client, name) else {
         return Ok(());

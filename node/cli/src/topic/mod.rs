@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytesize::ByteSize;
 use clap::Subcommand;
 use seedlog_base::config::units::name_and_value;
-use seedlog_client::error::{check_code, ClientError};
+use seedlog_client::call;
+use seedlog_client::error::check_code;
 use seedlog_client::routing::Client;
 use seedlog_client::topics::{
     config_source, create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref,
@@ -159,17 +160,12 @@ fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandErro
         topic_names: Vec::new(),
         timeout_ms: 30_000,
     };
-    match target.connect()?.call(&Request::DeleteTopics(request))? {
-        Response::DeleteTopics(response) => response.topics.iter().try_for_each(|response| {
-            check_code(
-                response.error,
-                &format!("topic {name}"),
-                response.error_message.as_deref(),
-            )?;
-            output.print_line(&format!("deleted {name}"), json!({"deleted": name}))
-        }),
-        other => Err(ClientError::unexpected(&other).into()),
+    let subject = format!("topic {name}");
+    for it in call!(target.connect()?, DeleteTopics, request).topics {
+        check_code(it.error, &subject, it.error_message.as_deref())?;
+        output.print_line(&format!("deleted {name}"), json!({"deleted": name}))?;
     }
+    Ok(())
 }
 
 /// What `topic describe` shows.

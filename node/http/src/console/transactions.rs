@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_client::response;
 use seedlog_client::transactions::{age_ms, offline_coordinator, partitions, OPEN_STATES};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::TRANSACTIONS_TOPIC;
+use seedlog_net::consumer::metadata_request;
 use serde_json::{json, Value};
 
 use super::survey::{ask, matches, Survey, DESCRIBED_MAX};
-use crate::brokers::metadata_request;
 use crate::error::{check, ApiError};
 
 /// The most partitions that are named for one transaction.
@@ -44,8 +43,7 @@ pub async fn list(
 }
 
 async fn check_coordinators(survey: &Survey<'_>) -> Result<(), ApiError> {
-    let request = metadata_request(Some(TRANSACTIONS_TOPIC), false);
-    let topics = response!(Metadata, survey.ask(survey.node(), request).await?).topics;
+    let topics = ask!(survey, Metadata, metadata_request([TRANSACTIONS_TOPIC])).topics;
     let offline = topics.first().and_then(offline_coordinator);
     offline.map_or(Ok(()), |why| Err(ApiError::unavailable(why)))
 }

@@ -6,7 +6,9 @@ use seedlog_client::{clock, response};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
-use seedlog_net::consumer::{committed_in, stable_offsets_request, Consumer, TopicPartition};
+use seedlog_net::consumer::{
+    committed_in, metadata_request, stable_offsets_request, Consumer, TopicPartition,
+};
 
 use crate::client::Client;
 use crate::error::{check, ApiError};
@@ -50,12 +52,9 @@ async fn topics_by_id(client: &Client, ids: &[Uuid]) -> Result<Vec<TopicRef>, Ap
         return Ok(Vec::new());
     }
     let wanted = ids.iter().map(|&id| WantedTopic { id, name: None });
-    let request = Request::Metadata(MetadataRequest {
-        topics: Some(wanted.collect()),
-        allow_auto_topic_creation: false,
-        ..MetadataRequest::default()
-    });
-    let topics = response!(Metadata, client.call(request).await?).topics;
+    let mut request = metadata_request(None);
+    request.topics = Some(wanted.collect());
+    let topics = client.metadata(request).await?.topics;
     let named = |&id| {
         let is_known = |it: &&TopicMetadata| it.id == id && it.error != ErrorCode::UnknownTopicId;
         // This broker's metadata may lag, or the coordinator will revoke a deleted topic.

@@ -6,11 +6,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use seedlog_client::response;
-use seedlog_client::topics::topic_ref;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::principal::Identity;
+use seedlog_net::consumer::{metadata_request, topic_ref};
 use tokio::time::Instant;
 
 use crate::client::Client;
@@ -37,13 +36,9 @@ impl Writers {
         if self.allowed.borrow().contains(&key) {
             return Ok(());
         }
-        let request = Request::Metadata(MetadataRequest {
-            topics: Some(vec![topic_ref(topic).into()]),
-            allow_auto_topic_creation: false,
-            topic_operations: true,
-            ..MetadataRequest::default()
-        });
-        let mut topics = response!(Metadata, client.call(request).await?).topics;
+        let mut request = metadata_request([topic]);
+        request.topic_operations = true;
+        let mut topics = client.metadata(request).await?.topics;
         let described = topics.pop().unwrap_or_default();
         if described.operations & (1 << AclOperation::Write.code()) == 0 {
             return produce_nothing(client, topic).await;

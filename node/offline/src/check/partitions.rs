@@ -1,7 +1,7 @@
 //! Verifies a single broker's partition by fetching it from start to end, and locates the unreadable offset ranges.
 
 use bytes::Bytes;
-use seedlog_core::api::{Request, Response, TopicRef};
+use seedlog_core::api::{PerTopic, Request, Response, TopicRef};
 use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::consumer::Isolation::ReadUncommitted;
@@ -12,6 +12,12 @@ use super::offline_broker::OfflineBroker;
 
 /// The size of one read.
 pub const READ_BYTES: i32 = 8 << 20;
+
+fn last_partition<T: PerTopic>(topics: Vec<T>) -> Result<T::Partition, Refusal> {
+    let entries = topics.into_iter().map(PerTopic::into_parts);
+    let last = entries.flat_map(|(_, partitions)| partitions).last();
+    last.ok_or(Refusal::EmptyResponse)
+}
 
 /// The result of reading one partition.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -117,11 +123,7 @@ impl Partition {
         let request = list_offsets_request([&partition], timestamp, ReadUncommitted, 30_000);
         match broker.call(request)? {
             Response::ListOffsets(response) => {
-                let parts = response
-                    .topics
-                    .into_iter()
-                    .flat_map(|topic| topic.partitions);
-                let part = parts.last().ok_or(Refusal::EmptyResponse)?;
+                let part = last_partition(response.topics)?;
                 Ok(match part.error {
                     ErrorCode::None => Ok(part.offset),
                     error => Err(error),
@@ -136,11 +138,7 @@ impl Partition {
         let request = fetch_request(vec![topic], ReadUncommitted, 0, READ_BYTES);
         match broker.call(Request::Fetch(request))? {
             Response::Fetch(response) => {
-                let parts = response
-                    .topics
-                    .into_iter()
-                    .flat_map(|topic| topic.partitions);
-                let part = parts.last().ok_or(Refusal::EmptyResponse)?;
+                let part = last_partition(response.topics)?;
                 Ok(match part.error {
                     ErrorCode::None => batches(offset, &part.records),
                     error => Read::Unreadable {
