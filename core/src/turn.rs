@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::config::Config;
 use crate::contract::peer::{Address, Datagram, PeerMessage};
-use crate::contract::{Effects, ShardMessage, ShardResponse};
+use crate::contract::{Effects, ShardEvent, ShardMessage, ShardResponse};
 use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, OpId, OpOwner, PartitionId, ShardId};
@@ -82,6 +82,16 @@ impl Turn<'_> {
         *self.next_op += 1;
         self.out.disk.push(DiskOp { op, request });
         op
+    }
+
+    /// Reports an event to the driver.
+    pub(crate) fn note(&mut self, event: ShardEvent) {
+        self.out.notes.push(event);
+    }
+
+    /// The monotonic time `millis` milliseconds after this turn.
+    pub(crate) fn after_ms(&self, millis: u64) -> Instant {
+        self.now.mono.plus_millis(millis)
     }
 
     /// Whether the shard has received the metadata.

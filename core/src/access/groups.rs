@@ -82,11 +82,8 @@ impl Guarded for OffsetCommitRequest {
         }
         Verdict::each(&mut self.topics, |it| {
             let error = rights.require_on_topic(Read, &it.topic, self.by_id).err()?;
-            Some(TopicOutcomes::with_error(
-                it.topic.clone(),
-                it.partitions.iter().map(|it| it.index),
-                error,
-            ))
+            let indexes = it.partitions.iter().map(|it| it.index);
+            Some(TopicOutcomes::with_error(it.topic.clone(), indexes, error))
         })
     }
 
@@ -109,11 +106,8 @@ impl Guarded for OffsetDeleteRequest {
                 name: it.name.clone(),
                 ..TopicRef::default()
             };
-            Some(TopicOutcomes::with_error(
-                topic,
-                it.partitions.iter().map(|it| it.index),
-                error,
-            ))
+            let indexes = it.partitions.iter().map(|it| it.index);
+            Some(TopicOutcomes::with_error(topic, indexes, error))
         }))
     }
 
@@ -141,10 +135,8 @@ impl Guarded for OffsetFetchRequest {
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let mut kept = Box::new(Unfetched::default());
         kept.groups = remove(&mut self.groups, |it| {
-            Some(fetch_error(
-                it,
-                rights.require(Describe, Group, &it.group_id).err()?,
-            ))
+            let error = rights.require(Describe, Group, &it.group_id).err()?;
+            Some(fetch_error(it, error))
         });
         for query in &mut self.groups {
             let Some(topics) = &mut query.topics else {
@@ -215,17 +207,11 @@ impl Guarded for DescribeGroupsRequest {
 
 /// Removes hidden topics from a group's description. As in Kafka, an assigned hidden topic hides the whole group.
 fn hide_topics(group: &mut DescribedConsumerGroup, rights: &Rights) {
-    let assignments = group
-        .members
-        .iter()
-        .flat_map(|it| [&it.assignment, &it.target_assignment]);
-    let names = assignments
-        .flat_map(|it| &it.topics)
-        .map(|it| &it.topic_name);
-    if BTreeSet::from_iter(names)
-        .into_iter()
-        .any(|it| !rights.sees_topic(it))
-    {
+    let members = group.members.iter();
+    let assignments = members.flat_map(|it| [&it.assignment, &it.target_assignment]);
+    let topics = assignments.flat_map(|it| &it.topics);
+    let names = BTreeSet::from_iter(topics.map(|it| &it.topic_name));
+    if !names.into_iter().all(|it| rights.sees_topic(it)) {
         *group = DescribedConsumerGroup {
             error: ErrorCode::TopicAuthorizationFailed,
             error_message: Some(REFUSED.into()),
@@ -254,13 +240,11 @@ impl Guarded for ConsumerGroupDescribeRequest {
     }
 
     fn filter(response: &mut ConsumerGroupDescribeResponse, kept: Self::Kept, rights: &Rights) {
-        for it in response
-            .groups
-            .iter_mut()
-            .filter(|_| rights.authorizer().is_enforced())
-        {
-            rights.restrict(&mut it.operations, Group, &it.group_id);
-            hide_topics(it, rights);
+        if rights.authorizer().is_enforced() {
+            for it in &mut response.groups {
+                rights.restrict(&mut it.operations, Group, &it.group_id);
+                hide_topics(it, rights);
+            }
         }
         response.groups.extend(kept);
     }

@@ -14,10 +14,8 @@ fn refusal<T: PerTopic, R: PerTopic>(
     failed: impl Fn(&T::Partition, ErrorCode) -> R::Partition,
 ) -> R {
     let (topic, partitions) = topic.parts();
-    R::new(
-        topic.clone(),
-        partitions.iter().map(|it| failed(it, error)).collect(),
-    )
+    let partitions = partitions.iter().map(|it| failed(it, error));
+    R::new(topic.clone(), partitions.collect())
 }
 
 /// Removes the topics on which the client lacks `operation`, and returns their refusals.
@@ -27,13 +25,13 @@ fn refuse_topics<T: PerTopic, R: PerTopic>(
     operation: AclOperation,
     rights: &mut Rights,
     failed: impl Fn(&T::Partition, ErrorCode) -> R::Partition,
-) -> Vec<R> {
-    remove(topics, |topic| {
+) -> Verdict<Vec<R>> {
+    Verdict::Run(remove(topics, |topic| {
         let error = rights
             .require_on_topic(operation, topic.parts().0, by_id)
             .err()?;
         Some(refusal(topic, error, &failed))
-    })
+    }))
 }
 
 impl Guarded for ProduceRequest {
@@ -60,13 +58,7 @@ impl Guarded for ProduceRequest {
         if rights.authorizer().is_open() {
             return Verdict::Run(Vec::new());
         }
-        Verdict::Run(refuse_topics(
-            &mut self.topics,
-            self.by_id,
-            Write,
-            rights,
-            failed,
-        ))
+        refuse_topics(&mut self.topics, self.by_id, Write, rights, failed)
     }
 
     fn filter(response: &mut ProduceResponse, kept: Self::Kept, _: &Rights) {
@@ -78,14 +70,10 @@ impl Guarded for InitProducerIdRequest {
     type Kept = ();
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<()> {
+        let may_write = |it: &Rights| it.authorizer().has_on_any(Write, AclResourceType::Topic);
         Verdict::whole(match &self.transactional_id {
             Some(id) => rights.require(Write, AclResourceType::TransactionalId, id),
-            None if rights
-                .authorizer()
-                .has_on_any(Write, AclResourceType::Topic) =>
-            {
-                Ok(())
-            }
+            None if may_write(rights) => Ok(()),
             None => rights.require_on_cluster(IdempotentWrite),
         })
     }
@@ -106,13 +94,7 @@ impl Guarded for FetchRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let failed = |it: &PartitionFetch, error| fetch_error(it.index, error);
-        Verdict::Run(refuse_topics(
-            &mut self.topics,
-            self.by_id,
-            Read,
-            rights,
-            failed,
-        ))
+        refuse_topics(&mut self.topics, self.by_id, Read, rights, failed)
     }
 
     /// Authorizes the topics again, because the fetch may have been parked for a long time.
@@ -143,13 +125,7 @@ impl Guarded for ListOffsetsRequest {
 
     fn check(&mut self, rights: &mut Rights) -> Verdict<Self::Kept> {
         let failed = |it: &PartitionOffsetQuery, error| PartitionOffset::none(it.index, error);
-        Verdict::Run(refuse_topics(
-            &mut self.topics,
-            false,
-            Describe,
-            rights,
-            failed,
-        ))
+        refuse_topics(&mut self.topics, false, Describe, rights, failed)
     }
 
     fn filter(response: &mut ListOffsetsResponse, kept: Self::Kept, _: &Rights) {
@@ -170,13 +146,7 @@ impl Guarded for OffsetForLeaderEpochRequest {
             leader_epoch: -1,
             end_offset: -1,
         };
-        Verdict::Run(refuse_topics(
-            &mut self.topics,
-            false,
-            Describe,
-            rights,
-            failed,
-        ))
+        refuse_topics(&mut self.topics, false, Describe, rights, failed)
     }
 
     fn filter(response: &mut OffsetForLeaderEpochResponse, kept: Self::Kept, _: &Rights) {
@@ -193,13 +163,7 @@ impl Guarded for DeleteRecordsRequest {
             low_watermark: -1,
             error,
         };
-        Verdict::Run(refuse_topics(
-            &mut self.topics,
-            false,
-            Delete,
-            rights,
-            failed,
-        ))
+        refuse_topics(&mut self.topics, false, Delete, rights, failed)
     }
 
     fn filter(response: &mut DeleteRecordsResponse, kept: Self::Kept, _: &Rights) {
@@ -216,7 +180,7 @@ impl Guarded for DescribeProducersRequest {
             error,
             ..PartitionProducers::default()
         };
-        Verdict::Run(refuse_topics(&mut self.topics, false, Read, rights, failed))
+        refuse_topics(&mut self.topics, false, Read, rights, failed)
     }
 
     fn filter(response: &mut DescribeProducersResponse, kept: Self::Kept, _: &Rights) {

@@ -182,14 +182,10 @@ impl<'a> Rights<'a> {
         resource_type: AclResourceType,
         name: &str,
     ) -> Result<(), ErrorCode> {
-        let granted = self
-            .granted
-            .as_mut()
-            .filter(|_| resource_type == AclResourceType::Topic);
-        if granted
-            .as_ref()
-            .is_some_and(|it| it.contains(operation, name))
-        {
+        let is_topic = resource_type == AclResourceType::Topic;
+        let granted = self.granted.as_deref_mut().filter(|_| is_topic);
+        let has_right = |it: &Granted| it.contains(operation, name);
+        if granted.as_deref().is_some_and(has_right) {
             return Ok(());
         }
         let Err(rule) = self.authorizer.decide(operation, resource_type, name) else {
@@ -209,10 +205,9 @@ impl<'a> Rights<'a> {
             self.omitted += 1
         }
         if self.authorizer.is_enforced() {
-            Err(error_of(resource_type))
-        } else {
-            Ok(())
+            return Err(error_of(resource_type));
         }
+        Ok(())
     }
 
     pub(super) fn require_on_cluster(&mut self, operation: AclOperation) -> Result<(), ErrorCode> {

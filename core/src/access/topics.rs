@@ -143,16 +143,11 @@ impl Guarded for CreateTopicsRequest {
 
     fn filter(response: &mut CreateTopicsResponse, kept: Self::Kept, rights: &Rights) {
         let authorizer = rights.authorizer();
-        for it in response
-            .topics
-            .iter_mut()
-            .filter(|_| authorizer.is_enforced())
-        {
+        let is_enforced = authorizer.is_enforced();
+        for it in response.topics.iter_mut().filter(|_| is_enforced) {
             let twin = rights.image().folded().get(&fold_name(&it.name));
-            let collides = it
-                .error_message
-                .as_ref()
-                .is_some_and(|it| it.contains(COLLIDES));
+            let message = it.error_message.as_ref();
+            let collides = message.is_some_and(|it| it.contains(COLLIDES));
             if collides && !twin.is_some_and(|it| rights.sees_topic(it)) {
                 it.error_message =
                     Some(format!("the name collides with another topic's {COLLIDES}"));

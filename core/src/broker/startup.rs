@@ -272,7 +272,7 @@ impl Startup {
             state.voters = voters_checksum(turn.config);
         } else {
             self.phase = Phase::BeforeReshard;
-            turn.out.notes.push(ShardEvent::Resharding);
+            turn.note(ShardEvent::Resharding);
             // If the partitions are in the right journals already, nothing moves, and only empty journals are removed.
             if state.home != shards && !planted!(turn, LocalStoreOmitsReshard) {
                 (state.journals, state.home) = (running, 0);

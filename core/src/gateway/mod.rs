@@ -136,9 +136,7 @@ impl Gateway {
         assert_eq!(fetched + reserved, held, "fetched bytes are miscounted");
         let pools = [(1, &self.pools.replies), (2, &self.pools.large_replies)];
         for (lane, pool) in pools {
-            let replies: u64 = connections()
-                .map(|connection| connection.unsent[lane])
-                .sum();
+            let replies: u64 = connections().map(|it| it.unsent[lane]).sum();
             assert_eq!(replies, pool.held(), "responses are miscounted");
         }
         let waiting = connections().flat_map(Connection::waiting);

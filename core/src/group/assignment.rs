@@ -68,16 +68,9 @@ impl Current {
     pub fn of(value: &CurrentValue) -> Current {
         let held = |topics: &[HeldPartitions]| {
             let each = topics.iter().flat_map(|topic| {
-                let epochs = topic
-                    .epochs
-                    .iter()
-                    .flatten()
-                    .chain(std::iter::repeat(&value.epoch));
-                let partitions = topic
-                    .partitions
-                    .iter()
-                    .map(|index| (topic.topic_id, *index));
-                partitions.zip(epochs.copied())
+                let epochs = topic.epochs.iter().flatten().copied();
+                let partitions = topic.partitions.iter().map(|it| (topic.topic_id, *it));
+                partitions.zip(epochs.chain(std::iter::repeat(value.epoch)))
             });
             each.collect()
         };

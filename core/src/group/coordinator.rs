@@ -90,17 +90,14 @@ impl Sessions {
         while let Some((scheduled_at, (id, timer))) =
             self.schedule.first().filter(|(at, _)| *at <= soon)
         {
-            let own = self
-                .groups
-                .get_mut(id)
-                .map(|(_, own)| (own.get(timer), own));
-            match own {
-                Some((Some(at), own)) if at > *scheduled_at => {
-                    let timer = timer.clone();
-                    own.put(&mut self.schedule, timer, at);
-                }
-                _ => return,
-            }
+            let Some((_, own)) = self.groups.get_mut(id) else {
+                return;
+            };
+            let Some(at) = own.get(timer).filter(|at| at > scheduled_at) else {
+                return;
+            };
+            let timer = timer.clone();
+            own.put(&mut self.schedule, timer, at);
         }
     }
 }
@@ -120,19 +117,14 @@ struct PendingDecision<'a> {
 }
 
 impl<'a> PendingDecision<'a> {
-    fn new(
-        hard: &'a Groups,
-        soft: &'a mut Sessions,
-        context: &'a Context<'a>,
-    ) -> PendingDecision<'a> {
-        let (records, replies, reads) = Default::default();
+    fn new(hard: &'a Groups, soft: &'a mut Sessions, context: &'a Context<'a>) -> Self {
         PendingDecision {
             hard,
             soft,
             context,
-            records,
-            replies,
-            reads,
+            records: Vec::new(),
+            replies: Vec::new(),
+            reads: Vec::new(),
         }
     }
 
@@ -191,44 +183,41 @@ impl<'a> PendingDecision<'a> {
 
     /// Handles a request about one group.
     fn handle_single(&mut self, id: &str, request: &Request) {
-        self.with(
-            id,
-            matches!(request, Request::OffsetDelete(_)),
-            |group, step| {
-                let outcome = match request {
-                    // Kafka has always accepted an empty group id for offset commits.
-                    Request::OffsetCommit(it) => {
-                        let response = group.commit(step, it);
-                        return step.respond(Response::OffsetCommit(response));
-                    }
-                    Request::TxnOffsetCommit(it) => {
-                        let response = group.commit_in_transaction(step, it);
-                        return step.respond(Response::TxnOffsetCommit(response));
-                    }
-                    Request::ConsumerGroupHeartbeat(it) => {
-                        if let Err((error, why)) = group.consumer_heartbeat(step, it) {
-                            let response = ConsumerGroupHeartbeatResponse {
-                                error,
-                                error_message: Some(why.into()),
-                                ..Default::default()
-                            };
-                            step.respond(Response::ConsumerGroupHeartbeat(response));
-                        }
-                        return;
-                    }
-                    _ if id.is_empty() => Err(ErrorCode::InvalidGroupId),
-                    Request::JoinGroup(it) => group.join(step, it),
-                    Request::SyncGroup(it) => group.sync(step, it),
-                    Request::Heartbeat(it) => group.heartbeat(step, it),
-                    Request::LeaveGroup(it) => group.leave(step, it),
-                    Request::OffsetDelete(it) => group.delete_offsets(step, it),
-                    _ => Err(ErrorCode::InvalidRequest),
-                };
-                if let Err(error) = outcome {
-                    step.respond(refusal(request, error));
+        let offsets = matches!(request, Request::OffsetDelete(_));
+        self.with(id, offsets, |group, step| {
+            let outcome = match request {
+                // Kafka has always accepted an empty group id for offset commits.
+                Request::OffsetCommit(it) => {
+                    let response = group.commit(step, it);
+                    return step.respond(Response::OffsetCommit(response));
                 }
-            },
-        );
+                Request::TxnOffsetCommit(it) => {
+                    let response = group.commit_in_transaction(step, it);
+                    return step.respond(Response::TxnOffsetCommit(response));
+                }
+                Request::ConsumerGroupHeartbeat(it) => {
+                    if let Err((error, why)) = group.consumer_heartbeat(step, it) {
+                        let response = ConsumerGroupHeartbeatResponse {
+                            error,
+                            error_message: Some(why.into()),
+                            ..Default::default()
+                        };
+                        step.respond(Response::ConsumerGroupHeartbeat(response));
+                    }
+                    return;
+                }
+                _ if id.is_empty() => Err(ErrorCode::InvalidGroupId),
+                Request::JoinGroup(it) => group.join(step, it),
+                Request::SyncGroup(it) => group.sync(step, it),
+                Request::Heartbeat(it) => group.heartbeat(step, it),
+                Request::LeaveGroup(it) => group.leave(step, it),
+                Request::OffsetDelete(it) => group.delete_offsets(step, it),
+                _ => Err(ErrorCode::InvalidRequest),
+            };
+            if let Err(error) = outcome {
+                step.respond(refusal(request, error));
+            }
+        });
     }
 
     /// Makes the response wait for a commit, which a former coordinator cannot get.
@@ -272,13 +261,10 @@ impl<'a> PendingDecision<'a> {
                 })
             }
             Request::DescribeGroups(it) => {
-                let groups = it
-                    .groups
-                    .iter()
-                    .map(|id| self.with(id, true, |group, step| group.describe(step, it)));
-                Response::DescribeGroups(DescribeGroupsResponse {
-                    groups: groups.collect(),
-                })
+                let describe =
+                    |id: &String| self.with(id, true, |group, step| group.describe(step, it));
+                let groups = it.groups.iter().map(describe).collect();
+                Response::DescribeGroups(DescribeGroupsResponse { groups })
             }
             Request::ConsumerGroupDescribe(it) => {
                 let groups = it.groups.iter().map(|id| {
@@ -339,15 +325,13 @@ impl<'a> PendingDecision<'a> {
             self.with(id, false, |group, step| group.expire(step, now_ms));
             left = left.saturating_sub(group.bytes);
             if left == 0 {
-                (self.soft.sweep.from, self.soft.sweep.at) =
-                    (Excluded(id.clone()), self.context.now.plus_millis(1));
+                self.soft.sweep.from = Excluded(id.clone());
+                self.soft.sweep.at = self.context.now.plus_millis(1);
                 return;
             }
         }
-        self.soft.sweep.at = self
-            .context
-            .now
-            .plus_millis(turn.config.settings.offsets_check_ms);
+        let interval_ms = turn.config.settings.offsets_check_ms;
+        self.soft.sweep.at = self.context.now.plus_millis(interval_ms);
         self.soft.sweep.last = turn.now;
     }
 }
@@ -393,16 +377,12 @@ impl Ledger for GroupCoordinator {
     }
 
     fn lead(hard: &Groups, turn: &Turn, draws: Stream) -> Sessions {
-        let at = turn
-            .now
-            .mono
-            .plus_millis(turn.config.settings.offsets_check_ms);
         let mut soft = Sessions {
             groups: BTreeMap::new(),
             bytes: 0,
             schedule: Schedule::default(),
             sweep: Sweep {
-                at,
+                at: turn.after_ms(turn.config.settings.offsets_check_ms),
                 from: Unbounded,
                 last: turn.now,
             },
@@ -493,11 +473,8 @@ impl Ledger for GroupCoordinator {
     }
 
     fn deadline(soft: &Sessions) -> Option<Instant> {
-        soft.schedule
-            .next()
-            .into_iter()
-            .chain(soft.has_groups.then_some(soft.sweep.at))
-            .min()
+        let sweep_at = soft.has_groups.then_some(soft.sweep.at);
+        soft.schedule.next().into_iter().chain(sweep_at).min()
     }
 
     fn timer(soft: &mut Sessions, now: Instant) -> Option<Command> {

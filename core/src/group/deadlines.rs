@@ -70,18 +70,11 @@ impl Deadlines {
 
     /// Sets a timer, and moves its schedule entry to the same time.
     pub fn put(&mut self, schedule: &mut Schedule, timer: GroupTimer, at: Instant) {
-        let before = self.timers.insert(
-            timer.clone(),
-            Deadline {
-                at,
-                scheduled_at: at,
-            },
-        );
-        schedule.shift(
-            before.map(|it| it.scheduled_at),
-            Some(at),
-            (self.group.clone(), timer),
-        );
+        let scheduled_at = at;
+        let deadline = Deadline { at, scheduled_at };
+        let before = self.timers.insert(timer.clone(), deadline);
+        let before = before.map(|it| it.scheduled_at);
+        schedule.shift(before, Some(at), (self.group.clone(), timer));
     }
 
     pub fn cancel(&mut self, schedule: &mut Schedule, timer: GroupTimer) {

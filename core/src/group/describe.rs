@@ -1,6 +1,6 @@
 //! Describes a group for admin clients, including what its rebalance waits for.
 
-use super::assignment::{by_topic, Partition, Progress};
+use super::assignment::{by_topic, Current, Partition, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
 use super::deadlines::GroupTimer;
@@ -24,12 +24,9 @@ fn operations(requested: bool) -> i32 {
 }
 
 fn state_of(group: &ConsumerGroup) -> &'static str {
-    let is_reconciled = |id| {
-        group
-            .current
-            .get(id)
-            .is_some_and(|it| it.progress == Progress::Stable && it.epoch == group.target_epoch())
-    };
+    let is_current =
+        |it: &Current| it.progress == Progress::Stable && it.epoch == group.target_epoch();
+    let is_reconciled = |id| group.current.get(id).is_some_and(|it| is_current(it));
     if group.members.is_empty() {
         "Empty"
     } else if group.epoch() > group.target_epoch() {
@@ -63,12 +60,9 @@ fn delay_reason(step: &Step, group: &ConsumerGroup, id: &str) -> String {
     let current = group.current_of(id);
     let left_ms = step.left_ms(GroupTimer::Revocation(id.into()));
     let waited_ms = left_ms.map(|left| millis(member.rebalance_ms).saturating_sub(left));
-    let revoking = named(step.image(), current.revoking.keys())
-        .topics
-        .into_iter();
-    let revoking =
-        Vec::from_iter(revoking.map(|it| format!("{} {:?}", it.topic_name, it.partitions)))
-            .join(", ");
+    let topics = named(step.image(), current.revoking.keys()).topics;
+    let listed = |it: &DescribedPartitions| format!("{} {:?}", it.topic_name, it.partitions);
+    let revoking = Vec::from_iter(topics.iter().map(listed)).join(", ");
     match (current.progress, waited_ms) {
         (Progress::Unrevoked, Some(ms)) => format!("has not revoked {revoking} for {ms} ms"),
         (_, Some(ms)) => format!("has not joined again and synced for {ms} ms"),
@@ -76,13 +70,9 @@ fn delay_reason(step: &Step, group: &ConsumerGroup, id: &str) -> String {
             "has left, and keeps its partitions until its session ends".into()
         }
         _ if current.epoch < group.target_epoch() => {
-            let ms = step
-                .wall_ms()
-                .saturating_sub(group.target_epoch.map_or(0, |it| it.made_ms));
-            format!(
-                "has not taken up epoch {} for {ms} ms",
-                group.target_epoch()
-            )
+            let target = group.target_epoch.unwrap_or_default();
+            let ms = step.wall_ms().saturating_sub(target.made_ms);
+            format!("has not taken up epoch {} for {ms} ms", target.epoch)
         }
         (Progress::Unreleased, None) => "waits for partitions that others have".into(),
         (Progress::Stable | Progress::Unrevoked, None) => String::new(),
@@ -90,11 +80,9 @@ fn delay_reason(step: &Step, group: &ConsumerGroup, id: &str) -> String {
 }
 
 impl GroupView<'_> {
-    fn phase(&self) -> Phase {
-        self.soft
-            .classic
-            .as_ref()
-            .map_or(Phase::Empty, |it| it.phase)
+    pub fn phase(&self) -> Phase {
+        let classic = self.soft.classic.as_ref();
+        classic.map_or(Phase::Empty, |it| it.phase)
     }
 
     /// Returns the group's entry for ListGroups, if the group passes the request's filters.
@@ -125,21 +113,17 @@ impl GroupView<'_> {
         };
         if !self.exists() || self.consumer().is_some() {
             if request.tells_not_found {
-                (response.error, response.error_message) = (
-                    ErrorCode::GroupIdNotFound,
-                    Some("there is no such classic group".into()),
-                );
+                response.error = ErrorCode::GroupIdNotFound;
+                response.error_message = Some("there is no such classic group".into());
             }
             return response;
         }
-        (response.state, response.protocol_type) =
-            (format!("{:?}", self.phase()), self.protocol_type().into());
+        response.state = format!("{:?}", self.phase());
+        response.protocol_type = self.protocol_type().into();
         response.operations = operations(request.operations);
         if let Some(group) = &self.soft.classic {
-            let protocol = group
-                .protocol
-                .as_deref()
-                .filter(|_| group.phase == Phase::Stable);
+            let is_stable = group.phase == Phase::Stable;
+            let protocol = group.protocol.as_deref().filter(|_| is_stable);
             response.protocol = protocol.unwrap_or_default().into();
             response.members.extend(group.members.values().map(|it| {
                 DescribedMember {

@@ -71,10 +71,8 @@ pub(super) fn by_id(image: &Image, topics: &[PartitionsByName]) -> Partitions {
         .iter()
         .filter_map(|it| Some((image.named(&it.topic)?, &it.partitions)));
     let each = known.flat_map(|((id, topic), indexes)| {
-        indexes
-            .iter()
-            .filter(|index| topic.has(**index))
-            .map(move |index| (id, *index))
+        let existing = indexes.iter().filter(|index| topic.has(**index));
+        existing.map(move |index| (id, *index))
     });
     each.collect()
 }
@@ -90,11 +88,9 @@ pub(super) fn assignment<'a>(
             partitions: it.partitions,
         })
     });
-    write(
-        &Assignment {
-            topics: topics.collect(),
-            user_data: None,
-        },
-        0,
-    )
+    let assignment = Assignment {
+        topics: topics.collect(),
+        user_data: None,
+    };
+    write(&assignment, 0)
 }

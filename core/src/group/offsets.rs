@@ -17,10 +17,8 @@ use crate::ids::Uuid;
 
 /// Whether the topic of this name still has the id that the offset was committed for.
 fn has_same_topic(step: &Step, name: &str, value: &OffsetValue) -> bool {
-    step.image()
-        .names()
-        .get(name)
-        .is_some_and(|id| *id == value.topic_id || planted!(step, OffsetsSurviveTopicDeletion))
+    let id = step.image().names().get(name);
+    id.is_some_and(|id| *id == value.topic_id || planted!(step, OffsetsSurviveTopicDeletion))
 }
 
 /// Builds the OffsetFetch result for a partition whose offset an open transaction may change.
@@ -138,10 +136,9 @@ impl<'a> GroupView<'a> {
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let mut commit = |part: &PartitionCommit| {
                 let (topic_id, topic) = known?;
-                topic
-                    .has(part.index)
-                    .then_some(())
-                    .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+                if !topic.has(part.index) {
+                    return Err(ErrorCode::UnknownTopicOrPartition);
+                }
                 allowed?;
                 let metadata = part.metadata.clone().unwrap_or_default();
                 // Kafka counts the characters of a Java string.
@@ -151,27 +148,20 @@ impl<'a> GroupView<'a> {
                 let bytes = |metadata: &str| {
                     KEY_BYTES + (step.group.len() + name.len() + metadata.len()) as u64
                 };
-                let before = self
-                    .offset(&name, part.index)
-                    .filter(|_| !is_pending)
-                    .map_or(0, |it| bytes(&it.metadata));
-                (batch, more) = (
-                    batch + bytes(&metadata),
-                    more + bytes(&metadata).saturating_sub(before),
-                );
+                let replaced = self.offset(&name, part.index).filter(|_| !is_pending);
+                let before = replaced.map_or(0, |it| bytes(&it.metadata));
+                batch += bytes(&metadata);
+                more += bytes(&metadata).saturating_sub(before);
                 if batch > step.context.turn.config.batch_bytes_max()
                     || !step.has_capacity(self.hard.map_or(0, |it| it.offset_bytes), more)
                 {
                     return Err(ErrorCode::InvalidCommitOffsetSize);
                 }
-                let offset = part.offset;
-                let leader_epoch = part.leader_epoch;
-                let committed_ms = step.wall_ms();
                 let value = OffsetValue {
-                    offset,
-                    leader_epoch,
+                    offset: part.offset,
+                    leader_epoch: part.leader_epoch,
                     metadata,
-                    committed_ms,
+                    committed_ms: step.wall_ms(),
                     topic_id,
                     expires_ms,
                 };
@@ -210,10 +200,8 @@ impl<'a> GroupView<'a> {
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let error = known.err().filter(|_| by_id).unwrap_or_default();
             let partitions = requested.partitions.iter().copied().filter_map(|index| {
-                match self
-                    .offset(&name, index)
-                    .filter(|it| has_same_topic(step, &name, it))
-                {
+                let stored = self.offset(&name, index);
+                match stored.filter(|it| has_same_topic(step, &name, it)) {
                     known
                         if request.require_stable
                             && self.is_pending(&name, index)
@@ -242,10 +230,10 @@ impl<'a> GroupView<'a> {
 
     fn all_offsets(&self, step: &Step, require_stable: bool) -> Vec<TopicCommitted> {
         let mut topics: Vec<TopicCommitted> = Vec::new();
-        for ((name, index), value) in self
-            .offsets()
-            .filter(|((name, _), value)| has_same_topic(step, name, value))
-        {
+        for ((name, index), value) in self.offsets() {
+            if !has_same_topic(step, name, value) {
+                continue;
+            }
             let partition = if require_stable && self.is_pending(name, *index) {
                 unstable(*index)
             } else {
@@ -285,24 +273,22 @@ impl<'a> GroupView<'a> {
             let name: Arc<str> = requested.name[..].into();
             let is_read = subscribed_topics.includes(image, &name)
                 && !planted!(step, DeleteOffsetsOfSubscribedTopic);
-            let outcomes = requested
-                .partitions
-                .iter()
-                .map(|&PartitionIndex { index }| {
-                    let error = match known {
-                        Some((_, topic)) if topic.has(index) && is_read => {
-                            ErrorCode::GroupSubscribedToTopic
-                        }
-                        Some((_, topic)) if topic.has(index) => {
-                            let exists = self.offset(&name, index).is_some()
-                                || self.is_pending(&name, index);
-                            deleted.extend(exists.then(|| (name.clone(), index)));
-                            ErrorCode::None
-                        }
-                        _ => ErrorCode::UnknownTopicOrPartition,
-                    };
-                    PartitionOutcome { index, error }
-                });
+            let indexes = requested.partitions.iter().map(|it| it.index);
+            let outcomes = indexes.map(|index| {
+                let error = match known {
+                    Some((_, topic)) if topic.has(index) && is_read => {
+                        ErrorCode::GroupSubscribedToTopic
+                    }
+                    Some((_, topic)) if topic.has(index) => {
+                        let exists =
+                            self.offset(&name, index).is_some() || self.is_pending(&name, index);
+                        deleted.extend(exists.then(|| (name.clone(), index)));
+                        ErrorCode::None
+                    }
+                    _ => ErrorCode::UnknownTopicOrPartition,
+                };
+                PartitionOutcome { index, error }
+            });
             let partitions = outcomes.collect();
             TopicOutcomes {
                 topic: TopicRef {
@@ -330,9 +316,9 @@ impl<'a> GroupView<'a> {
             };
             step.write(Change::Classic(Some(empty.into())));
         }
-        deleted
-            .into_iter()
-            .for_each(|(name, index)| step.write(Change::Offset(name, index, None)));
+        for (name, index) in deleted {
+            step.write(Change::Offset(name, index, None));
+        }
         step.respond(Response::OffsetDelete(response));
         Ok(())
     }
@@ -379,19 +365,16 @@ impl<'a> GroupView<'a> {
             now_ms.saturating_sub(step.settings().offsets_retention_minutes as i64 * 60_000);
         let is_old = |value: &OffsetValue| match value.expires_ms {
             -1 => {
-                value.committed_ms.max(
-                    changed_ms
-                        .filter(|_| !planted!(step, OffsetsExpireFromCommitTime))
-                        .unwrap_or(0),
-                ) <= before_ms
+                let changed_ms =
+                    changed_ms.filter(|_| !planted!(step, OffsetsExpireFromCommitTime));
+                value.committed_ms.max(changed_ms.unwrap_or(0)) <= before_ms
             }
             at_ms => at_ms <= now_ms,
         };
-        let mut old = Vec::from_iter(
-            self.offsets()
-                .filter(|((name, _), value)| is_old(value) && has_same_topic(step, name, value))
-                .map(|(key, _)| key),
-        );
+        let expired = self
+            .offsets()
+            .filter(|((name, _), value)| is_old(value) && has_same_topic(step, name, value));
+        let mut old = Vec::from_iter(expired.map(|(key, _)| key));
         if !old.is_empty() {
             let subscribed_topics = if self.is_rebalancing() {
                 SubscribedTopics::Unknown

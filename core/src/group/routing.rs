@@ -47,10 +47,8 @@ fn split_groups<T>(
         let times = seen.entry(id(&one).to_string()).or_insert(0);
         *times += 1;
         if *times <= repeats {
-            parts
-                .entry(partition_of(id(&one), partitions))
-                .or_default()
-                .push(one);
+            let index = partition_of(id(&one), partitions);
+            parts.entry(index).or_default().push(one);
         }
     }
     parts
@@ -105,11 +103,10 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
                 .map(|index| (index, request.clone()))
                 .collect()
         }
-        request => [(
-            partition_of(group_of(&request).unwrap_or_default(), partitions),
-            request,
-        )]
-        .into(),
+        request => {
+            let index = partition_of(group_of(&request).unwrap_or_default(), partitions);
+            [(index, request)].into()
+        }
     }
 }
 
@@ -211,17 +208,10 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
             })
         }
         Request::OffsetCommit(it) => Response::OffsetCommit(commit_error(it, error)),
-        Request::OffsetFetch(it) => {
-            let groups = it
-                .groups
-                .iter()
-                .map(|query| fetch_error(query, error))
-                .collect();
-            Response::OffsetFetch(OffsetFetchResponse {
-                groups,
-                ..Default::default()
-            })
-        }
+        Request::OffsetFetch(it) => Response::OffsetFetch(OffsetFetchResponse {
+            groups: it.groups.iter().map(|it| fetch_error(it, error)).collect(),
+            ..Default::default()
+        }),
         Request::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse {
             error,
             topics: Vec::new(),
@@ -247,14 +237,9 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
             })
         }
         Request::DeleteGroups(it) => {
-            let groups = it
-                .groups
-                .iter()
-                .cloned()
-                .map(|group_id| GroupDeleted { group_id, error });
-            Response::DeleteGroups(DeleteGroupsResponse {
-                groups: groups.collect(),
-            })
+            let failed = |group_id| GroupDeleted { group_id, error };
+            let groups = it.groups.iter().cloned().map(failed).collect();
+            Response::DeleteGroups(DeleteGroupsResponse { groups })
         }
         Request::ListGroups(_) => Response::ListGroups(ListGroupsResponse {
             error,

@@ -130,9 +130,8 @@ impl Groups {
         let own = from.take_while(|(id, _)| *id == producer_id);
         let own = own.filter_map(|(_, id)| Some((id, self.groups.get(id)?)));
         let keys = own.flat_map(|(id, it)| {
-            it.pending
-                .keys_of(producer_id)
-                .map(|key| (id.clone(), key.clone()))
+            let keys = it.pending.keys_of(producer_id);
+            keys.map(|key| (id.clone(), key.clone()))
         });
         for (group, key) in Vec::from_iter(keys) {
             let mut committed = None;
@@ -207,10 +206,8 @@ impl Group {
         match change {
             Change::Offset(topic, index, value) => {
                 let before = put(&mut self.offsets, (topic.clone(), *index), value.clone());
-                (
-                    topic.len(),
-                    [before.as_ref(), value.as_ref()].map(value_bytes),
-                )
+                let sizes = [before.as_ref(), value.as_ref()].map(value_bytes);
+                (topic.len(), sizes)
             }
             Change::Classic(value) => {
                 let before = std::mem::replace(&mut self.classic, value.clone());
@@ -245,33 +242,24 @@ impl ConsumerGroup {
                     .iter()
                     .for_each(|it| self.count_member(id, it, false));
                 value.iter().for_each(|it| self.count_member(id, it, true));
-                (
-                    id.len(),
-                    [before.as_deref(), value.as_deref()].map(value_bytes),
-                )
+                let sizes = [before.as_deref(), value.as_deref()].map(value_bytes);
+                (id.len(), sizes)
             }
             Change::Target(id, value) => {
                 let value = value.as_ref().map(|it| Arc::new(partitions_of(&it.topics)));
                 let both = [put(&mut self.targets, id.clone(), value.clone()), value];
-                (
-                    id.len(),
-                    both.map(|it| Some(it?.len() as u64 * PARTITION_BYTES)),
-                )
+                let sizes = both.map(|it| Some(it?.len() as u64 * PARTITION_BYTES));
+                (id.len(), sizes)
             }
             Change::Current(id, value) => {
                 let value = value.as_ref().map(|it| Arc::new(Current::of(it)));
                 let both = [put(&mut self.current, id.clone(), value.clone()), value];
                 for (current, more) in both.iter().zip([false, true]) {
-                    count(
-                        &mut self.owners,
-                        current.iter().flat_map(|it| it.owned()),
-                        more,
-                    );
+                    let owned = current.iter().flat_map(|it| it.owned());
+                    count(&mut self.owners, owned, more);
                 }
-                (
-                    id.len(),
-                    both.map(|it| Some(it?.owned().count() as u64 * 2 * PARTITION_BYTES)),
-                )
+                let sizes = both.map(|it| Some(it?.owned().count() as u64 * 2 * PARTITION_BYTES));
+                (id.len(), sizes)
             }
         }
     }
@@ -293,10 +281,8 @@ impl ConsumerGroup {
 
     /// Returns the id of the member that has this instance id.
     pub fn instance(&self, instance_id: &str) -> Option<&str> {
-        let (found, member) = self
-            .instances
-            .range((instance_id.to_string(), String::new())..)
-            .next()?;
+        let from = (instance_id.to_string(), String::new());
+        let (found, member) = self.instances.range(from..).next()?;
         (found == instance_id).then_some(member)
     }
 

@@ -92,6 +92,16 @@ impl<'a> Step<'a> {
         self.deadlines.set(self.schedule, timer, at);
     }
 
+    /// Starts or restarts a member's session timeout.
+    pub fn set_session(&mut self, id: &str, session_ms: i32) {
+        self.set(GroupTimer::Session(id.into()), millis(session_ms));
+    }
+
+    /// Starts the time in which a member must revoke partitions or rejoin.
+    pub fn set_revocation(&mut self, id: &str, rebalance_ms: i32) {
+        self.set(GroupTimer::Revocation(id.into()), millis(rebalance_ms));
+    }
+
     pub fn cancel(&mut self, timer: GroupTimer) {
         self.deadlines.cancel(self.schedule, timer);
     }

@@ -1,11 +1,13 @@
 //! Joins a group's hard and soft state, and passes each member's request to the protocol that the group uses.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::classic::{check_join, join_error, sync_error, ClassicGroup, Phase};
 use super::consumer::{check_heartbeat, Draft, Refusal, Subscribed};
 use super::deadlines::GroupTimer;
 use super::embedded::{self, Subscription, CONSUMER};
+use super::record::ClassicValue;
 use super::state::{ConsumerGroup, Group};
 use super::step::Step;
 use crate::api::*;
@@ -79,21 +81,17 @@ impl<'a> GroupView<'a> {
         self.hard?.as_consumer()
     }
 
+    fn saved_classic(&self) -> Option<&'a Arc<ClassicValue>> {
+        self.hard?.classic.as_ref()
+    }
+
     pub fn has_members(&self) -> bool {
-        let classic = self
-            .soft
-            .classic
-            .as_ref()
-            .is_some_and(|it| it.phase != Phase::Empty);
-        classic || self.consumer().is_some_and(|it| !it.members.is_empty())
+        self.phase() != Phase::Empty || self.consumer().is_some_and(|it| !it.members.is_empty())
     }
 
     /// Returns the protocol type, which is empty for a group that has only ever committed offsets.
     pub fn protocol_type(&self) -> &str {
-        match (
-            &self.soft.classic,
-            self.hard.and_then(|it| it.classic.as_ref()),
-        ) {
+        match (&self.soft.classic, self.saved_classic()) {
             _ if self.consumer().is_some() => CONSUMER,
             (Some(soft), _) => &soft.protocol_type,
             (None, saved) => saved.map_or("", |it| &it.protocol_type),
@@ -102,8 +100,7 @@ impl<'a> GroupView<'a> {
 
     /// Whether this is a classic group whose members are joining or syncing.
     pub fn is_rebalancing(&self) -> bool {
-        let classic = self.soft.classic.as_ref();
-        classic.is_some_and(|it| !matches!(it.phase, Phase::Empty | Phase::Stable))
+        !matches!(self.phase(), Phase::Empty | Phase::Stable)
     }
 
     pub fn subscribed_topics(&self) -> SubscribedTopics<'_> {
@@ -111,10 +108,8 @@ impl<'a> GroupView<'a> {
             _ if !self.has_members() => SubscribedTopics::Nothing,
             (Some(group), _) => SubscribedTopics::Subscribed(&self.soft.subscribed, group),
             (None, Some(group)) if group.protocol.is_some() && group.protocol_type == CONSUMER => {
-                let offered = group
-                    .members
-                    .values()
-                    .map(|it| it.metadata(group.protocol.as_deref()));
+                let protocol = group.protocol.as_deref();
+                let offered = group.members.values().map(|it| it.metadata(protocol));
                 let all: Option<Vec<Subscription>> =
                     offered.map(|it| embedded::read(&it)).collect();
                 all.map_or(SubscribedTopics::Unknown, |all| {
@@ -134,13 +129,10 @@ impl<'a> GroupView<'a> {
         let before = std::mem::take(self.soft).classic;
         step.cancel_all();
         self.draft().load(step);
-        let saved = self.hard.and_then(|it| it.classic.as_ref());
+        let saved = self.saved_classic();
         self.soft.classic = saved.map(|it| ClassicGroup::load(step, it).into());
-        before
-            .iter()
-            .flat_map(|it| it.parked())
-            .map(|(ticket, _)| ticket)
-            .collect()
+        let parked = before.iter().flat_map(|it| it.parked());
+        parked.map(|(ticket, _)| ticket).collect()
     }
 
     /// Runs `act` on the consumer group, and then downgrades the group if only classic members are left.
@@ -154,11 +146,8 @@ impl<'a> GroupView<'a> {
         if draft.is_all_classic() {
             let value = draft.downgrade(step);
             step.cancel_all();
-            let classic = Some(ClassicGroup::load(step, &value).into());
-            *self.soft = SoftState {
-                classic,
-                ..SoftState::default()
-            };
+            *self.soft = SoftState::default();
+            self.soft.classic = Some(ClassicGroup::load(step, &value).into());
         }
         outcome
     }
@@ -186,7 +175,7 @@ impl<'a> GroupView<'a> {
         let saved = match self.consumer() {
             _ if !request.member_id.is_empty() => return Err(ErrorCode::UnknownMemberId),
             Some(_) => Some(self.draft().downgrade(step)),
-            None => self.hard.and_then(|it| it.classic.clone()),
+            None => self.saved_classic().cloned(),
         };
         let classic = ClassicGroup::load(step, &saved.unwrap_or_default());
         *self.soft = SoftState::default();
@@ -223,15 +212,12 @@ impl<'a> GroupView<'a> {
             }
             None => vec![ErrorCode::UnknownMemberId; request.members.len()],
         };
-        let members = request
-            .members
-            .iter()
-            .zip(outcomes)
-            .map(|(requested, error)| MemberLeft {
-                member_id: requested.member_id.clone(),
-                group_instance_id: requested.group_instance_id.clone(),
-                error,
-            });
+        let outcomes = request.members.iter().zip(outcomes);
+        let members = outcomes.map(|(requested, error)| MemberLeft {
+            member_id: requested.member_id.clone(),
+            group_instance_id: requested.group_instance_id.clone(),
+            error,
+        });
         step.respond(Response::LeaveGroup(LeaveGroupResponse {
             error: ErrorCode::None,
             members: members.collect(),
@@ -250,10 +236,7 @@ impl<'a> GroupView<'a> {
         if self.consumer().is_some() || request.member_epoch != 0 {
             return self.as_consumer(step, |it, step| it.heartbeat(step, request));
         }
-        let saved = self
-            .hard
-            .and_then(|it| it.classic.as_ref())
-            .filter(|_| self.soft.classic.is_none());
+        let saved = self.saved_classic().filter(|_| self.soft.classic.is_none());
         let idle = saved.map(|it| ClassicGroup::load(step, it));
         let Some(classic) = self.soft.classic.as_deref().or(idle.as_ref()) else {
             return self.draft().heartbeat(step, request);
@@ -267,14 +250,12 @@ impl<'a> GroupView<'a> {
         draft.load(step);
         for (ticket, joins) in classic.parked() {
             let error = ErrorCode::RebalanceInProgress;
-            step.reply(
-                ticket,
-                if joins {
-                    join_error(error, "")
-                } else {
-                    sync_error(error)
-                },
-            );
+            let response = if joins {
+                join_error(error, "")
+            } else {
+                sync_error(error)
+            };
+            step.reply(ticket, response);
         }
         self.soft.classic = None;
         Ok(())

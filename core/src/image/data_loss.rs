@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use super::record::{ConfigEntry, ConfigsRecord, DataLoss, Record};
 use super::state::Image;
-use crate::api::RESOURCE_BROKER;
 use crate::ids::Uuid;
 
 /// The config that a topic has after an unclean election in one of its partitions. Deleting it acknowledges the loss.
@@ -29,11 +28,8 @@ fn acknowledged_at(image: &Image, topic: Uuid) -> Option<i64> {
 impl Image {
     /// The data losses of a topic that nobody has acknowledged, each with its partition's index.
     pub fn data_losses(&self, topic: Uuid) -> impl Iterator<Item = (u32, DataLoss)> + '_ {
-        let states = self
-            .topics()
-            .get(&topic)
-            .into_iter()
-            .flat_map(|it| it.states());
+        let known = self.topics().get(&topic);
+        let states = known.into_iter().flat_map(|it| it.states());
         let losses = states.filter_map(|(index, state)| Some((index, state.loss?)));
         losses.filter(move |(_, loss)| acknowledged_at(self, topic) <= Some(loss.offset))
     }
@@ -56,9 +52,6 @@ pub(crate) fn acknowledge(image: &Image, topics: &BTreeSet<Uuid>) -> Option<Reco
         })
     }));
     configs.sort_by(|one, other| one.key.cmp(&other.key));
-    Some(Record::Configs(ConfigsRecord {
-        resource_type: RESOURCE_BROKER,
-        name: ACKNOWLEDGED.into(),
-        configs,
-    }))
+    let record = ConfigsRecord::of_broker(ACKNOWLEDGED, configs);
+    Some(Record::Configs(record))
 }

@@ -68,11 +68,8 @@ impl GroupConfig {
                 ),
                 _ => return Err(format!("{} is not a group config", Quote(name))),
             };
-            if !value
-                .trim()
-                .parse()
-                .is_ok_and(|it| (low..=high).contains(&it))
-            {
+            let number = value.trim().parse();
+            if !number.is_ok_and(|it| (low..=high).contains(&it)) {
                 return Err(format!(
                     "{name} is a number from {low} to {high}, not '{}'",
                     Quote(value)
@@ -80,10 +77,9 @@ impl GroupConfig {
             }
         }
         let config = GroupConfig::with(settings, |name| set.get(name).copied());
-        if config.heartbeat_ms < config.session_ms {
-            Ok(())
-        } else {
-            Err(format!("{HEARTBEAT} must be below {SESSION}"))
+        if config.heartbeat_ms >= config.session_ms {
+            return Err(format!("{HEARTBEAT} must be below {SESSION}"));
         }
+        Ok(())
     }
 }

@@ -23,10 +23,9 @@ impl fmt::Display for Quote<'_> {
             }
         }
         if quoted.len() < self.0.len() {
-            f.write_str("...")
-        } else {
-            Ok(())
+            f.write_str("...")?;
         }
+        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use super::security_records::{
     AuthorizerRecord, CredentialRecord, QuotaRecord, RemoveCredentialRecord, SaltKeyRecord,
     SECURITY_SINCE,
 };
-use crate::api::{AclBinding, Listener};
+use crate::api::{AclBinding, Listener, RESOURCE_BROKER};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::config::LISTENERS_SINCE;
 use crate::ids::{NodeId, Uuid};
@@ -188,23 +188,27 @@ schema! {
     }
 }
 
+impl ConfigsRecord {
+    pub(crate) fn of_broker(name: &str, configs: Vec<ConfigEntry>) -> ConfigsRecord {
+        ConfigsRecord {
+            resource_type: RESOURCE_BROKER,
+            name: name.into(),
+            configs,
+        }
+    }
+}
+
 impl ConfigEntry {
     /// Returns the approximate bytes of the record that sets `configs` on a resource of this name.
     pub fn bytes(name: &str, configs: &[ConfigEntry]) -> u64 {
-        let configs: usize = configs
-            .iter()
-            .map(|it| 8 + it.key.len() + it.value.len())
-            .sum();
-        (30 + name.len() + configs) as u64
+        let each = configs.iter().map(|it| 8 + it.key.len() + it.value.len());
+        (30 + name.len() + each.sum::<usize>()) as u64
     }
 }
 
 /// The value of this key, if it is set.
 pub fn value_of<'a>(configs: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
-    configs
-        .iter()
-        .find(|it| it.key == key)
-        .map(|it| &it.value[..])
+    Some(&configs.iter().find(|it| it.key == key)?.value)
 }
 
 impl PartitionsRecord {
@@ -243,11 +247,8 @@ impl PartitionState {
 
     /// Returns the most preferred replica of the ISR; -1 if the ISR is empty.
     pub(crate) fn first_in_sync(&self) -> NodeId {
-        self.replicas
-            .iter()
-            .copied()
-            .find(|it| self.isr.contains(it))
-            .unwrap_or(NodeId::NONE)
+        let first = self.replicas.iter().find(|it| self.isr.contains(it));
+        first.copied().unwrap_or(NodeId::NONE)
     }
 
     /// Returns the state of a new partition with a single replica.
@@ -267,12 +268,8 @@ fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
     let holds = |version: &u8| {
         let mut writer = Writer::new((*version).into(), Form::Stored);
         record.write(&mut writer);
-        T::read(&mut Reader::new(
-            writer.into_bytes(),
-            (*version).into(),
-            Form::Stored,
-        ))
-        .is_ok_and(|it| it == *record)
+        let mut reader = Reader::new(writer.into_bytes(), (*version).into(), Form::Stored);
+        T::read(&mut reader).is_ok_and(|it| it == *record)
     };
     (1..newest).find(holds).unwrap_or(newest)
 }
@@ -280,11 +277,10 @@ fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
 /// Reads a record, and refuses one that a lower version could hold, because no build writes such a record.
 fn read_at_lowest<T: Wire + PartialEq>(reader: &mut Reader, version: u8) -> Result<T, Malformed> {
     let record = T::read(reader)?;
-    if lowest_version(&record, version) == version {
-        Ok(record)
-    } else {
-        Err(Malformed("a record of a higher version than it needs"))
+    if lowest_version(&record, version) != version {
+        return Err(Malformed("a record of a higher version than it needs"));
     }
+    Ok(record)
 }
 
 macro_rules! records {
@@ -363,14 +359,9 @@ impl Record {
         if configs.iter().any(|it| sets_ignored(&it.key, &it.value)) {
             return IGNORED_SINCE;
         }
+        let is_throttle = |it: &ConfigEntry| it.key.contains(".replication.throttled.");
         match encode_records(std::slice::from_ref(self))[..] {
-            [..=8, 1, ..]
-                if configs
-                    .iter()
-                    .all(|it| !it.key.contains(".replication.throttled.")) =>
-            {
-                1
-            }
+            [..=8, 1, ..] if !configs.iter().any(is_throttle) => 1,
             _ => 2,
         }
     }

@@ -77,11 +77,8 @@ pub(crate) fn credential_bytes(record: &CredentialRecord) -> u64 {
 
 /// Returns the approximate bytes of the authorizer's record in a batch. The default record is not stored.
 pub(crate) fn authorizer_bytes(record: &AuthorizerRecord) -> u64 {
-    record
-        .super_users
-        .iter()
-        .map(|it| 4 + it.len() as u64)
-        .sum()
+    let users = record.super_users.iter();
+    users.map(|it| 4 + it.len() as u64).sum()
 }
 
 impl Security {
@@ -205,11 +202,8 @@ impl Security {
         let mut records = Vec::from_iter(authorizer.cloned().map(Record::Authorizer));
         records.extend(key.map(Record::SaltKey));
         records.extend(credentials.cloned().map(Record::Credential));
-        records.extend(
-            self.acls_of(&AclFilter::default())
-                .cloned()
-                .map(Record::Acl),
-        );
+        let all_acls = AclFilter::default();
+        records.extend(self.acls_of(&all_acls).cloned().map(Record::Acl));
         records.extend(self.quota_records().cloned().map(Record::Quota));
         records
     }

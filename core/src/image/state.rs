@@ -240,9 +240,8 @@ impl Image {
 
     /// The registered directory of a node; zero if it has none.
     pub(crate) fn directory_of(&self, node: NodeId) -> Uuid {
-        self.brokers
-            .get(&node)
-            .map_or(Uuid::ZERO, |it| it.directory)
+        let broker = self.brokers.get(&node);
+        broker.map_or(Uuid::ZERO, |it| it.directory)
     }
 
     /// Whether a decommissioning or a recovery has removed this directory of this node for good.
@@ -261,10 +260,8 @@ impl Image {
     /// Returns the replication factor of the coordinators' topics, and of others without `default.replication.factor`.
     /// Configured voters count too, so with three controllers such topics wait until three brokers have registered.
     pub fn default_replicas(&self, config: &Config) -> usize {
-        self.broker_ids(config)
-            .len()
-            .max(config.voters.len())
-            .min(3)
+        let brokers = self.broker_ids(config).len();
+        brokers.max(config.voters.len()).min(3)
     }
 
     /// The finalized level of [`super::FEATURE`].
@@ -321,11 +318,8 @@ impl Image {
     /// UNKNOWN_TOPIC_ID for a lookup by id, and UNKNOWN_TOPIC_OR_PARTITION for one by name.
     pub fn resolve(&self, topic: &TopicRef, by_id: bool) -> Result<(Uuid, &Topic), ErrorCode> {
         if by_id || !topic.id.is_zero() {
-            let known = self
-                .topics
-                .get(&topic.id)
-                .ok_or(ErrorCode::UnknownTopicId)?;
-            return Ok((topic.id, known));
+            let known = self.topics.get(&topic.id);
+            return Ok((topic.id, known.ok_or(ErrorCode::UnknownTopicId)?));
         }
         self.named(&topic.name)
             .ok_or(ErrorCode::UnknownTopicOrPartition)
@@ -383,6 +377,12 @@ impl Image {
             .map(|it| &it.state)
     }
 
+    /// The state of a partition by the index in a request, which may be negative.
+    pub(crate) fn partition_at(&self, topic: Uuid, index: i32) -> Option<&PartitionState> {
+        let index = index as u32;
+        self.partition(PartitionId { topic, index })
+    }
+
     /// Applies records that end at `offset`. This cannot fail, because a record in the log can no longer be refused. A
     /// record that restates the current state changes nothing.
     pub fn apply(&mut self, records: &[Record], offset: i64) {
@@ -401,13 +401,10 @@ impl Image {
                     }
                 }
                 Record::RemoveTopic(topic) => {
-                    let ranges = self
-                        .remove_topic(topic.id)
-                        .into_iter()
-                        .flat_map(|it| it.ranges);
-                    self.raise_deleted_epoch(
-                        ranges.map(|it| it.state.leader_epoch).max().unwrap_or(0),
-                    );
+                    let removed = self.remove_topic(topic.id);
+                    let ranges = removed.iter().flat_map(|it| &it.ranges);
+                    let epochs = ranges.map(|it| it.state.leader_epoch);
+                    self.raise_deleted_epoch(epochs.max().unwrap_or(0));
                 }
                 Record::DeletedEpoch(record) => self.raise_deleted_epoch(record.leader_epoch),
                 Record::Transactions(record) => self.transactions = Some(record.clone()),
@@ -421,11 +418,8 @@ impl Image {
                 Record::Unregister(record) => {
                     self.members.remove(&record.node);
                     self.brokers.remove(&record.node);
-                    self.set_configs(&ConfigsRecord {
-                        resource_type: RESOURCE_BROKER,
-                        name: record.node.0.to_string(),
-                        configs: Vec::new(),
-                    });
+                    let name = record.node.0.to_string();
+                    self.set_configs(&ConfigsRecord::of_broker(&name, Vec::new()));
                 }
                 Record::Credential(_)
                 | Record::RemoveCredential(_)
@@ -483,18 +477,16 @@ impl Image {
             RESOURCE_BROKER => &mut self.broker_configs,
             _ => &mut self.group_configs,
         };
-        let (name, before) = match record.resource_type {
+        let name = &record.name;
+        let before = match record.resource_type {
             RESOURCE_BROKER if record.name.is_empty() => {
                 for topic in self.topics.values_mut() {
                     topic.effective = TopicConfig::of(&topic.record, &configs);
                 }
-                (
-                    "",
-                    Some(std::mem::replace(&mut self.cluster_configs, configs)),
-                )
+                Some(std::mem::replace(&mut self.cluster_configs, configs))
             }
-            _ if configs.is_empty() => (&record.name[..], named.remove(&record.name)),
-            _ => (&record.name[..], named.insert(record.name.clone(), configs)),
+            _ if configs.is_empty() => named.remove(name),
+            _ => named.insert(name.clone(), configs),
         };
         let bytes = |configs: &[ConfigEntry]| {
             if configs.is_empty() {
@@ -581,12 +573,8 @@ impl Image {
 
     /// Returns the records that rebuild this image, for a snapshot.
     pub fn records(&self) -> Vec<Record> {
-        let mut records: Vec<Record> = self
-            .brokers
-            .values()
-            .cloned()
-            .map(Record::RegisterBroker)
-            .collect();
+        let mut records =
+            Vec::from_iter(self.brokers.values().cloned().map(Record::RegisterBroker));
         records.extend(self.members.values().cloned().map(Record::Member));
         records.extend(self.level.clone().map(Record::Level));
         let leader_epoch = self.deleted_epoch;
@@ -596,25 +584,18 @@ impl Image {
         records.extend(self.transactions.clone().map(Record::Transactions));
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
-        let of_groups = self
-            .group_configs
+        let of_groups = self.group_configs.iter().map(|(id, set)| ConfigsRecord {
+            resource_type: RESOURCE_GROUP,
+            name: id.clone(),
+            configs: set.clone(),
+        });
+        let of_brokers = self
+            .broker_configs
             .iter()
-            .map(|(id, set)| (RESOURCE_GROUP, &id[..], set));
-        let all = of_groups
-            .chain(
-                self.broker_configs
-                    .iter()
-                    .map(|(id, set)| (RESOURCE_BROKER, &id[..], set)),
-            )
-            .chain([(RESOURCE_BROKER, "", &self.cluster_configs)])
-            .filter(|it| !it.2.is_empty());
-        records.extend(all.map(|(resource_type, name, set)| {
-            Record::Configs(ConfigsRecord {
-                resource_type,
-                name: name.into(),
-                configs: set.clone(),
-            })
-        }));
+            .map(|(id, set)| ConfigsRecord::of_broker(id, set.clone()));
+        let of_cluster = ConfigsRecord::of_broker("", self.cluster_configs.clone());
+        let all = of_groups.chain(of_brokers).chain([of_cluster]);
+        records.extend(all.filter(|it| !it.configs.is_empty()).map(Record::Configs));
         for topic in self.topics.values() {
             records.push(Record::Topic(topic.record.clone()));
             records.extend(topic.ranges.iter().cloned().map(Record::Partitions));

@@ -240,12 +240,8 @@ impl<L: Ledger> Leading<L> {
         };
         let context = self.context(turn, own, 0);
         let decision = proposal.decision;
-        let mut ended = L::refused(
-            self.applied.hard(),
-            &mut self.soft,
-            &context,
-            &decision.records,
-        );
+        let hard = self.applied.hard();
+        let mut ended = L::refused(hard, &mut self.soft, &context, &decision.records);
         ended.extend(decision.replies.iter().map(|(to, _)| *to).chain([own]));
         ended
     }
@@ -253,10 +249,8 @@ impl<L: Ledger> Leading<L> {
     /// See [`AppliedState::commit`].
     pub fn commit(&mut self, high_watermark: i64) -> Option<(i64, Vec<L::Record>)> {
         let committed = self.applied.commit(high_watermark);
-        self.clock.track_commits(
-            self.applied.awaited(&Reads::All).is_some(),
-            committed.is_some(),
-        );
+        let is_pending = self.applied.awaited(&Reads::All).is_some();
+        self.clock.track_commits(is_pending, committed.is_some());
         committed
     }
 

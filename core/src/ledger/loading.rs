@@ -52,11 +52,8 @@ impl<L: Ledger> AppliedState<L> {
         for (offset, record) in &records {
             L::apply(&mut self.hard, *offset, record);
         }
-        let records: Vec<L::Record> = records
-            .into_iter()
-            .filter(|_| is_change)
-            .map(|(_, record)| record)
-            .collect();
+        let changes = records.into_iter().filter(|_| is_change);
+        let records = Vec::from_iter(changes.map(|(_, record)| record));
         self.uncommitted
             .extend(records.iter().map(|record| (L::key(record), end)));
         self.pending.push_back((end, records));
@@ -84,11 +81,10 @@ impl<L: Ledger> AppliedState<L> {
     pub fn awaited(&self, reads: &Reads<L::Key>) -> Option<i64> {
         match reads {
             Reads::All => self.pending.back().map(|(end, _)| *end),
-            Reads::Keys(keys) => keys
-                .iter()
-                .filter_map(|key| self.uncommitted.get(key))
-                .max()
-                .copied(),
+            Reads::Keys(keys) => {
+                let ends = keys.iter().filter_map(|key| self.uncommitted.get(key));
+                ends.max().copied()
+            }
         }
     }
 }
@@ -120,10 +116,8 @@ impl<L: Ledger> Loading<L> {
     pub fn new(log: &Log) -> Self {
         Loading {
             applied: AppliedState::from(log.start()),
-            bytes: 0,
-            failures: 0,
             swaps: Some(log.swaps()),
-            is_committed_only: false,
+            ..Loading::unstarted()
         }
     }
 
@@ -153,10 +147,8 @@ impl<L: Ledger> Loading<L> {
 
     /// Takes the records that a load from [`Loading::committed_from`] has applied since the last call.
     pub fn take_applied(&mut self) -> Vec<L::Record> {
-        self.applied
-            .commit(i64::MAX)
-            .map(|(_, records)| records)
-            .unwrap_or_default()
+        let committed = self.applied.commit(i64::MAX);
+        committed.map(|(_, records)| records).unwrap_or_default()
     }
 
     /// Returns the loaded state, and the bytes of the log that were read.
@@ -260,11 +252,8 @@ impl<L: Ledger> Loading<L> {
             let mut kept =
                 Vec::from_iter(records.filter(|(offset, _)| *offset >= self.applied.end));
             planted!(replica.log(), FollowerSkipsMetadataRecord => kept.retain(|(offset, _)| !replica.is_follower() || offset % 64 != 63));
-            self.applied.apply(
-                kept,
-                end,
-                end > committed && !planted!(replica.log(), LoadedLedgerIsCommitted),
-            );
+            let is_change = end > committed && !planted!(replica.log(), LoadedLedgerIsCommitted);
+            self.applied.apply(kept, end, is_change);
         }
         self.applied.commit(committed);
         Ok(())

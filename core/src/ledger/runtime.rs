@@ -163,11 +163,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             State::Failed(at) => (Some(*at), 0),
         };
         self.bytes = self.bytes + bytes - std::mem::replace(&mut coordinator.bytes, bytes);
-        self.wakes.shift(
-            std::mem::replace(&mut coordinator.wake_at, wake_at),
-            wake_at,
-            id,
-        );
+        let before = std::mem::replace(&mut coordinator.wake_at, wake_at);
+        self.wakes.shift(before, wake_at, id);
         match coordinator.state {
             State::Loading(..) => self.loading.insert(id),
             State::Leading(_) | State::Failed(_) => self.loading.remove(&id),
@@ -249,12 +246,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             "memory of no ledger"
         );
         self.held.take_if(|(of, _)| *of == id);
-        self.events.extend(
-            coordinator
-                .callers
-                .into_values()
-                .map(|it| (id, Event::Maybe(it))),
-        );
+        for caller in coordinator.callers.into_values() {
+            self.events.push_back((id, Event::Maybe(caller)));
+        }
     }
 
     /// Returns a partition for which [`Ledgers::load`] can make progress.
@@ -297,11 +291,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     fn fail(&mut self, turn: &Turn, id: PartitionId, reason: String) {
         if let Some(coordinator) = self.coordinators.get_mut(&id) {
-            coordinator.state = State::Failed(
-                turn.now
-                    .mono
-                    .plus_millis(RETRY_MS << coordinator.failures.min(6)),
-            );
+            let retry_at = turn.after_ms(RETRY_MS << coordinator.failures.min(6));
+            coordinator.state = State::Failed(retry_at);
             self.events
                 .extend((coordinator.failures == 0).then_some((id, Event::Failed(reason))));
             coordinator.failures += 1;
@@ -420,10 +411,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         request: L::Request,
         caller: Option<C>,
     ) -> Result<Proposal<L>, ErrorCode> {
-        let coordinator = self
-            .coordinators
-            .get_mut(&id)
-            .ok_or(ErrorCode::NotCoordinator)?;
+        let Some(coordinator) = self.coordinators.get_mut(&id) else {
+            return Err(ErrorCode::NotCoordinator);
+        };
         let leading = match &mut coordinator.state {
             State::Leading(leading) => leading,
             State::Loading(..) => return Err(ErrorCode::CoordinatorLoadInProgress),
@@ -457,9 +447,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         };
         let early = proposal.batches().is_empty() && planted!(turn, LedgerReadSkipsUncommittedKey)
             || planted!(turn, LedgerAnswersBeforeCommit);
-        let parked = proposal
-            .parked_ticket()
-            .and_then(|ticket| callers.get(&ticket));
+        let parked = proposal.parked_ticket().and_then(|it| callers.get(&it));
         self.events
             .extend(parked.map(|caller| (id, Event::Parked(caller.clone()))));
         let (replies, awaited) = coordinator.appended(proposal);
@@ -500,12 +488,10 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             ..
         }) = self.coordinators.get_mut(&id)
         {
-            let ended = coordinator
-                .refused(turn, proposal)
-                .into_iter()
-                .filter_map(|it| callers.remove(&it));
-            self.events
-                .extend(ended.map(|caller| (id, Event::Refused(caller, code))));
+            let ended = coordinator.refused(turn, proposal);
+            for caller in ended.iter().filter_map(|it| callers.remove(it)) {
+                self.events.push_back((id, Event::Refused(caller, code)));
+            }
         }
         self.update_summaries(id);
     }
@@ -527,20 +513,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             _ if timers && self.to_load().is_some() => Some(Instant(0)),
             Some(_) => None,
             None if !self.undecided.is_empty() => Some(Instant(0)),
-            None => self
-                .wakes
-                .next()
-                .filter(|_| timers && self.congested.is_empty()),
+            None if timers && self.congested.is_empty() => self.wakes.next(),
+            None => None,
         }
     }
 
     /// Counts the requests that have no response yet, and the events that have not been taken.
     pub fn unfinished(&self) -> usize {
         let undecided = self.undecided.len() + usize::from(self.held.is_some());
-        let parked = self
-            .coordinators
-            .values()
-            .map(|coordinator| coordinator.callers.len());
+        let parked = self.coordinators.values().map(|it| it.callers.len());
         undecided + parked.sum::<usize>() + self.waiters.count() + self.events.len()
     }
 }

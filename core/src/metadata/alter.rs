@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::removal::check_decommission;
 use super::security::authorizer;
-use super::space::{doubled, split, Budget, Refusal};
+use super::space::{doubled, invalid_config, invalid_request, split, Budget, Refusal};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
@@ -32,10 +32,6 @@ pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
 
 const FOR_ALL: &str = "this config can only be changed for all brokers: use an empty resource name (--entity-default)";
 
-fn invalid(text: String) -> Refusal {
-    (ErrorCode::InvalidConfig, text)
-}
-
 /// Converts the configs to the entries of a record.
 pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
     set.iter()
@@ -56,22 +52,22 @@ pub(super) fn check_topic(
     if image.is_coordinator_topic(name) {
         let policy = *set.entry("cleanup.policy").or_insert("compact");
         if policy.trim() != "compact" || set.contains_key("flush.messages") {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "{name} must stay compacted, and synced before every acknowledgement"
             )));
         }
     }
     let mut effective = TopicConfig::default();
     for (name, value) in &*set {
-        effective.set_new(name, value).map_err(invalid)?;
+        effective.set_new(name, value).map_err(invalid_config)?;
     }
-    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid)?;
+    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid_config)?;
     if set.contains_key("max.message.bytes") {
         let bytes = effective.max_message_bytes.unsigned_abs();
-        check_batch_size("max.message.bytes", bytes, config.journal_max_bytes).map_err(invalid)
-    } else {
-        Ok(())
+        check_batch_size("max.message.bytes", bytes, config.journal_max_bytes)
+            .map_err(invalid_config)?;
     }
+    Ok(())
 }
 
 /// Validates the configs that depend on the feature level: throttles, and others that older builds refuse.
@@ -86,11 +82,11 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
             None => continue,
         };
         if image.level() < since {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
             )));
         }
-        checked.map_err(invalid)?;
+        checked.map_err(invalid_config)?;
     }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
@@ -99,7 +95,7 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
             format!("{name} needs a higher feature level: run `seedlog cluster upgrade` first"),
         )),
         _ if is_rate(name) && rate_of(value).is_none() => {
-            Err(invalid(format!("{name} must be a number above 0")))
+            Err(invalid_config(format!("{name} must be a number above 0")))
         }
         _ => Ok(()),
     })
@@ -107,22 +103,17 @@ pub(super) fn check_level(image: &Image, set: &Set) -> Result<(), Refusal> {
 
 /// Validates the complete configs for all brokers.
 fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
-    let of_topics = set
-        .iter()
-        .filter(|it| {
-            !is_rate(it.0) && !balancing::is_of_cluster(it.0) && Timeout::named(it.0).is_none()
-        })
-        .map(|(name, value)| match Key::of_broker(name) {
-            Some(key) => Ok((key.name, *value)),
-            None if *name == DECOMMISSIONING => Err((
-                ErrorCode::InvalidRequest,
-                format!("{name} can only be set for one broker"),
-            )),
-            None => Err((
-                ErrorCode::InvalidRequest,
-                format!("{} cannot be changed while the broker runs", Quote(name)),
-            )),
-        });
+    let is_of_topics =
+        |name| !is_rate(name) && !balancing::is_of_cluster(name) && Timeout::named(name).is_none();
+    let of_topics = set.iter().filter(|(name, _)| is_of_topics(name));
+    let of_topics = of_topics.map(|(name, value)| {
+        let why = match Key::of_broker(name) {
+            Some(key) => return Ok((key.name, *value)),
+            None if *name == DECOMMISSIONING => format!("{name} can only be set for one broker"),
+            None => format!("{} cannot be changed while the broker runs", Quote(name)),
+        };
+        Err(invalid_request(why))
+    });
     check_topic(image, config, "", &mut of_topics.collect::<Result<_, _>>()?)
 }
 
@@ -132,10 +123,9 @@ fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Resu
         return Err((ErrorCode::InvalidRequest, FOR_ALL.into()));
     }
     if balancing::is_on(&entries(set), DECOMMISSIONING) && !image.is_decommissioning(node) {
-        check_decommission(image, config, node)
-    } else {
-        Ok(())
+        check_decommission(image, config, node)?;
     }
+    Ok(())
 }
 
 /// Returns the configs after these changes. APPEND and SUBTRACT on a list that is not set start from its default.
@@ -148,17 +138,10 @@ fn changed(
     if !doubled(changes.iter().map(|it| &it.name)).is_empty() {
         return malformed("a config is named twice");
     }
-    let mut set: BTreeMap<String, String> = before
-        .iter()
-        .map(|it| (it.key.clone(), it.value.clone()))
-        .collect();
-    for ConfigChange {
-        name,
-        operation,
-        value,
-    } in changes
-    {
-        match (*operation, value) {
+    let mut set = BTreeMap::from_iter(before.iter().map(|it| (it.key.clone(), it.value.clone())));
+    for change in changes {
+        let name = &change.name;
+        match (change.operation, &change.value) {
             (OPERATION_DELETE, _) => set.remove(name),
             (_, None) => return malformed("a config has no value"),
             (OPERATION_SET, Some(value)) => set.insert(name.clone(), value.clone()),
@@ -166,14 +149,12 @@ fn changed(
                 let key = Key::of_topic(name)
                     .or(Key::of_broker(name))
                     .filter(|it| it.kind == Kind::List);
-                let key = key.ok_or_else(|| invalid(format!("{} is not a list", Quote(name))))?;
+                let key =
+                    key.ok_or_else(|| invalid_config(format!("{} is not a list", Quote(name))))?;
                 let list =
                     value_of(before, name).or(value_of(image.cluster_configs(), key.on_broker));
-                let list = edited(
-                    list.unwrap_or(key.default),
-                    value,
-                    *operation == OPERATION_APPEND,
-                );
+                let appends = change.operation == OPERATION_APPEND;
+                let list = edited(list.unwrap_or(key.default), value, appends);
                 set.insert(name.clone(), list)
             }
             _ => return malformed("no such operation"),
@@ -188,12 +169,8 @@ fn edited(list: &str, items: &str, with: bool) -> String {
         list.split(',').map(str::trim).filter(|it| !it.is_empty())
     }
     let mut seen = BTreeSet::from_iter(items_of(items).filter(|_| !with));
-    Vec::from_iter(
-        items_of(list)
-            .chain(items_of(items))
-            .filter(|it| seen.insert(it)),
-    )
-    .join(",")
+    let all = items_of(list).chain(items_of(items));
+    Vec::from_iter(all.filter(|it| seen.insert(it))).join(",")
 }
 
 fn deletes_min_isr(change: &ConfigChange) -> bool {
@@ -238,22 +215,19 @@ fn alter_one(
         .filter(|_| asked.resource_type == RESOURCE_TOPIC);
     let before = configs_of(image, asked)?;
     let after = changed(image, if replaces { &[] } else { before }, &asked.configs)?;
-    let mut set: Set = after
-        .iter()
-        .map(|(key, value)| (&key[..], &value[..]))
-        .collect();
+    let mut set = Set::from_iter(after.iter().map(|(key, value)| (&key[..], &value[..])));
     match asked.resource_type {
         RESOURCE_TOPIC => check_topic(image, config, name, &mut set)?,
         RESOURCE_BROKER if !name.is_empty() => {
             check_broker(image, config, NodeId(name.parse().unwrap_or(-1)), &set)?
         }
         RESOURCE_BROKER if asked.configs.iter().any(deletes_min_isr) => {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "the cluster's {MIN_ISR} can be changed, but not deleted"
             )))
         }
         RESOURCE_BROKER => check_cluster(image, config, &set)?,
-        _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
+        _ => GroupConfig::validate(&config.settings, &set).map_err(invalid_config)?,
     }
     check_level(image, &set)?;
     let configs = match asked.resource_type {
@@ -296,10 +270,8 @@ fn alter_resource(
     others
         .configs
         .retain(|it| !authorizer::is_own(asked.resource_type, &asked.resource_name, &it.name));
-    Ok([
-        alter_one(budget, image, config, &others, replaces)?,
-        of_authorizer,
-    ])
+    let of_others = alter_one(budget, image, config, &others, replaces)?;
+    Ok([of_others, of_authorizer])
 }
 
 /// Returns the topic whose data loss these changes acknowledge, if any.
@@ -339,19 +311,13 @@ pub(super) fn alter(
     resources: &[ConfigChanges],
     replaces: bool,
 ) -> (Vec<Record>, Vec<ResourceAltered>) {
-    let twice = doubled(
-        resources
-            .iter()
-            .map(|it| (it.resource_type, &it.resource_name)),
-    );
+    let all = resources.iter();
+    let twice = doubled(all.map(|it| (it.resource_type, &it.resource_name)));
     let mut records = Vec::new();
     let mut acknowledged = BTreeSet::new();
     let results = resources.iter().map(|asked| {
         let outcome = if twice.contains(&(asked.resource_type, &asked.resource_name)) {
-            Err((
-                ErrorCode::InvalidRequest,
-                "the resource is named twice".into(),
-            ))
+            Err(invalid_request("the resource is named twice"))
         } else {
             alter_resource(&mut budget, image, config, asked, replaces)
         };
@@ -364,13 +330,11 @@ pub(super) fn alter(
         });
         let (error, error_message) =
             split(outcome.map(|it| records.extend(it.into_iter().flatten())));
-        let resource_type = asked.resource_type;
-        let resource_name = asked.resource_name.clone();
         ResourceAltered {
             error,
             error_message,
-            resource_type,
-            resource_name,
+            resource_type: asked.resource_type,
+            resource_name: asked.resource_name.clone(),
         }
     });
     let results = results.collect();

@@ -37,20 +37,16 @@ pub fn begin_epoch<'a>(
         Vec::from_iter((image.controller() != Some(&own)).then_some(Record::Controller(own)));
     if image.controller().is_none() {
         let founders = Vec::from_iter(founders);
-        let level = founders
-            .iter()
-            .map(|(_, it)| it.level)
-            .fold(LEVEL, i16::min);
+        let levels = founders.iter().map(|(_, it)| it.level);
+        let level = levels.fold(LEVEL, i16::min);
         records.extend((level > 1).then_some(Record::Level(LevelRecord { level })));
         records.extend(founders.into_iter().map(|(node, it)| {
-            Record::Member(at_level(
-                level,
-                MemberRecord {
-                    node,
-                    is_broker: it.is_broker,
-                    ..MemberRecord::default()
-                },
-            ))
+            let member = MemberRecord {
+                node,
+                is_broker: it.is_broker,
+                ..MemberRecord::default()
+            };
+            Record::Member(at_level(level, member))
         }));
     }
     records.extend(super::defaults::store_settings(config, image));

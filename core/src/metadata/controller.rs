@@ -46,9 +46,8 @@ impl Ledger for Controller {
     }
 
     fn decode(_key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Record> {
-        let [record] = decode_records(Bytes::copy_from_slice(value?))?
-            .try_into()
-            .ok()?;
+        let records = decode_records(Bytes::copy_from_slice(value?))?;
+        let [record] = records.try_into().ok()?;
         Some(record)
     }
 

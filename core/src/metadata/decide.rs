@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{check_placeable, has_leader, is_assignment, place};
-use super::space::{check_name, doubled, Budget, Refusal, Space};
+use super::space::{
+    check_name, doubled, invalid_config, invalid_request, split, Budget, Refusal, Space,
+};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -47,31 +49,20 @@ pub fn decide(
     request: &Request,
     ids: &mut dyn FnMut() -> Uuid,
 ) -> Option<Decision> {
+    let mut budget = Budget::new(image, space, config);
     Some(match request {
-        Request::CreateTopics(request) => create_topics(image, space, config, request, ids),
+        Request::CreateTopics(request) => create_topics(budget, image, config, request, ids),
         Request::DeleteTopics(request) => delete_topics(image, request),
-        Request::CreatePartitions(request) => create_partitions(image, space, config, request),
+        Request::CreatePartitions(request) => create_partitions(budget, image, config, request),
         Request::AlterConfigs(request) => {
             let resources = Vec::from_iter(request.resources.iter().map(as_changes));
-            let (mut records, results) = alter(
-                Budget::new(image, space, config),
-                image,
-                config,
-                &resources,
-                true,
-            );
+            let (mut records, results) = alter(budget, image, config, &resources, true);
             records.retain(|_| !request.validate_only);
             let response = Response::AlterConfigs(AlterConfigsResponse { results });
             Decision { records, response }
         }
         Request::IncrementalAlterConfigs(request) => {
-            let (mut records, results) = alter(
-                Budget::new(image, space, config),
-                image,
-                config,
-                &request.resources,
-                false,
-            );
+            let (mut records, results) = alter(budget, image, config, &request.resources, false);
             records.retain(|_| !request.validate_only);
             let response =
                 Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results });
@@ -93,7 +84,7 @@ pub fn decide(
             }
         }
         _ => {
-            let budget = &mut Budget::new(image, space, config);
+            let budget = &mut budget;
             let (records, response) = super::security::decide(budget, image, config, request, ids)
                 .or_else(|| super::reassign::decide(image, space, config, request))?;
             Decision { records, response }
@@ -102,8 +93,8 @@ pub fn decide(
 }
 
 fn create_topics(
+    mut budget: Budget,
     image: &Image,
-    space: Space,
     config: &Config,
     request: &CreateTopicsRequest,
     ids: &mut dyn FnMut() -> Uuid,
@@ -114,7 +105,6 @@ fn create_topics(
     let mut told = BTreeSet::new();
     // The folded names of the topics that this request has accepted so far.
     let mut taken = BTreeSet::new();
-    let mut budget = Budget::new(image, space, config);
     // Duplicate topics are left out before anything is counted (`ControllerApis.createTopics`).
     let single = |topic: &&NewTopic| !twice.contains(&topic.name[..]);
     let wanted = request.topics.iter().filter(single);
@@ -176,10 +166,8 @@ fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
     let default = set.filter(|_| !image.is_coordinator_topic(&topic.name));
     let named = usize::try_from(topic.replication_factor).ok().or(default);
     let named = named.unwrap_or(image.default_replicas(config));
-    topic
-        .assignments
-        .first()
-        .map_or(named, |it| it.brokers.len())
+    let assigned = topic.assignments.first();
+    assigned.map_or(named, |it| it.brokers.len())
 }
 
 fn new_partitions(
@@ -192,14 +180,8 @@ fn new_partitions(
     let mut assigned = Vec::from_iter(&topic.assignments);
     assigned.sort_by_key(|it| it.index);
     let assigned = Vec::from_iter(assigned.iter().map(|it| &it.brokers[..]));
-    place(
-        image,
-        config,
-        id,
-        partitions,
-        factor_of(image, config, topic),
-        &assigned,
-    )
+    let factor = factor_of(image, config, topic);
+    place(image, config, id, partitions, factor, &assigned)
 }
 
 /// Returns the replication factor of an existing topic, which is that of its first partition.
@@ -254,19 +236,11 @@ pub(super) fn already_created(
     topic: &NewTopic,
 ) -> Option<TopicCreated> {
     let (id, known) = image.named(&topic.name)?;
+    let partitions = known.partitions();
     let is_same = known.configs() == check_configs(image, config, topic).ok()?
-        && u64::from(known.partitions()) == wanted_partitions(config, topic)
+        && u64::from(partitions) == wanted_partitions(config, topic)
         && factor_in(image, id) == factor_of(image, config, topic);
-    is_same.then(|| {
-        created(
-            image,
-            config,
-            topic,
-            id,
-            known.partitions(),
-            known.configs(),
-        )
-    })
+    is_same.then(|| created(image, config, topic, id, partitions, known.configs()))
 }
 
 fn check_new_topic(
@@ -313,9 +287,8 @@ fn check_configs(
     config: &Config,
     topic: &NewTopic,
 ) -> Result<Vec<ConfigEntry>, Refusal> {
-    let invalid = |text| (ErrorCode::InvalidConfig, text);
     if let Some(NewConfig { name, .. }) = topic.configs.iter().find(|it| it.value.is_none()) {
-        return Err(invalid(format!("{} has no value", Quote(name))));
+        return Err(invalid_config(format!("{} has no value", Quote(name))));
     }
     let set = topic
         .configs
@@ -374,23 +347,17 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
     if !indexes.iter().copied().eq(0..indexes.len() as i32) {
         return bad("partitions must be numbered from 0 without a gap");
     }
-    if topic
-        .assignments
-        .iter()
-        .any(|it| !is_assignment(image, config, &it.brokers, factor_of(image, config, topic)))
-    {
+    let factor = factor_of(image, config, topic);
+    let lists = || topic.assignments.iter().map(|it| &it.brokers);
+    if !lists().all(|it| is_assignment(image, config, it, factor)) {
         return bad(
             "every partition must have the same number of distinct brokers of this cluster",
         );
     }
-    if !topic
-        .assignments
-        .iter()
-        .all(|it| has_leader(image, &it.brokers))
-    {
+    if !lists().all(|it| has_leader(image, it)) {
         return bad(ALL_FENCED);
     }
-    check_placeable(image, topic.assignments.iter().flat_map(|it| &it.brokers))?;
+    check_placeable(image, lists().flatten())?;
     Ok(indexes.len() as u32)
 }
 
@@ -506,8 +473,8 @@ fn delete_topics(image: &Image, request: &DeleteTopicsRequest) -> Decision {
 }
 
 fn create_partitions(
+    mut budget: Budget,
     image: &Image,
-    space: Space,
     config: &Config,
     request: &CreatePartitionsRequest,
 ) -> Decision {
@@ -515,46 +482,33 @@ fn create_partitions(
     let mut topics = Vec::new();
     let twice = doubled(request.topics.iter().map(|it| &it.name[..]));
     let mut told = BTreeSet::new();
-    let mut budget = Budget::new(image, space, config);
     for topic in &request.topics {
         let name = &topic.name;
-        let total = &topic.total;
-        let assignment = &topic.assignments;
-        let outcome = if twice.contains(&name[..]) {
-            if !told.insert(&name[..]) {
-                continue;
+        let is_twice = twice.contains(&name[..]);
+        if is_twice && !told.insert(name) {
+            continue;
+        }
+        let mut grow = || {
+            if is_twice {
+                return Err(invalid_request(NAMED_TWICE));
             }
-            Err((ErrorCode::InvalidRequest, "the topic is named twice".into()))
-        } else {
-            check_growth(image, config, name, *total, assignment.as_deref()).and_then(
-                |(id, added)| {
-                    if budget.partitions() + u64::from(added) > ADDED_MAX {
-                        let text = format!("a request may add {ADDED_MAX} partitions in all");
-                        return Err((ErrorCode::PolicyViolation, text));
-                    }
-                    budget.take(added, 0)?;
-                    Ok(id)
-                },
-            )
-        };
-        let (error, error_message) = match outcome {
-            Ok(id) => {
-                if !request.validate_only {
-                    let assigned =
-                        Vec::from_iter(assignment.iter().flatten().map(|it| &it.brokers[..]));
-                    records.extend(place(
-                        image,
-                        config,
-                        id,
-                        *total as u32,
-                        factor_in(image, id),
-                        &assigned,
-                    ));
-                }
-                (ErrorCode::None, None)
+            let assignment = topic.assignments.as_deref();
+            let (id, added) = check_growth(image, config, name, topic.total, assignment)?;
+            if budget.partitions() + u64::from(added) > ADDED_MAX {
+                let text = format!("a request may add {ADDED_MAX} partitions in all");
+                return Err((ErrorCode::PolicyViolation, text));
             }
-            Err((code, text)) => (code, Some(text)),
+            budget.take(added, 0)?;
+            if !request.validate_only {
+                let rows = assignment.unwrap_or_default();
+                let assigned = Vec::from_iter(rows.iter().map(|it| &it.brokers[..]));
+                let total = topic.total as u32;
+                let factor = factor_in(image, id);
+                records.extend(place(image, config, id, total, factor, &assigned));
+            }
+            Ok(())
         };
+        let (error, error_message) = split(grow());
         topics.push(TopicGrown {
             name: name.clone(),
             error,
@@ -576,8 +530,7 @@ fn check_growth(
     total: i32,
     assignment: Option<&[AddedPartition]>,
 ) -> Result<(Uuid, u32), Refusal> {
-    let known = image.names().get(name);
-    let Some((id, topic)) = known.and_then(|id| Some((*id, image.topics().get(id)?))) else {
+    let Some((id, topic)) = image.named(name) else {
         let text = "no such topic".to_string();
         return Err((ErrorCode::UnknownTopicOrPartition, text));
     };
@@ -598,33 +551,25 @@ fn check_growth(
         let text = format!("the topic has {now} partitions already");
         return Err((ErrorCode::InvalidPartitions, text));
     }
-    let fits = |rows: &[AddedPartition]| {
-        rows.len() == added as usize
-            && rows
-                .iter()
-                .all(|row| is_assignment(image, config, &row.brokers, factor_in(image, id)))
-    };
-    if assignment.is_some_and(|rows| !fits(rows)) {
+    let factor = factor_in(image, id);
+    let lists = || assignment.into_iter().flatten().map(|it| &it.brokers);
+    if assignment.is_some_and(|rows| rows.len() != added as usize)
+        || !lists().all(|it| is_assignment(image, config, it, factor))
+    {
         let text = "every added partition must have as many distinct brokers as the existing ones"
             .to_string();
         return Err((ErrorCode::InvalidReplicaAssignment, text));
     }
-    if !assignment
-        .into_iter()
-        .flatten()
-        .all(|it| has_leader(image, &it.brokers))
-    {
+    if !lists().all(|it| has_leader(image, it)) {
         return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }
-    let factor = factor_in(image, id);
     let brokers = image.placeable_ids(config).len();
     if factor > brokers {
         let text =
             format!("replication factor {factor}, and only {brokers} brokers take new replicas");
         return Err((ErrorCode::InvalidReplicationFactor, text));
     }
-    let assigned = assignment.into_iter().flatten();
-    check_placeable(image, assigned.flat_map(|it| &it.brokers))?;
+    check_placeable(image, lists().flatten())?;
     Ok((id, added))
 }
 

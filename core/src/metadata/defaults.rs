@@ -5,7 +5,6 @@
 //! settings at each start. As in Kafka, a value from AlterConfigs overrides them. `min.insync.replicas` is the
 //! exception: it is stored once, because it decides what is committed after the cluster has grown.
 
-use crate::api::RESOURCE_BROKER;
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::image::config_keys::Key;
@@ -30,11 +29,7 @@ fn followed(config: &Config) -> Vec<ConfigEntry> {
 }
 
 fn configs_record(name: &str, configs: Vec<ConfigEntry>) -> Record {
-    Record::Configs(ConfigsRecord {
-        resource_type: RESOURCE_BROKER,
-        name: name.into(),
-        configs,
-    })
+    Record::Configs(ConfigsRecord::of_broker(name, configs))
 }
 
 /// Returns the records that this node appends for its settings when it becomes the controller.
@@ -88,10 +83,8 @@ pub(super) fn with_fallbacks(
     image: &Image,
     mut configs: Vec<ConfigEntry>,
 ) -> Vec<ConfigEntry> {
-    let min_isr = image
-        .cluster_configs()
-        .iter()
-        .filter(|it| it.key == MIN_ISR);
+    let stored = image.cluster_configs();
+    let min_isr = stored.iter().filter(|it| it.key == MIN_ISR);
     let settings = followed(config)
         .into_iter()
         .filter(|_| image.is_only_node(config));

@@ -33,10 +33,8 @@ const INHERITED_BYTES_MAX: u64 = 1 << 30;
 
 /// Returns `replicas` if the cluster's `min.insync.replicas` is higher, because the effective value is capped there.
 fn capped_min_isr(image: &Image, replicas: usize) -> Option<String> {
-    let for_all: usize = value_of(image.cluster_configs(), MIN_ISR)?
-        .trim()
-        .parse()
-        .ok()?;
+    let value = value_of(image.cluster_configs(), MIN_ISR)?;
+    let for_all: usize = value.trim().parse().ok()?;
     (for_all > replicas).then(|| replicas.to_string())
 }
 
@@ -54,27 +52,17 @@ pub(super) fn of_topic(
         let for_all = capped
             .as_deref()
             .or(value_of(image.cluster_configs(), key.on_broker));
-        key.described(
-            key.name,
-            [
-                (key.name, value_of(set, key.name), SOURCE_TOPIC),
-                (key.on_broker, for_all, SOURCE_CLUSTER),
-            ],
-        )
+        let own = (key.name, value_of(set, key.name), SOURCE_TOPIC);
+        key.described(key.name, [own, (key.on_broker, for_all, SOURCE_CLUSTER)])
     });
     let internal = set
         .iter()
         .filter(|it| wanted(&it.key) && Key::of_topic(&it.key).is_none());
-    known
-        .chain(internal.map(|it| {
-            plain(
-                &it.key,
-                Kind::Int,
-                (it.value.clone(), SOURCE_TOPIC),
-                "For tests.",
-            )
-        }))
-        .collect()
+    let internal = internal.map(|it| {
+        let value = (it.value.clone(), SOURCE_TOPIC);
+        plain(&it.key, Kind::Int, value, "For tests.")
+    });
+    known.chain(internal).collect()
 }
 
 fn data_loss(image: &Image, topic: Uuid) -> Option<DescribedConfig> {
@@ -130,14 +118,10 @@ fn of_timeouts(image: &Image) -> [DescribedConfig; 2] {
     Timeout::ALL.map(|it| {
         let configs = image.cluster_configs();
         let source = value_of(configs, it.name).map_or(SOURCE_DEFAULT, |_| SOURCE_CLUSTER);
+        let value = (it.millis(configs).to_string(), source);
         DescribedConfig {
             read_only: false,
-            ..plain(
-                it.name,
-                Kind::Long,
-                (it.millis(configs).to_string(), source),
-                it.documentation,
-            )
+            ..plain(it.name, Kind::Long, value, it.documentation)
         }
     })
 }
@@ -210,18 +194,11 @@ fn plain(
 
 /// The defaults that a broker gives to topics.
 fn topic_defaults(image: &Image) -> impl Iterator<Item = DescribedConfig> + '_ {
-    KEYS.iter()
-        .filter(|key| !key.on_broker.is_empty())
-        .map(|key| {
-            key.described(
-                key.on_broker,
-                [(
-                    key.on_broker,
-                    value_of(image.cluster_configs(), key.on_broker),
-                    SOURCE_CLUSTER,
-                )],
-            )
-        })
+    let keys = KEYS.iter().filter(|key| !key.on_broker.is_empty());
+    keys.map(|key| {
+        let value = value_of(image.cluster_configs(), key.on_broker);
+        key.described(key.on_broker, [(key.on_broker, value, SOURCE_CLUSTER)])
+    })
 }
 
 /// A config that no request changes: its name, kind, value with its source, and documentation.
@@ -246,12 +223,8 @@ fn retention_in(image: &Image, name: &'static str, unit_ms: u64) -> Fixed {
     };
     let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
     let value = from(&in_units(in_force), &in_units(TopicConfig::default()));
-    (
-        name,
-        Kind::Int,
-        value,
-        "log.retention.ms in this unit, rounded up.",
-    )
+    let what = "log.retention.ms in this unit, rounded up.";
+    (name, Kind::Int, value, what)
 }
 
 /// Returns the read-only configs that clients read from a broker, and that are the same on all brokers.
@@ -429,12 +402,8 @@ fn of_transactions(image: &Image, config: &Config) -> [Fixed; 3] {
 fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Vec<DescribedConfig> {
     let settings = config.settings.list().into_iter().map(|it| {
         let kind = if it.is_long { Kind::Long } else { Kind::Int };
-        (
-            it.name,
-            kind,
-            from(&it.value, &it.default.to_string()),
-            it.documentation,
-        )
+        let value = from(&it.value, &it.default.to_string());
+        (it.name, kind, value, it.documentation)
     });
     let read_only = of_every_broker(image, config)
         .into_iter()
@@ -459,13 +428,8 @@ fn of_group(image: &Image, config: &Config, id: &str) -> Vec<DescribedConfig> {
             .find(|it| it.name == key.on_broker && it.value != it.default);
         let own = set.and_then(|it| value_of(it, key.name));
         let started = started.map(|it| it.value.to_string());
-        key.described(
-            key.name,
-            [
-                (key.name, own, SOURCE_GROUP),
-                (key.on_broker, started.as_deref(), SOURCE_STATIC),
-            ],
-        )
+        let of_broker = (key.on_broker, started.as_deref(), SOURCE_STATIC);
+        key.described(key.name, [(key.name, own, SOURCE_GROUP), of_broker])
     });
     each.collect()
 }
@@ -486,10 +450,8 @@ fn of_resource(
             let (id, topic) = image
                 .named(name)
                 .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?;
-            let each = topic
-                .ranges()
-                .iter()
-                .map(|it| it.state.former_replicas().len());
+            let ranges = topic.ranges().iter();
+            let each = ranges.map(|it| it.state.former_replicas().len());
             let replicas = each.max().unwrap_or(0).max(1);
             let wanted = |key: &str| match inherits {
                 true if key == MIN_ISR && capped_min_isr(image, replicas).is_some() => true,
@@ -611,32 +573,23 @@ pub fn list_config_resources(
     if asked.iter().any(|it| !known.contains(it)) {
         told.error = ErrorCode::UnsupportedVersion;
     } else if request.of_any_type {
-        let topics = image
-            .names()
-            .keys()
-            .map(|name| (RESOURCE_TOPIC, name.clone()));
-        let brokers = image
-            .brokers()
-            .keys()
-            .map(|node| (RESOURCE_BROKER, node.0.to_string()));
-        let groups = image
-            .group_configs()
-            .keys()
-            .map(|id| (RESOURCE_GROUP, id.clone()));
-        let types = Vec::from_iter(
-            known
-                .into_iter()
-                .filter(|it| asked.is_empty() || asked.contains(it)),
-        );
-        let all = topics
-            .chain(brokers)
-            .chain(groups)
-            .filter(|(of, _)| types.contains(of));
-        told.resources
-            .extend(all.map(|(resource_type, resource_name)| ConfigResource {
-                resource_name,
-                resource_type,
-            }));
+        let mut list = |resource_type, resource_name| {
+            if asked.is_empty() || asked.contains(&resource_type) {
+                told.resources.push(ConfigResource {
+                    resource_name,
+                    resource_type,
+                });
+            }
+        };
+        for name in image.names().keys() {
+            list(RESOURCE_TOPIC, name.clone());
+        }
+        for node in image.brokers().keys() {
+            list(RESOURCE_BROKER, node.0.to_string());
+        }
+        for id in image.group_configs().keys() {
+            list(RESOURCE_GROUP, id.clone());
+        }
     }
     told
 }

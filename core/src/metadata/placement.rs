@@ -14,10 +14,8 @@ pub(super) fn is_assignment(
     brokers: &[NodeId],
     factor: usize,
 ) -> bool {
-    let known = image
-        .broker_ids(config)
-        .into_iter()
-        .filter(|it| brokers.contains(it));
+    let all = image.broker_ids(config);
+    let known = all.iter().filter(|it| brokers.contains(it));
     factor > 0 && brokers.len() == factor && known.count() == factor
 }
 
@@ -54,9 +52,8 @@ pub(super) fn place(
     assigned: &[&[NodeId]],
 ) -> Vec<Record> {
     let first = image.topics().get(&topic).map_or(0, |it| it.partitions());
-    let leader_epoch = image
-        .brokers()
-        .get(&config.node)
+    let own = image.brokers().get(&config.node);
+    let leader_epoch = own
         .map_or(1, |it| it.incarnation)
         .max(image.deleted_epoch());
     let is_up = |node: &NodeId| image.is_up(*node);
@@ -64,11 +61,8 @@ pub(super) fn place(
     let placeable =
         planted!(config, PlacesOnDecommissioning => image.broker_ids(config), else placeable);
     let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) = placeable.iter().partition(|it| is_up(it));
-    brokers.extend(
-        fenced
-            .into_iter()
-            .take(factor.saturating_sub(brokers.len())),
-    );
+    let missing = factor.saturating_sub(brokers.len());
+    brokers.extend(fenced.into_iter().take(missing));
     let rack_of = |node| image.members().get(&node).and_then(|it| it.rack.as_ref());
     let each = (first..total).map(|index| {
         let replicas = match assigned.get((index - first) as usize) {
@@ -119,11 +113,8 @@ fn striped<R: PartialEq>(
         replicas[1..].rotate_left(nth / count % (count - 1));
         let order = replicas.clone();
         replicas.sort_by_cached_key(|node| {
-            order
-                .iter()
-                .take_while(|it| *it != node)
-                .filter(|it| rack_of(**it) == rack_of(*node))
-                .count()
+            let earlier = order.iter().take_while(|it| *it != node);
+            earlier.filter(|it| rack_of(**it) == rack_of(*node)).count()
         });
     }
     replicas.truncate(factor);

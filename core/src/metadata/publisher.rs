@@ -58,11 +58,8 @@ impl Publisher {
 
     /// Returns the number of partitions that are deleted in the metadata but not yet removed from disk.
     fn removing(&self) -> u64 {
-        self.applied
-            .values()
-            .chain(&self.deleted)
-            .map(|(_, partitions)| partitions)
-            .sum()
+        let all = self.applied.values().chain(&self.deleted);
+        all.map(|(_, partitions)| partitions).sum()
     }
 
     /// Sends a response once all shards have applied the metadata up to `offset`, and all that is published so far.

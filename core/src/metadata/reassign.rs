@@ -118,11 +118,8 @@ impl Changes<'_> {
                 topic,
                 index: index.try_into().ok()?,
             };
-            Some((
-                id,
-                known,
-                self.states.get(&id).or(self.image.partition(id))?,
-            ))
+            let state = self.states.get(&id).or(self.image.partition(id))?;
+            Some((id, known, state))
         });
         let Some((id, topic, before)) = found else {
             return (ErrorCode::UnknownTopicOrPartition, None);
@@ -260,11 +257,8 @@ impl Changes<'_> {
             return refuse(ErrorCode::ElectionNotNeeded, "");
         }
         self.needs_level_2()?;
-        let Some(&leader) = before
-            .replicas
-            .iter()
-            .find(|it| self.image.unfenced(**it).is_some())
-        else {
+        let is_up = |it: &&NodeId| self.image.unfenced(**it).is_some();
+        let Some(&leader) = before.replicas.iter().find(is_up) else {
             return refuse(
                 ErrorCode::EligibleLeadersNotAvailable,
                 "no replica of the partition is up",
@@ -293,17 +287,12 @@ fn list(
     image: &Image,
     request: &ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let named = request
-        .topics
-        .iter()
-        .flatten()
-        .filter_map(|it| Some((image.named(&it.name)?, &it.partitions)))
-        .flat_map(|((id, topic), indexes)| {
-            indexes
-                .iter()
-                .filter(|it| topic.has(**it))
-                .map(move |it| (id, *it))
-        });
+    let asked = request.topics.iter().flatten();
+    let known = asked.filter_map(|it| Some((image.named(&it.name)?, &it.partitions)));
+    let named = known.flat_map(|((id, topic), indexes)| {
+        let existing = indexes.iter().filter(|it| topic.has(**it));
+        existing.map(move |it| (id, *it))
+    });
     let named = std::collections::BTreeSet::from_iter(named);
     let topics = image.topics().iter().filter_map(|(id, topic)| {
         let moving = topic.states().filter(|(index, state)| {
@@ -311,13 +300,8 @@ fn list(
                 && (request.topics.is_none() || named.contains(&(*id, *index as i32)))
         });
         let partitions = Vec::from_iter(moving.map(|(index, state)| {
-            let removing = Vec::from_iter(
-                state
-                    .replicas
-                    .iter()
-                    .copied()
-                    .filter(|it| !state.target.contains(it)),
-            );
+            let replicas = state.replicas.iter().copied();
+            let removing = Vec::from_iter(replicas.filter(|it| !state.target.contains(it)));
             // Kafka's tools take the target's order from this list.
             Reassignment {
                 index: index as i32,

@@ -5,7 +5,6 @@
 
 use super::brokers::changed;
 use super::space::Refusal;
-use crate::api::RESOURCE_BROKER;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
@@ -54,11 +53,7 @@ fn bar(image: &Image, nodes: &[NodeId]) -> Record {
         let value = image.directory_of(*node).to_base64();
         configs.push(ConfigEntry { key, value });
     }
-    Record::Configs(ConfigsRecord {
-        resource_type: RESOURCE_BROKER,
-        name: REMOVED.into(),
-        configs,
-    })
+    Record::Configs(ConfigsRecord::of_broker(REMOVED, configs))
 }
 
 /// Returns the last records of a decommissioning, for a node that has neither replicas nor a vote.

@@ -149,13 +149,11 @@ fn id_of(image: &Image, name: &str) -> Uuid {
 }
 
 fn topic(image: &Image, id: Uuid) -> Subject {
-    image
-        .topics()
-        .get(&id)
-        .map_or(Subject::default(), |it| Subject {
-            topic: id,
-            state: it.partitions().into(),
-        })
+    let known = image.topics().get(&id);
+    known.map_or(Subject::default(), |it| Subject {
+        topic: id,
+        state: it.partitions().into(),
+    })
 }
 
 fn hashed(topic: Uuid, state: impl Hash) -> Subject {
@@ -180,10 +178,7 @@ fn configs(image: &Image, asked: &ConfigChanges) -> Subject {
 fn replicas(image: &Image, asked: &TopicTargets) -> Subject {
     let topic = id_of(image, &asked.name);
     let each = asked.partitions.iter().map(|it| {
-        let state = image.partition(PartitionId {
-            topic,
-            index: it.index as u32,
-        })?;
+        let state = image.partition_at(topic, it.index)?;
         Some((&state.replicas, &state.target))
     });
     hashed(topic, Vec::from_iter(each))
@@ -265,11 +260,8 @@ impl Subjects {
                 let each = asked.topics.iter().zip(&self.0);
                 let new = each.filter(|(it, was)| was.is_replaced(image, &it.name));
                 let new = BTreeMap::from_iter(new.map(|(it, _)| (&it.name, it)));
-                for told in told
-                    .topics
-                    .iter_mut()
-                    .filter(|it| it.error == ErrorCode::TopicAlreadyExists)
-                {
+                let topics = told.topics.iter_mut();
+                for told in topics.filter(|it| it.error == ErrorCode::TopicAlreadyExists) {
                     if let Some(asked) = new.get(&told.name) {
                         *told = already_created(image, config, asked)?;
                     }
@@ -285,10 +277,8 @@ impl Subjects {
                     ErrorCode::UnknownTopicOrPartition,
                 ];
                 for told in told.topics.iter_mut().filter(|it| gone.contains(&it.error)) {
-                    if let Some(id) = before
-                        .get(&(told.name.clone(), told.id))
-                        .filter(|it| !it.is_zero())
-                    {
+                    let id = before.get(&(told.name.clone(), told.id));
+                    if let Some(id) = id.filter(|it| !it.is_zero()) {
                         (told.id, told.error, told.error_message) = (*id, ErrorCode::None, None);
                     }
                 }
@@ -300,11 +290,8 @@ impl Subjects {
                 });
                 let totals =
                     BTreeMap::from_iter(smaller.map(|(it, _)| (&it.name, it.total as u64)));
-                for told in told
-                    .topics
-                    .iter_mut()
-                    .filter(|it| it.error == ErrorCode::InvalidPartitions)
-                {
+                let topics = told.topics.iter_mut();
+                for told in topics.filter(|it| it.error == ErrorCode::InvalidPartitions) {
                     if let Some(total) = totals.get(&told.name) {
                         (topic(image, id_of(image, &told.name)).state == *total).then_some(())?;
                         (told.error, told.error_message) = (ErrorCode::None, None);

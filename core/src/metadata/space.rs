@@ -27,6 +27,10 @@ pub(super) fn invalid_request(why: impl Into<String>) -> Refusal {
     (ErrorCode::InvalidRequest, why.into())
 }
 
+pub(super) fn invalid_config(why: String) -> Refusal {
+    (ErrorCode::InvalidConfig, why)
+}
+
 /// Splits an outcome into the error code and the error message of a response.
 pub(super) fn split(outcome: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
     let (error, why) = outcome.err().unzip();

@@ -44,29 +44,18 @@ pub fn decide(
 }
 
 fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
-    let View {
-        turn,
-        image,
-        election,
-        ..
-    } = *view;
+    let View { turn, image, .. } = *view;
     let now = view.turn.now;
     let replica = |node: NodeId| {
-        let (log_end_offset, at) = match election.statuses().find(|(it, ..)| *it == node) {
+        let (log_end_offset, at) = match view.election.statuses().find(|(it, ..)| *it == node) {
             Some((_, status, at)) => (status.end, at),
             None if node == turn.config.node => (image.offset(), Some(now.mono)),
             None => (-1, None),
         };
-        let heard = at.map_or(-1, |at| {
-            now.wall_ms - (now.mono.0.saturating_sub(at.0) / 1_000_000) as i64
-        });
+        let heard = at.map_or(-1, |at| now.wall_ms - now.mono.millis_since(at) as i64);
         QuorumReplica {
             node,
-            directory: image
-                .brokers()
-                .get(&node)
-                .map(|it| it.directory)
-                .unwrap_or_default(),
+            directory: image.directory_of(node),
             log_end_offset,
             last_fetch_timestamp: heard,
             last_caught_up_timestamp: if log_end_offset >= view.committed {
@@ -76,11 +65,8 @@ fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
             },
         }
     };
-    let (voters, observers) = view
-        .nodes()
-        .into_iter()
-        .map(replica)
-        .partition(|it| view.voters().contains(&it.node));
+    let replicas = view.nodes().into_iter().map(replica);
+    let (voters, observers) = replicas.partition(|it| view.voters().contains(&it.node));
     let listener = |node: &NodeId| {
         let (host, port) = image.members().get(node)?.peer_address.rsplit_once(':')?;
         let listener = Listener {
@@ -95,7 +81,7 @@ fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
     };
     let quorum = DescribedQuorum {
         leader: turn.config.node,
-        leader_epoch: election.vote().epoch,
+        leader_epoch: view.election.vote().epoch,
         high_watermark: view.committed,
         voters,
         observers,
@@ -164,12 +150,8 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         view.process(*node)
             .is_none_or(|it| it.registration.level < level)
     };
-    if let Some(node) = view
-        .nodes()
-        .into_iter()
-        .find(lacks)
-        .filter(|_| level != image.level())
-    {
+    let lacking = view.nodes().into_iter().find(lacks);
+    if let Some(node) = lacking.filter(|_| level != image.level()) {
         return refuse(format!(
             "node {} is down, or its build lacks level {level}",
             node.0
@@ -185,33 +167,24 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             it.node.0
         ));
     }
-    let sets_configs = |it: &Record| matches!(it, Record::Topic(_) | Record::Configs(_));
-    if level < image.level()
-        && image
-            .records()
-            .iter()
-            .any(|it| sets_configs(it) && it.level() > level)
-    {
+    let is_lost =
+        |it: &Record| matches!(it, Record::Topic(_) | Record::Configs(_)) && it.level() > level;
+    if level < image.level() && image.records().iter().any(is_lost) {
         return refuse(format!(
             "level {level} takes only the defaults of segment.jitter.ms, preallocate, local.retention.* and remote.log.*: delete those configs first"
         ));
     }
-    let members = image
-        .members()
-        .values()
-        .map(|it| Record::Member(brokers::at_level(level, it.clone())));
-    Ok(members
-        .chain([Record::Level(LevelRecord { level })])
-        .collect())
+    let rewritten = |it: &MemberRecord| Record::Member(brokers::at_level(level, it.clone()));
+    let mut records = Vec::from_iter(image.members().values().map(rewritten));
+    records.push(Record::Level(LevelRecord { level }));
+    Ok(records)
 }
 
 /// A feature that the cluster uses, and that this level lacks.
 fn unsupported_feature(view: &View, level: i16, next_voters: &[NodeId]) -> Option<String> {
     let image = view.image;
-    let timeout = image
-        .cluster_configs()
-        .iter()
-        .find_map(|it| Timeout::named(&it.key));
+    let configs = image.cluster_configs();
+    let timeout = configs.iter().find_map(|it| Timeout::named(&it.key));
     let lost = match level {
         ..TRANSACTIONS_SINCE if image.transactions_topic().is_some() => Some(format!(
             "transactions, and this cluster has created {TRANSACTIONS_TOPIC} for them"
@@ -262,9 +235,6 @@ fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
     }
     let is_lost =
         |it: &Record| !matches!(it, Record::Member(_) | Record::Level(_)) && it.level() == 2;
-    view.image
-        .records()
-        .iter()
-        .any(is_lost)
-        .then_some("reassignments, throttles or records of data loss")
+    let loses_records = view.image.records().iter().any(is_lost);
+    loses_records.then_some("reassignments, throttles or records of data loss")
 }

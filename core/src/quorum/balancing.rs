@@ -67,9 +67,8 @@ impl Balancing {
                 return Some(Step::Append(records));
             }
             self.idle_at = Some(seen);
-            self.due_at = self
-                .due_at
-                .plus_millis(image.partitions() / PARTITIONS_PER_MS);
+            let pause_ms = image.partitions() / PARTITIONS_PER_MS;
+            self.due_at = self.due_at.plus_millis(pause_ms);
         }
         // An older voter set could elect a leader that gives a removed node its vote back.
         let is_settled = view.election.are_voters_committed(view.turn, view.durable);

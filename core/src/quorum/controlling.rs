@@ -74,16 +74,11 @@ fn only_adds_replicas(image: &Image, request: &Request) -> bool {
         .filter_map(|it| Some((image.named(&it.name)?.0, &it.partitions)));
     topics.any(|(topic, partitions)| {
         partitions.iter().any(|it| {
-            let state = image.partition(PartitionId {
-                topic,
-                index: it.index as u32,
-            });
-            state
-                .zip(it.replicas.as_ref())
-                .is_some_and(|(state, target)| {
-                    state.leader != NodeId::NONE
-                        && state.replicas.iter().all(|it| target.contains(it))
-                })
+            let state = image.partition_at(topic, it.index);
+            let change = state.zip(it.replicas.as_ref());
+            change.is_some_and(|(state, target)| {
+                state.leader != NodeId::NONE && state.replicas.iter().all(|it| target.contains(it))
+            })
         })
     })
 }
@@ -115,11 +110,8 @@ impl Controlling {
         offset: i64,
         response: Response,
     ) {
-        match self
-            .unconfirmed
-            .get_mut(&number)
-            .filter(|it| offset <= it.end)
-        {
+        let unconfirmed = self.unconfirmed.get_mut(&number);
+        match unconfirmed.filter(|it| offset <= it.end) {
             Some(it) => it.response = Some((offset, response)),
             None => self.incoming.respond(turn, me, number, offset, &response),
         }
@@ -140,14 +132,8 @@ impl Controlling {
             .first_entry()
             .filter(|it| is_confirmed(it.get()))
         {
-            if let (
-                number,
-                Unconfirmed {
-                    response: Some((offset, response)),
-                    ..
-                },
-            ) = first.remove_entry()
-            {
+            let (number, confirmed) = first.remove_entry();
+            if let Some((offset, response)) = confirmed.response {
                 self.incoming.respond(turn, me, number, offset, &response);
             }
         }
@@ -204,24 +190,18 @@ impl Controlling {
                 }
             };
             if must_be_newest {
-                let at = view.turn.now.mono;
-                let end = view.image.offset();
-                self.unconfirmed.insert(
-                    number,
-                    Unconfirmed {
-                        at,
-                        end,
-                        response: None,
-                    },
-                );
+                let unconfirmed = Unconfirmed {
+                    at: view.turn.now.mono,
+                    end: view.image.offset(),
+                    response: None,
+                };
+                self.unconfirmed.insert(number, unconfirmed);
             }
-            return Some((
-                Some(Caller {
-                    shard: view.turn.config.shard,
-                    token: number,
-                }),
-                command,
-            ));
+            let caller = Caller {
+                shard: view.turn.config.shard,
+                token: number,
+            };
+            return Some((Some(caller), command));
         }
     }
 
@@ -290,11 +270,8 @@ impl Controlling {
                     .take(most),
             );
         }
-        if self
-            .change
-            .as_mut()
-            .is_some_and(|it| it.change.needs_record(image.offset()))
-        {
+        let pending = self.change.as_mut();
+        if pending.is_some_and(|it| it.change.needs_record(image.offset())) {
             records.extend(image.controller().cloned().map(Record::Controller));
         }
         records

@@ -265,25 +265,20 @@ impl Election {
             } else {
                 known.and_then(|it| it.followed_at)
             };
-        self.peers.insert(
-            from.node,
-            Peer {
-                address: from,
-                status,
-                heard_at,
-                knows_us,
-                followed_at,
-            },
-        );
+        let peer = Peer {
+            address: from,
+            status,
+            heard_at,
+            knows_us,
+            followed_at,
+        };
+        self.peers.insert(from.node, peer);
     }
 
     /// Marks an incarnation as gone. Its statuses up to `sequence` do not revive it.
     pub fn lose(&mut self, address: Address, sequence: u64) {
-        if let Some(peer) = self
-            .peers
-            .get_mut(&address.node)
-            .filter(|it| it.address == address)
-        {
+        let peer = self.peers.get_mut(&address.node);
+        if let Some(peer) = peer.filter(|it| it.address == address) {
             (peer.heard_at, peer.followed_at) = (None, None);
             peer.status.sequence = peer.status.sequence.max(sequence);
         }
@@ -293,27 +288,19 @@ impl Election {
         if planted!(turn, ResigningLeaderForgetsVote) && matches!(self.role, Role::Leader { .. }) {
             self.vote.voted_for = NodeId::NONE;
         }
-        let rank = self
-            .vote
-            .voters
-            .nodes
-            .partition_point(|it| *it < self.me.node) as u64;
-        let rank = rank
-            + self
-                .unhealthy_since
-                .map_or(0, |_| self.vote.voters.nodes.len() as u64);
+        let voters = &self.vote.voters.nodes;
+        let rank = voters.partition_point(|it| *it < self.me.node) as u64;
+        let rank = rank + self.unhealthy_since.map_or(0, |_| voters.len() as u64);
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
-        let has_rivals = self.vote.voters.nodes != [self.me.node];
+        let has_rivals = *voters != [self.me.node];
         let wait = if has_rivals { wait } else { 0 };
         Role::Prospective {
-            from: turn.now.mono.plus_millis(wait),
+            from: turn.after_ms(wait),
         }
     }
 
     fn timeout(&mut self, turn: &Turn) -> Instant {
-        turn.now
-            .mono
-            .plus_millis(ELECTION_MS + self.draws.number() % (ELECTION_MS / 2))
+        turn.after_ms(ELECTION_MS + self.draws.number() % (ELECTION_MS / 2))
     }
 
     /// The peers of the current epoch that were heard within `millis`.
@@ -332,11 +319,10 @@ impl Election {
             it.status.is_voter
                 && (voters.contains(&it.address.node) || planted!(turn, CountObserverVotes))
         };
-        let count = usize::from(self.counts_itself())
-            + self
-                .heard(turn, millis)
-                .filter(|it| counts(it) && agrees(it))
-                .count();
+        let others = self
+            .heard(turn, millis)
+            .filter(|it| counts(it) && agrees(it));
+        let count = usize::from(self.counts_itself()) + others.count();
         let count = planted!(turn, MinorityElects => count + 1, else count);
         2 * count > voters.len()
     }
@@ -357,11 +343,8 @@ impl Election {
 
     /// Acts on the received statuses and on the time. `durable` is the vote on disk.
     pub fn advance(&mut self, turn: &Turn, log: LogEnd, durable: &Vote) {
-        if !within(
-            Some(std::mem::replace(&mut self.checked_at, turn.now.mono)),
-            FRESH_MS,
-            turn,
-        ) {
+        let checked_at = std::mem::replace(&mut self.checked_at, turn.now.mono);
+        if !within(Some(checked_at), FRESH_MS, turn) {
             self.running_since = turn.now.mono;
         }
         let highest = self.peers.values().map(|it| it.status.epoch).max();
@@ -558,11 +541,9 @@ impl Election {
 
     /// On the leader: the incarnation of `node` that follows it now, and its status.
     pub fn follower(&self, turn: &Turn, node: NodeId) -> Option<(u64, &Status)> {
-        let peer = self
-            .peers
-            .get(&node)
-            .filter(|it| it.followed_at == it.heard_at && within(it.heard_at, FRESH_MS, turn))?;
-        Some((peer.address.incarnation, &peer.status))
+        let peer = self.peers.get(&node)?;
+        let follows = peer.followed_at == peer.heard_at && within(peer.heard_at, FRESH_MS, turn);
+        follows.then_some((peer.address.incarnation, &peer.status))
     }
 
     /// When this node sent the last status that its leader has answered. On the leader, that a majority has answered.
@@ -594,15 +575,11 @@ impl Election {
             return !within(Some(self.running_since), session_ms, turn);
         };
         let has_woken = peer.heard_at.is_some() && within(Some(self.running_since), FRESH_MS, turn);
-        !has_woken
-            && !within(
-                if is_new {
-                    peer.heard_at
-                } else {
-                    peer.followed_at
-                },
-                session_ms,
-                turn,
-            )
+        let renewed_at = if is_new {
+            peer.heard_at
+        } else {
+            peer.followed_at
+        };
+        !has_woken && !within(renewed_at, session_ms, turn)
     }
 }

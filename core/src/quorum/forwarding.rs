@@ -117,11 +117,8 @@ fn body(api: &Api, version: i16, write: impl FnOnce(&mut Writer)) -> Forwarded {
 
 fn reader(message: &Forwarded) -> Option<Reader> {
     let api = find(message.key).filter(|it| (it.min..=it.max).contains(&message.version))?;
-    Some(Reader::new(
-        message.body.clone(),
-        message.version,
-        api.form(message.version),
-    ))
+    let form = api.form(message.version);
+    Some(Reader::new(message.body.clone(), message.version, form))
 }
 
 #[derive(Clone, Debug)]
@@ -162,10 +159,7 @@ impl Outgoing {
             caller,
             identity: identity.clone(),
             request: request.clone(),
-            until: turn
-                .now
-                .mono
-                .plus_millis(wait_ms.clamp(RESPONSE_MS, WAIT_MAX_MS)),
+            until: turn.after_ms(wait_ms.clamp(RESPONSE_MS, WAIT_MAX_MS)),
             stage: Stage::Unsent,
         });
     }
@@ -206,12 +200,10 @@ impl Outgoing {
                 ..message
             };
             turn.send(me, controller, PeerMessage::Request(message));
-            let at = turn.now.mono;
-            let before = Subjects::of(turn.image, &forward.request);
             forward.stage = Stage::Sent {
                 epoch,
-                at,
-                before,
+                at: turn.now.mono,
+                before: Subjects::of(turn.image, &forward.request),
                 may_be_applied: false,
             };
         }
@@ -366,38 +358,22 @@ impl Incoming {
         offset: i64,
         response: &Response,
     ) {
-        let Some((
-            to,
-            Forwarded {
-                token,
-                epoch,
-                key,
-                version,
-                ..
-            },
-        )) = self.decided.remove(&number)
-        else {
+        let Some((to, request)) = self.decided.remove(&number) else {
             return;
         };
-        let sent = match find(key).filter(|_| *response != Response::Nothing) {
+        let mut sent = match find(request.key).filter(|_| *response != Response::Nothing) {
             Some(api) => Forwarded {
                 offset,
-                ..body(api, version, |writer| response.write(writer))
+                ..body(api, request.version, |writer| response.write(writer))
             },
             None => Forwarded {
                 key: -1,
                 ..Forwarded::default()
             },
         };
-        turn.send(
-            me,
-            to,
-            PeerMessage::Response(Forwarded {
-                token,
-                epoch,
-                ..sent
-            }),
-        );
+        sent.token = request.token;
+        sent.epoch = request.epoch;
+        turn.send(me, to, PeerMessage::Response(sent));
     }
 
     pub fn unfinished(&self) -> usize {

@@ -96,7 +96,7 @@ impl Lease {
             .iter()
             .find(|(_, it)| it.rounds > rounds_max && !planted!(turn, StalledBrokerNotFenced));
         if std::mem::replace(&mut self.stalled, stalled.map(|(it, _)| *it)) != self.stalled {
-            turn.out.notes.push(ShardEvent::Stalled(self.stalled));
+            turn.note(ShardEvent::Stalled(self.stalled));
         }
     }
 }
@@ -136,17 +136,11 @@ fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
 }
 
 /// Refuses a request for this partition's coordinator, because this shard has none.
-pub fn refuse(
-    turn: &mut Turn,
-    Caller { shard: to, token }: Caller,
-    id: PartitionId,
-    request: &Request,
-) {
+pub fn refuse(turn: &mut Turn, caller: Caller, id: PartitionId, request: &Request) {
     let code = match request {
         // For these APIs, NOT_COORDINATOR would mean that another broker lists the partition's entries.
         Request::ListGroups(_) | Request::ListTransactions(_) => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::NotCoordinator,
     };
-    let answer = ShardResponse::Groups(id.index, Err(code));
-    turn.send_to_shard(to, ShardMessage::Answer { token, answer });
+    turn.respond(caller, ShardResponse::Groups(id.index, Err(code)));
 }

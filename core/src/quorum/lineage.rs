@@ -61,9 +61,9 @@ impl Lineage {
         if self.log.replace(log).is_none() {
             self.at_start.applied = log.offset;
             let is_unfinished = log.epoch < self.recovery.epoch && self.recovery.epoch > 0;
-            turn.out
-                .notes
-                .extend(is_unfinished.then(|| event_of(&self.recovery)));
+            if is_unfinished {
+                turn.note(event_of(&self.recovery));
+            }
         }
         if let Some(stored) = stored.filter(|it| it.recovery != self.durable) {
             self.durable = stored.recovery.clone();
@@ -102,7 +102,7 @@ impl Lineage {
                 return Err(HaltCause::MissedRecovery(theirs.survivor));
             }
             self.recovery = theirs.clone();
-            turn.out.notes.push(event_of(theirs));
+            turn.note(event_of(theirs));
         }
         Ok(true)
     }

@@ -184,18 +184,16 @@ impl Member {
 
     /// The quorum as this node sees it, for the operator.
     pub fn report(&self) -> QuorumReport {
-        let peers = self
-            .election
-            .statuses()
-            .map(|(node, it, heard_at)| PeerReport {
-                node,
-                heard_at,
-                epoch: it.epoch,
-                leader: it.leader,
-                has_vote: it.is_voter,
-                is_unhealthy: it.is_unfit,
-                wants_fence: it.registration.wants_fence,
-            });
+        let statuses = self.election.statuses();
+        let peers = statuses.map(|(node, it, heard_at)| PeerReport {
+            node,
+            heard_at,
+            epoch: it.epoch,
+            leader: it.leader,
+            has_vote: it.is_voter,
+            is_unhealthy: it.is_unfit,
+            wants_fence: it.registration.wants_fence,
+        });
         QuorumReport {
             leader: self.state.leader.map(|it| it.node),
             epoch: self.election.vote().epoch,
@@ -277,16 +275,13 @@ impl Member {
         let vote = self.election.vote();
         let known = status.receiver;
         if vote.voters.is_foreign(&status.voters) {
-            turn.out.notes.extend(
-                self.foreign_nodes
-                    .insert(from.node)
-                    .then_some(ShardEvent::Foreign(from.node)),
-            );
-            return if vote.voters.nodes == [me.node] && known.incarnation != 0 {
-                Err(HaltCause::RivalCluster(from.node))
-            } else {
-                Ok(())
-            };
+            if self.foreign_nodes.insert(from.node) {
+                turn.note(ShardEvent::Foreign(from.node));
+            }
+            if vote.voters.nodes == [me.node] && known.incarnation != 0 {
+                return Err(HaltCause::RivalCluster(from.node));
+            }
+            return Ok(());
         }
         if !self.lineage.meet(turn, from.node, &status.recovery)? {
             return Ok(());
@@ -300,7 +295,7 @@ impl Member {
         {
             self.election.revoke_vote();
             self.registration.restored_start = self.registration.starts;
-            turn.out.notes.push(ShardEvent::Restored);
+            turn.note(ShardEvent::Restored);
         }
         self.report_address(turn, status.leader, &status.leader_address);
         let known = self.election.address_of(from.node);
@@ -320,7 +315,7 @@ impl Member {
             && self.addresses.get(&node) != Some(address)
         {
             self.addresses.insert(node, address.clone());
-            turn.out.notes.push(ShardEvent::PeerAddress {
+            turn.note(ShardEvent::PeerAddress {
                 node,
                 address: address.clone(),
             });
@@ -336,7 +331,7 @@ impl Member {
     pub fn hand_over(&mut self, turn: &Turn) {
         if self.stage == Stage::Serving {
             self.stage = Stage::HandingOver {
-                until: turn.now.mono.plus_millis(HAND_OVER_MS),
+                until: turn.after_ms(HAND_OVER_MS),
             };
         }
     }
@@ -353,7 +348,7 @@ impl Member {
             || ranges.all(|it| !it.state.isr.contains(&turn.config.node))
         {
             self.stage = Stage::HandedOver;
-            turn.out.notes.push(ShardEvent::HandedOver);
+            turn.note(ShardEvent::HandedOver);
         }
     }
 
@@ -364,10 +359,8 @@ impl Member {
         let is_stalled = self.lease.is_stalled() && !planted!(turn, StalledControllerKeepsLeading);
         self.election
             .set_unhealthy(turn, is_unhealthy || is_stalled);
-        let leader = self
-            .state
-            .leader
-            .and_then(|it| self.election.status_of(it.node));
+        let leader = self.state.leader;
+        let leader = leader.and_then(|it| self.election.status_of(it.node));
         let marks = [self.lacks, leader.map(|it| (it.committed, turn.now.mono))];
         self.lacks = marks
             .into_iter()
@@ -394,14 +387,10 @@ impl Member {
             return;
         }
         self.stage = Stage::Left;
+        let sequence = self.sequence;
         for SentStatus { to, .. } in std::mem::take(&mut self.sent).into_values() {
-            turn.send(
-                self.state.me,
-                to,
-                PeerMessage::Leaving(Leaving {
-                    sequence: self.sequence,
-                }),
-            );
+            let leaving = PeerMessage::Leaving(Leaving { sequence });
+            turn.send(self.state.me, to, leaving);
         }
     }
 
@@ -415,9 +404,7 @@ impl Member {
     ) -> (Option<NodeState>, Option<QuorumState>) {
         if let Some(durable) = stored.as_ref().map(|it| vote_of(turn, it)) {
             if durable.voters.nodes != self.durable.voters.nodes {
-                turn.out
-                    .notes
-                    .push(ShardEvent::Voters(durable.voters.nodes.clone()));
+                turn.note(ShardEvent::Voters(durable.voters.nodes.clone()));
             }
             self.durable = durable;
         }
@@ -439,7 +426,7 @@ impl Member {
                 != wants_fence
                 || self.send_at <= turn.now.mono;
             if is_due {
-                self.send_at = turn.now.mono.plus_millis(STATUS_MS);
+                self.send_at = turn.after_ms(STATUS_MS);
                 self.rounds += 1;
             }
             may_act =
@@ -488,12 +475,12 @@ impl Member {
             voters_version: self.durable.voters.version,
         };
         if leader != before.leader {
-            turn.out
-                .notes
-                .extend((!has_left).then_some(ShardEvent::Controller {
+            if !has_left {
+                turn.note(ShardEvent::Controller {
                     leader: leader.map(|it| it.node),
                     epoch: vote.epoch,
-                }));
+                });
+            }
             self.controlling.resign();
         }
         if let Some(leader) = leader {
@@ -529,19 +516,12 @@ impl Member {
             .statuses()
             .filter(|(_, _, heard_at)| within(*heard_at, SESSION_MS, turn))
             .map(|(node, ..)| node);
-        let first = turn
-            .config
-            .voters
-            .iter()
-            .filter(|_| self.state.leader.is_none());
-        let known = self
-            .durable
-            .voters
-            .nodes
-            .iter()
-            .chain(self.registered.keys())
-            .chain(first);
-        let mut all = Vec::from_iter(known.copied().chain(heard));
+        let mut all = Vec::from_iter(heard);
+        all.extend(&self.durable.voters.nodes);
+        all.extend(self.registered.keys());
+        if self.state.leader.is_none() {
+            all.extend(&turn.config.voters);
+        }
         all.extend(self.lineage.outdated(turn));
         all.retain(|it| *it != turn.config.node);
         all.sort_unstable();
@@ -600,15 +580,11 @@ impl Member {
     pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
         let voters = self.voters();
         let me = turn.config.node;
+        let others = voters.nodes.iter().filter(|it| **it != me);
         self.leads().then(|| Leadership {
             epoch: self.state.epoch,
             rule: CommitRule::Majority,
-            others: voters
-                .nodes
-                .iter()
-                .copied()
-                .filter(|it| *it != me)
-                .collect(),
+            others: others.copied().collect(),
             partition_epoch: planted!(turn, OldVotersCommit => 0, else voters.version),
             is_under_min_isr: !voters.nodes.contains(&me)
                 && !planted!(turn, RemovedLeaderCountsItself),
@@ -633,14 +609,12 @@ impl Member {
         }
         let starts = image.members().iter().filter_map(|(node, member)| {
             let start = image.brokers().get(node)?;
-            Some((
-                *node,
-                Registered {
-                    incarnation: member.incarnation,
-                    directory: start.directory,
-                    starts: start.incarnation,
-                },
-            ))
+            let registered = Registered {
+                incarnation: member.incarnation,
+                directory: start.directory,
+                starts: start.incarnation,
+            };
+            Some((*node, registered))
         });
         (self.applied, self.registered) = (image.offset(), starts.collect());
         let node = turn.config.node;
@@ -654,7 +628,7 @@ impl Member {
                 self.election.admit();
                 self.registered_at = self.applied;
                 if !self.registration.listeners.is_empty() && image.level() < LISTENERS_SINCE {
-                    turn.out.notes.push(ShardEvent::ListenersUnregistered);
+                    turn.note(ShardEvent::ListenersUnregistered);
                 }
                 image
                     .fault()
@@ -737,10 +711,8 @@ impl Member {
         client: &Identity,
         request: &Request,
     ) -> Option<Command> {
-        match self
-            .controlling
-            .plan(&self.view(turn, image), space, client, request)
-        {
+        let view = self.view(turn, image);
+        match self.controlling.plan(&view, space, client, request) {
             Plan::Command(command) if self.leads() && self.is_sole_voter() => Some(command),
             Plan::Command(_) | Plan::Voters(_) => None,
         }
@@ -767,11 +739,8 @@ impl Member {
     pub fn next_deadline(&self) -> Option<Instant> {
         let is_idle =
             self.was_only_node && self.stage == Stage::Serving && self.outgoing.unfinished() == 0;
-        let all = self
-            .election
-            .next_deadline()
-            .into_iter()
-            .chain((!is_idle).then_some(self.send_at));
+        let send_at = (!is_idle).then_some(self.send_at);
+        let all = self.election.next_deadline().into_iter().chain(send_at);
         all.min().filter(|_| self.stage != Stage::Left)
     }
 

@@ -62,13 +62,8 @@ impl View<'_> {
     pub fn nodes(&self) -> BTreeSet<NodeId> {
         let heard = self.election.statuses().map(|(node, ..)| node);
         let new = heard.filter(|it| self.image.level() > 1 && self.process(*it).is_some());
-        self.image
-            .members()
-            .keys()
-            .chain(self.voters())
-            .copied()
-            .chain(new)
-            .collect()
+        let known = self.image.members().keys().chain(self.voters());
+        known.copied().chain(new).collect()
     }
 
     /// Whether the broker has restarted, and its former incarnation is not fenced yet.
@@ -85,28 +80,22 @@ impl View<'_> {
     /// A broker that returns with its directory waits until each other broker follows or has expired. Brokers that are
     /// fenced together all stay eligible. Otherwise, after a power cut, its ISRs would shrink to brokers that are down.
     fn is_gone(&self, node: NodeId) -> bool {
-        let View {
-            turn,
-            image,
-            election,
-            ..
-        } = *self;
+        let View { turn, image, .. } = *self;
+        let session_ms = image.broker_session_ms();
+        let has_expired = |it| self.election.has_expired(turn, it, session_ms);
         let Some(process) = self.process(node) else {
-            return election.has_expired(turn, node, image.broker_session_ms());
+            return has_expired(node);
         };
         let is_known = |other: &NodeId| {
             image.unfenced(*other).is_none()
                 || self.process(*other).is_some()
-                || election.has_expired(turn, *other, image.broker_session_ms())
+                || has_expired(*other)
         };
-        let has_other_directory = || {
-            image
-                .brokers()
-                .get(&node)
-                .is_some_and(|it| it.directory != process.registration.directory)
-        };
+        let before = image.brokers().get(&node);
+        let has_other_directory =
+            before.is_some_and(|it| it.directory != process.registration.directory);
         self.is_restarted(node, process)
-            && (has_other_directory() || image.members().keys().all(is_known))
+            && (has_other_directory || image.members().keys().all(is_known))
     }
 
     /// Whether the controller is the whole cluster, and no other node asks to join.
@@ -126,10 +115,8 @@ impl View<'_> {
         // A voter that was not heard since this start is assumed to have the controller's own registration.
         let founder = |node: &NodeId| {
             let status = self.election.status_of(*node);
-            (
-                *node,
-                status.map_or(own.registration, |it| &it.registration),
-            )
+            let registration = status.map_or(own.registration, |it| &it.registration);
+            (*node, registration)
         };
         let founders = self.voters().iter().map(founder);
         let mut records = brokers::begin_epoch(config, image, epoch, founders);

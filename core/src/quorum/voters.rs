@@ -45,7 +45,7 @@ impl Change {
         Change {
             nodes,
             stage: Stage::Requested,
-            until: turn.now.mono.plus_millis(CHANGE_MS),
+            until: turn.after_ms(CHANGE_MS),
         }
     }
 
@@ -101,61 +101,45 @@ pub fn wanted(
     let image = view.image;
     let config = view.turn.config;
     let is_voter = view.voters().contains(&node);
-    let is_named = directory.is_zero()
-        || image
-            .brokers()
-            .get(&node)
-            .is_some_and(|it| it.directory == directory);
-    let mut nodes = Vec::from_iter(
-        view.voters()
-            .iter()
-            .copied()
-            .filter(|it| *it != node)
-            .chain(adds.then_some(node)),
-    );
+    let is_named = directory.is_zero() || directory == image.directory_of(node);
+    let others = view.voters().iter().copied().filter(|it| *it != node);
+    let mut nodes = Vec::from_iter(others.chain(adds.then_some(node)));
     nodes.sort();
     let can_vote = |it: &&NodeId| {
-        **it == config.node
-            || view
-                .election
-                .follower(view.turn, **it)
-                .is_some_and(|(_, status)| status.is_voter)
+        let follower = view.election.follower(view.turn, **it);
+        **it == config.node || follower.is_some_and(|(_, status)| status.is_voter)
     };
-    Some(Err(
-        if cluster
-            .as_ref()
-            .is_some_and(|it| *it != config.cluster_id.to_base64())
-        {
-            (
-                ErrorCode::InconsistentClusterId,
-                "this cluster has another id",
-            )
-        } else if image.level() < 2 {
-            (
-                ErrorCode::UnsupportedVersion,
-                "voters are fixed below level 2 of seedlog.version",
-            )
-        } else if adds && is_voter {
-            (ErrorCode::DuplicateVoter, "the node is already a voter")
-        } else if !(adds || is_voter && is_named) {
-            (
-                ErrorCode::VoterNotFound,
-                "no voter has that node id and directory id",
-            )
-        } else if adds && !(is_named && image.unfenced(node).is_some() && can_vote(&&node)) {
-            (
-                ErrorCode::RequestTimedOut,
-                "no node with that id and directory id follows the controller: start it first",
-            )
-        } else if !(1..=VOTERS_MAX).contains(&nodes.len()) {
-            (ErrorCode::InvalidRequest, "a cluster has 1 to 15 voters")
-        } else if 2 * nodes.iter().filter(can_vote).count() <= nodes.len() {
-            (
-                ErrorCode::InvalidRequest,
-                "too few of the other voters are up to make a majority",
-            )
-        } else {
-            return Some(Ok(nodes));
-        },
-    ))
+    let is_foreign = |it: &String| *it != config.cluster_id.to_base64();
+    Some(Err(if cluster.as_ref().is_some_and(is_foreign) {
+        (
+            ErrorCode::InconsistentClusterId,
+            "this cluster has another id",
+        )
+    } else if image.level() < 2 {
+        (
+            ErrorCode::UnsupportedVersion,
+            "voters are fixed below level 2 of seedlog.version",
+        )
+    } else if adds && is_voter {
+        (ErrorCode::DuplicateVoter, "the node is already a voter")
+    } else if !(adds || is_voter && is_named) {
+        (
+            ErrorCode::VoterNotFound,
+            "no voter has that node id and directory id",
+        )
+    } else if adds && !(is_named && image.unfenced(node).is_some() && can_vote(&&node)) {
+        (
+            ErrorCode::RequestTimedOut,
+            "no node with that id and directory id follows the controller: start it first",
+        )
+    } else if !(1..=VOTERS_MAX).contains(&nodes.len()) {
+        (ErrorCode::InvalidRequest, "a cluster has 1 to 15 voters")
+    } else if 2 * nodes.iter().filter(can_vote).count() <= nodes.len() {
+        (
+            ErrorCode::InvalidRequest,
+            "too few of the other voters are up to make a majority",
+        )
+    } else {
+        return Some(Ok(nodes));
+    }))
 }

@@ -42,19 +42,14 @@ fn peers(turn: &Turn, id: PartitionId, quorum_nodes: &BTreeSet<NodeId>) -> Vec<A
     let nodes: BTreeSet<NodeId> = match id {
         // An older build closes the connection when it gets an unknown message.
         _ if turn.has_metadata() && turn.image.level() < 2 => BTreeSet::new(),
-        METADATA => members
-            .keys()
-            .chain(&turn.config.voters)
-            .copied()
-            .chain(quorum_nodes.iter().copied())
-            .collect(),
-        _ => turn
-            .image
-            .partition(id)
-            .iter()
-            .flat_map(|it| &it.replicas)
-            .copied()
-            .collect(),
+        METADATA => {
+            let known = members.keys().chain(&turn.config.voters);
+            known.chain(quorum_nodes).copied().collect()
+        }
+        _ => {
+            let state = turn.image.partition(id);
+            state.iter().flat_map(|it| &it.replicas).copied().collect()
+        }
     };
     let address = |node| {
         let shard = if id == METADATA {
@@ -101,10 +96,8 @@ impl CopyFetcher {
         if is_new {
             let mut peers = peers(turn, wanted.id, &self.quorum_nodes);
             peers.sort_by_key(|it| {
-                (
-                    turn.image.unfenced(it.node).is_none(),
-                    Some(it.node) != self.last_source,
-                )
+                let is_fenced = turn.image.unfenced(it.node).is_none();
+                (is_fenced, Some(it.node) != self.last_source)
             });
             planted!(turn, RepairAsksOnePeer => peers.truncate(1));
             self.peers = peers.repeat(ATTEMPTS).into();
@@ -113,7 +106,8 @@ impl CopyFetcher {
             self.wanted = None;
             return false;
         };
-        (self.awaited, self.request_at) = (Some(peer.node), turn.now.mono.plus_millis(RESPONSE_MS));
+        self.awaited = Some(peer.node);
+        self.request_at = turn.after_ms(RESPONSE_MS);
         turn.send(me, peer, PeerMessage::CopyWanted(wanted));
         true
     }
@@ -157,11 +151,9 @@ impl CopyRequest {
                     self.read = Some((turn.disk_for(OpOwner::Replication, read.request()), read));
                     return None;
                 }
-                let tail = log.below(log.end()).read(
-                    self.verifier.offset(),
-                    piece_bytes(turn.config) as usize,
-                    true,
-                );
+                let from = self.verifier.offset();
+                let max_bytes = piece_bytes(turn.config) as usize;
+                let tail = log.below(log.end()).read(from, max_bytes, true);
                 if let Ok(ReadPlan::Records(batches)) = tail {
                     copy.batches = batches;
                 }
@@ -205,18 +197,14 @@ impl CopyServer {
     }
 
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        let request = self
-            .requests
-            .values()
-            .find(|it| it.read.as_ref().is_some_and(|(own, _)| *own == op));
+        let mut requests = self.requests.values();
+        let request = requests.find(|it| it.read.as_ref().is_some_and(|(own, _)| *own == op));
         request.map(|it| it.wanted.id)
     }
 
     pub fn read_done(&mut self, replica: Option<&mut Replica>, op: OpId, result: DiskResult) {
-        let done = self
-            .requests
-            .values_mut()
-            .find_map(|it| Some((it.read.take_if(|(own, _)| *own == op)?.1, it)));
+        let mut requests = self.requests.values_mut();
+        let done = requests.find_map(|it| Some((it.read.take_if(|(own, _)| *own == op)?.1, it)));
         let (Some((read, request)), Some(log)) = (done, replica.map(Replica::log_mut)) else {
             return;
         };

@@ -47,6 +47,12 @@ struct Followed {
     has_reported_stall: bool,
 }
 
+impl Followed {
+    fn follows(&self, leader: Address, epoch: i32) -> bool {
+        self.leader == leader && self.epoch == epoch
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 struct Session {
     number: u64,
@@ -211,14 +217,12 @@ impl Fetcher {
             }
         }
         if let Some((leader, epoch)) = wanted {
-            self.partitions.insert(
-                id,
-                Followed {
-                    leader,
-                    epoch,
-                    ..Followed::default()
-                },
-            );
+            let followed = Followed {
+                leader,
+                epoch,
+                ..Followed::default()
+            };
+            self.partitions.insert(id, followed);
             let session = self
                 .sessions
                 .entry(leader)
@@ -252,25 +256,18 @@ impl Fetcher {
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
         for it in pulled.continuations.iter().filter(|it| it.restart_at >= 0) {
-            let LogPosition {
-                id, leader_epoch, ..
-            } = it.position;
-            let followed = self
-                .partitions
-                .get_mut(&id)
-                .filter(|it| (it.leader, it.epoch) == (from, leader_epoch));
+            let id = it.position.id;
+            let followed = self.partitions.get_mut(&id);
+            let followed = followed.filter(|own| own.follows(from, it.position.leader_epoch));
             if let Some(followed) = followed.filter(|followed| followed.start < it.restart_at) {
                 followed.start = it.restart_at;
                 self.restarted.insert(id);
             }
         }
         let is_alone = pulled.continuations.len() == 1;
-        session.responses.extend(
-            pulled
-                .continuations
-                .into_iter()
-                .map(|it| FetchedBatches::new(it, is_alone)),
-        );
+        let continuations = pulled.continuations.into_iter();
+        let responses = continuations.map(|it| FetchedBatches::new(it, is_alone));
+        session.responses.extend(responses);
         session.watermarks.extend(pulled.watermarks);
     }
 
@@ -281,20 +278,16 @@ impl Fetcher {
             for reported in std::mem::take(&mut session.watermarks) {
                 let epoch = reported.leader_epoch;
                 let offset = reported.offset;
-                if let Some(followed) = self
-                    .partitions
-                    .get_mut(&reported.id)
-                    .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
-                {
+                let followed = self.partitions.get_mut(&reported.id);
+                if let Some(followed) = followed.filter(|it| it.follows(*leader, epoch)) {
                     followed.start = reported.start;
-                    updates.extend((reported.cleaned_by_all > 0).then_some((
-                        reported.id,
-                        ReplicaUpdate::CleanedByAll(reported.cleaned_by_all),
-                    )));
-                    updates.push((
-                        reported.id,
-                        ReplicaUpdate::Watermark(leader.node, Watermark { epoch, offset }),
-                    ));
+                    if reported.cleaned_by_all > 0 {
+                        let cleaned = ReplicaUpdate::CleanedByAll(reported.cleaned_by_all);
+                        updates.push((reported.id, cleaned));
+                    }
+                    let watermark =
+                        ReplicaUpdate::Watermark(leader.node, Watermark { epoch, offset });
+                    updates.push((reported.id, watermark));
                 }
             }
         }
@@ -303,19 +296,14 @@ impl Fetcher {
 
     /// The next response to apply to a log. The caller then calls [`Fetcher::response_applied`].
     pub fn next_response(&mut self) -> Option<FetchedBatches> {
-        self.sessions
-            .iter_mut()
-            .filter(|(_, it)| !it.lacks_space)
-            .find_map(|(leader, session)| {
-                std::iter::from_fn(|| session.responses.pop_front()).find(|response| {
-                    let LogPosition {
-                        id, leader_epoch, ..
-                    } = response.position();
-                    self.partitions
-                        .get(&id)
-                        .is_some_and(|it| (it.leader, it.epoch) == (*leader, leader_epoch))
-                })
+        let mut ready = self.sessions.iter_mut().filter(|(_, it)| !it.lacks_space);
+        ready.find_map(|(leader, session)| {
+            std::iter::from_fn(|| session.responses.pop_front()).find(|response| {
+                let position = response.position();
+                let followed = self.partitions.get(&position.id);
+                followed.is_some_and(|it| it.follows(*leader, position.leader_epoch))
             })
+        })
     }
 
     /// See [`super::Replication::response_applied`].
@@ -336,7 +324,7 @@ impl Fetcher {
             }
             (Some(Stall::NoSpace), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
-                let at = Some(turn.now.mono.plus_millis(RETRY_MS));
+                let at = Some(turn.after_ms(RETRY_MS));
                 let before = std::mem::replace(
                     &mut followed.retry_at,
                     at.filter(|_| !planted!(turn, FollowerRetriesPileUp)),
@@ -346,7 +334,7 @@ impl Fetcher {
                     followed.has_reported_stall = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
                     let why = format!("{name}-{}: {why}", id.index);
-                    turn.out.notes.push(ShardEvent::CannotReplicate { why });
+                    turn.note(ShardEvent::CannotReplicate { why });
                 }
             }
         }
@@ -363,10 +351,11 @@ impl Fetcher {
         let mut due = std::mem::take(&mut self.restarted);
         while let Some(retry) = self.retries.pop_due(turn.now.mono) {
             match retry {
-                Retry::Position(id) => self
-                    .session_of(id)
-                    .into_iter()
-                    .for_each(|it| it.unsent_positions.extend([id])),
+                Retry::Position(id) => {
+                    if let Some(session) = self.session_of(id) {
+                        session.unsent_positions.insert(id);
+                    }
+                }
                 Retry::Starts => due.append(&mut self.pending_starts),
             }
         }
@@ -386,10 +375,8 @@ impl Fetcher {
         replica: Option<&Replica>,
     ) -> Option<ReplicaUpdate> {
         let followed = self.partitions.get(&id)?;
-        self.sessions
-            .get_mut(&followed.leader)?
-            .unsent_progress
-            .insert(id);
+        let session = self.sessions.get_mut(&followed.leader)?;
+        session.unsent_progress.insert(id);
         let replica = replica?;
         let own = replica.log().start().max(replica.log().pending_start());
         // On a full disk, a follower may reach that start only by deleting first. Metadata starts only at a snapshot.
@@ -406,8 +393,7 @@ impl Fetcher {
                 return Some(ReplicaUpdate::LogStart(start));
             }
             if self.pending_starts.insert(id) && self.pending_starts.len() == 1 {
-                self.retries
-                    .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Starts);
+                self.retries.set(turn.after_ms(RETRY_MS), Retry::Starts);
             }
         }
         None
@@ -450,20 +436,13 @@ impl Fetcher {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.sessions
-            .values()
-            .map(Session::keepalive_at)
-            .chain(self.retries.next())
-            .min()
+        let keepalives = self.sessions.values().map(Session::keepalive_at);
+        keepalives.chain(self.retries.next()).min()
     }
 
     /// The number of responses and log starts that wait for journal space.
     pub fn unfinished(&self) -> usize {
-        self.pending_starts.len()
-            + self
-                .sessions
-                .values()
-                .map(|it| it.responses.len())
-                .sum::<usize>()
+        let responses = self.sessions.values().map(|it| it.responses.len());
+        self.pending_starts.len() + responses.sum::<usize>()
     }
 }

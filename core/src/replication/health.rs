@@ -31,11 +31,8 @@ pub fn propose(
     let me = turn.config.node;
     let is_unfit = |node| progress(node).map(|it| it.is_unfit);
     let first = |predicate: fn(Progress) -> bool| {
-        state
-            .isr
-            .iter()
-            .copied()
-            .find(|it| progress(*it).is_some_and(predicate))
+        let mut isr = state.isr.iter().copied();
+        isr.find(|it| progress(*it).is_some_and(predicate))
     };
     let unchanged = IsrChange {
         id,

@@ -98,11 +98,8 @@ pub struct InSync {
 }
 
 fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
-    PartitionResult::Deleted(
-        id.index as i32,
-        outcome.unwrap_or(-1),
-        outcome.err().unwrap_or_default(),
-    )
+    let error = outcome.err().unwrap_or_default();
+    PartitionResult::Deleted(id.index as i32, outcome.unwrap_or(-1), error)
 }
 
 impl InSync {
@@ -116,12 +113,10 @@ impl InSync {
         is_only: bool,
     ) -> Option<PartitionResult> {
         match start {
-            Some(start) if !is_only && !planted!(turn, DeleteRecordsSkipsIsr) => self
-                .watched
-                .entry(id)
-                .or_default()
-                .deletes
-                .push((request, start)),
+            Some(start) if !is_only && !planted!(turn, DeleteRecordsSkipsIsr) => {
+                let watch = self.watched.entry(id).or_default();
+                watch.deletes.push((request, start));
+            }
             _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
         }
         None
@@ -267,8 +262,7 @@ impl InSync {
             || !watch.deletes.is_empty()
         {
             self.watched.insert(id, watch);
-            self.sweep_at
-                .get_or_insert(turn.now.mono.plus_millis(SWEEP_MS));
+            self.sweep_at.get_or_insert(turn.after_ms(SWEEP_MS));
         }
     }
 
@@ -303,10 +297,8 @@ fn awaits_eligible(
     start: i64,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> bool {
-    let mut alive = state
-        .elr
-        .iter()
-        .filter(|it| turn.image.unfenced(**it).is_some());
+    let is_alive = |it: &&NodeId| turn.image.unfenced(**it).is_some();
+    let mut alive = state.elr.iter().filter(is_alive);
     !turn.has_lease() || alive.any(|it| progress(*it).is_none_or(|it| it.start < start))
 }
 
@@ -321,11 +313,9 @@ fn blocks_commits(turn: &Turn, replica: &Replica, state: &PartitionState) -> boo
     let is_live = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
     let others = || state.replicas.iter().filter(is_live).count();
     let is_between = |least| state.isr.len() < least && (is_stuck || least <= others());
+    let min_isr = || Some(turn.image.topic_of(id)?.min_isr(state));
     state.elr.iter().any(|it| is_live(&it))
-        && turn
-            .image
-            .topic_of(id)
-            .is_some_and(|it| is_between(it.min_isr(state)))
+        && min_isr().is_some_and(is_between)
         && !planted!(turn, UnreachableLeaderStays)
 }
 

@@ -112,10 +112,8 @@ impl Replication {
             Some(quorum) => (quorum.leader?, quorum.epoch),
             None => {
                 let state = turn.image.partition(id)?;
-                (
-                    server::registered(turn, state.leader, id)?,
-                    state.leader_epoch,
-                )
+                let leader = server::registered(turn, state.leader, id)?;
+                (leader, state.leader_epoch)
             }
         };
         (leader.node != turn.config.node && !self.is_stopped).then_some((leader, epoch))
@@ -260,14 +258,12 @@ impl Replication {
 
     /// When a turn is needed even without input.
     pub fn next_deadline(&self) -> Option<Instant> {
-        [
+        let deadlines = [
             self.fetcher.next_deadline(),
             self.in_sync.next_deadline(),
             self.copy_fetcher.next_deadline(),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// The number of responses, log starts and partitions that still need work.

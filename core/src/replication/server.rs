@@ -144,14 +144,15 @@ impl Session {
     }
 
     /// Serves this partition from memory. If that needs a disk read, queues the partition in `cold`. With `may_read_disk`
-    /// it returns the read instead.
+    /// it starts the read instead, and returns it.
     fn serve(
         &mut self,
-        turn: &Turn,
+        turn: &mut Turn,
+        follower: Address,
         replica: Option<&Replica>,
         id: PartitionId,
         may_read_disk: bool,
-    ) -> Option<(Continuation, ColdRead)> {
+    ) -> Option<(OpId, PendingRead)> {
         let state = self.partitions.get_mut(&id)?;
         state.is_queued = false;
         let log = state.log(replica).filter(|_| state.awaits_response)?;
@@ -160,7 +161,17 @@ impl Session {
         state.is_queued = state.awaits_response;
         match read {
             None => self.push(response),
-            Some(read) if may_read_disk => return Some((response, read)),
+            Some(read) if may_read_disk => {
+                self.is_reading = true;
+                let op = turn.disk_for(OpOwner::Replication, read.request());
+                let pending = PendingRead {
+                    follower,
+                    session: self.number,
+                    response,
+                    read,
+                };
+                return Some((op, pending));
+            }
             Some(_) => self.cold.push_back(id),
         }
         None
@@ -256,10 +267,9 @@ impl Server {
         }
         // Every position comes with its progress.
         for progress in pull.progress {
-            session
-                .partitions
-                .entry(progress.id)
-                .and_modify(|it| it.progress = progress);
+            if let Some(state) = session.partitions.get_mut(&progress.id) {
+                state.progress = progress;
+            }
             self.to_poll.push(progress.id);
         }
     }
@@ -279,23 +289,16 @@ impl Server {
             .keys()
             .take_while(|_| planted!(turn, ProgressOutlivesIncarnation))
             .find(|it| it.node == node);
-        let state = self
-            .sessions
-            .get(&former.copied().or(registered(turn, node, id))?)?
-            .partitions
-            .get(&id)?;
+        let follower = former.copied().or(registered(turn, node, id))?;
+        let state = self.sessions.get(&follower)?.partitions.get(&id)?;
         state.log(Some(replica)).and(state.verified())
     }
 
     /// The offset up to which all replicas have compacted, if that is beyond what the leader's log has recorded.
     fn cleaned_by_all(&self, turn: &Turn, replica: &Replica) -> Option<i64> {
         let log = Some(replica.log()).filter(|it| it.config().compacts)?;
-        let others = turn
-            .image
-            .partition(log.id())?
-            .replicas
-            .iter()
-            .filter(|it| **it != turn.config.node);
+        let replicas = &turn.image.partition(log.id())?.replicas;
+        let others = replicas.iter().filter(|it| **it != turn.config.node);
         let each = others.map(|node| {
             self.progress(turn, replica, *node)
                 .map_or(0, |it| it.cleaned_to)
@@ -372,10 +375,8 @@ impl Server {
             let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
             let offset = progress.end.min(log.end());
             if counts && counted.any(|&(node, end)| node == follower.node && end < offset) {
-                updates.push(ReplicaUpdate::Watermark(
-                    follower.node,
-                    Watermark { epoch, offset },
-                ));
+                let durable = Watermark { epoch, offset };
+                updates.push(ReplicaUpdate::Watermark(follower.node, durable));
             }
         }
         updates
@@ -399,32 +400,16 @@ impl Server {
                 let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
                     break;
                 };
-                if !session
-                    .partitions
-                    .get(&id)
-                    .is_some_and(FollowerState::may_truncate)
-                    && self.throttle.holds(turn, id, follower.node)
-                {
-                    session
-                        .partitions
-                        .entry(id)
-                        .and_modify(|it| it.is_queued = false);
+                let state = session.partitions.get_mut(&id);
+                let may_truncate = state.as_deref().is_some_and(FollowerState::may_truncate);
+                if !may_truncate && self.throttle.holds(turn, id, follower.node) {
+                    if let Some(state) = state {
+                        state.is_queued = false;
+                    }
                     continue;
                 }
-                if let Some((response, read)) =
-                    session.serve(turn, storage.replica(id), id, cold.is_some())
-                {
-                    session.is_reading = true;
-                    self.reads.insert(
-                        turn.disk_for(OpOwner::Replication, read.request()),
-                        PendingRead {
-                            follower: *follower,
-                            session: session.number,
-                            response,
-                            read,
-                        },
-                    );
-                }
+                let read = session.serve(turn, *follower, storage.replica(id), id, cold.is_some());
+                self.reads.extend(read);
             }
             let mut pulled = Pulled {
                 session: session.number,
@@ -472,11 +457,8 @@ impl Server {
         else {
             return;
         };
-        let Some(session) = self
-            .sessions
-            .get_mut(&follower)
-            .filter(|it| it.number == number)
-        else {
+        let session = self.sessions.get_mut(&follower);
+        let Some(session) = session.filter(|it| it.number == number) else {
             return;
         };
         session.is_reading = false;
@@ -501,18 +483,8 @@ impl Server {
         };
         if state.awaits_response {
             // Serve at once, because the cache may not keep these index entries beyond this turn.
-            if let Some((response, read)) = session.serve(turn, replica.as_deref(), id, true) {
-                session.is_reading = true;
-                self.reads.insert(
-                    turn.disk_for(OpOwner::Replication, read.request()),
-                    PendingRead {
-                        follower,
-                        session: number,
-                        response,
-                        read,
-                    },
-                );
-            }
+            let read = session.serve(turn, follower, replica.as_deref(), id, true);
+            self.reads.extend(read);
             return;
         }
         let failures = std::mem::take(&mut state.failures);
@@ -521,7 +493,7 @@ impl Server {
             log.suspect(read.range(usize::MAX));
         }
         if state.failures == FAILURES_REPORTED {
-            turn.out.notes.push(ShardEvent::CannotReplicate {
+            turn.note(ShardEvent::CannotReplicate {
                 why: format!("{}: it cannot be read", read.file()),
             });
         }

@@ -25,11 +25,8 @@ fn rate_at(turn: &Turn, keys: ThrottleKeys, node: NodeId) -> Option<u64> {
 
 fn rebalance_rate(turn: &Turn) -> Option<u64> {
     let rate = balancing::number(turn.image.cluster_configs(), REBALANCE_RATE);
-    rate.or_else(|| {
-        turn.image
-            .is_rebalancing()
-            .then_some(REBALANCE_RATE_DEFAULT)
-    })
+    let image = turn.image;
+    rate.or_else(|| image.is_rebalancing().then_some(REBALANCE_RATE_DEFAULT))
 }
 
 fn is_added(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
@@ -89,7 +86,7 @@ impl Throttle {
     }
 
     fn is_in_debt(&self, turn: &Turn) -> bool {
-        self.paid_at > turn.now.mono.plus_millis(BURST_MS)
+        self.paid_at > turn.after_ms(BURST_MS)
     }
 
     /// The rate that applies to this follower of this partition. A member of the ISR has none.
@@ -116,10 +113,8 @@ impl Throttle {
             if let Some(rate) = self.rate_of(turn, response.position.id, follower) {
                 let bytes: u64 = response.batches.iter().map(|it| it.len() as u64).sum();
                 let owed = self.rest.saturating_add(bytes * 1_000);
-                (self.paid_at, self.rest) = (
-                    self.paid_at.max(turn.now.mono).plus_millis(owed / rate),
-                    owed % rate,
-                );
+                self.paid_at = self.paid_at.max(turn.now.mono).plus_millis(owed / rate);
+                self.rest = owed % rate;
             }
         }
     }

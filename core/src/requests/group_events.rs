@@ -12,7 +12,7 @@ use crate::turn::Turn;
 pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoordinator, Caller>) {
     let (caller, outcome) = match event {
         Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
-        Event::Failed(why) => return turn.out.notes.push(ShardEvent::CannotLoad { why }),
+        Event::Failed(why) => return turn.note(ShardEvent::CannotLoad { why }),
         Event::Parked(Caller { shard: to, token }) => {
             return turn.send_to_shard(to, ShardMessage::Parked { token })
         }

@@ -53,7 +53,7 @@ impl Shard {
         let (requester, outcome) = match event {
             Event::Loaded => return self.send_markers(id, None),
             Event::Committed(_, records) => return self.send_markers(id, Some(&records)),
-            Event::Failed(why) => return turn.out.notes.push(ShardEvent::CannotLoad { why }),
+            Event::Failed(why) => return turn.note(ShardEvent::CannotLoad { why }),
             Event::Parked(Requester::Client(Caller { shard, token })) => {
                 return turn.send_to_shard(shard, ShardMessage::Parked { token })
             }

@@ -217,7 +217,7 @@ impl Storage {
                 }
                 self.stage(id, frames, change);
             }
-            None => turn.out.notes.push(ShardEvent::DuplicateSequence),
+            None => turn.note(ShardEvent::DuplicateSequence),
         }
         self.probe_directory(turn, id);
         Some(AppendOutcome::Appended(outcome))

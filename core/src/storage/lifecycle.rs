@@ -55,7 +55,7 @@ impl Lifecycle {
     /// Halts, and reports the cause to the driver.
     pub fn fail(&mut self, turn: &mut Turn, cause: HaltCause) {
         if cause.is_unrepairable() {
-            turn.out.notes.push(ShardEvent::Unrepairable);
+            turn.note(ShardEvent::Unrepairable);
         }
         self.stage = Stage::Halted;
         turn.out.halt = Some(Halt::Fatal(cause.to_string()));

@@ -209,7 +209,7 @@ impl Deciding<'_> {
                     ticket,
                     command,
                     until,
-                    abandoned_at: self.context.turn.now.mono.plus_millis(wait_ms),
+                    abandoned_at: self.context.turn.after_ms(wait_ms),
                 };
                 self.respond_or_park(id, request, false);
             }

@@ -125,9 +125,7 @@ impl<T> Participants<T> {
         let is_late = (granted > Some(marker.position) && !planted!(turn, MarkerStampIgnored))
             || epoch > Some(marker.producer_epoch);
         if is_late {
-            turn.out
-                .notes
-                .push(ShardEvent::Transaction(TransactionEvent::LateMarker));
+            turn.note(ShardEvent::Transaction(TransactionEvent::LateMarker));
             self.confirmations.entry(from).or_default().push(*marker);
             return None;
         }
@@ -172,7 +170,7 @@ impl<T> Participants<T> {
                 OnCommit::Confirm(to, marker) => {
                     self.confirmations.entry(to).or_default().push(marker)
                 }
-                OnCommit::Report(event) => turn.out.notes.push(ShardEvent::Transaction(event)),
+                OnCommit::Report(event) => turn.note(ShardEvent::Transaction(event)),
             }
         }
     }

@@ -152,7 +152,7 @@ impl<T> Verifier<T> {
             sent_to: None,
             backoff: Backoff::default(),
             due: Instant(0),
-            until: turn.now.mono.plus_millis(turn.config.limits.timeout_min_ms),
+            until: turn.after_ms(turn.config.limits.timeout_min_ms),
         };
         self.timers.set(wait.due, key);
         self.waits.insert(key, wait);
@@ -245,9 +245,7 @@ impl<T> Verifier<T> {
             // The transaction has ended while its grant was on the way (KAFKA-14884).
             let is_void = wait.marker > Some(position) && !planted!(turn, GrantOutlivesMarker);
             if error == ErrorCode::None && is_void {
-                turn.out
-                    .notes
-                    .push(ShardEvent::Transaction(TransactionEvent::VoidGrant));
+                turn.note(ShardEvent::Transaction(TransactionEvent::VoidGrant));
                 wait.first_token = self.next_token;
                 self.request_again(key);
                 continue;

@@ -151,11 +151,8 @@ impl Gateway {
         };
         connection.is_scheduled = false;
         // The fetch may have ended meanwhile.
-        if let Some(token) = connection
-            .woken_fetch
-            .take()
-            .filter(|token| self.in_flight.contains_key(token))
-        {
+        let woken = connection.woken_fetch.take();
+        if let Some(token) = woken.filter(|token| self.in_flight.contains_key(token)) {
             return self.resume_fetch(turn, token);
         }
         let Some(Queued { request, .. }) = connection.waiting().front() else {
@@ -251,11 +248,7 @@ impl Gateway {
 
     /// Panics unless the reservations equal those of the in-flight requests.
     pub fn check_response_reservations(&self) {
-        let response_reserved: u64 = self
-            .in_flight
-            .values()
-            .map(|in_flight| in_flight.response_reserved)
-            .sum();
+        let response_reserved: u64 = self.in_flight.values().map(|it| it.response_reserved).sum();
         assert_eq!(
             response_reserved, self.work.response_reserved,
             "promises are miscounted"

@@ -20,10 +20,8 @@ const READ_PACE_MAX: u64 = 128 << 10;
 impl Gateway {
     pub fn connect(&mut self, turn: &mut Turn, conn: ConnId, origin: Origin) {
         let listener = origin.listener;
-        let needs_login = self
-            .listeners
-            .get(listener)
-            .is_some_and(|it| !it.mechanisms.is_empty());
+        let settings = self.listeners.get(listener);
+        let needs_login = settings.is_some_and(|it| !it.mechanisms.is_empty());
         let login = Login::new(turn, origin, needs_login);
         let has_certificate = login.identity().principal.is_user();
         self.conns
@@ -32,16 +30,11 @@ impl Gateway {
             return self.watch(turn, conn);
         }
         if has_certificate {
-            let mechanism = None;
-            let is_renewal = false;
-            self.audit(
-                turn,
-                conn,
-                AuditEvent::Login {
-                    mechanism,
-                    is_renewal,
-                },
-            );
+            let event = AuditEvent::Login {
+                mechanism: None,
+                is_renewal: false,
+            };
+            self.audit(turn, conn, event);
         }
         self.watch(turn, conn);
         self.charge_connection(turn, conn);
@@ -202,9 +195,7 @@ impl Gateway {
 
     /// Whether the client has closed its side or hung up.
     pub fn is_leaving(&self, conn: ConnId) -> bool {
-        self.conns
-            .get(&conn)
-            .is_none_or(|connection| connection.leaving || connection.gone)
+        self.conns.get(&conn).is_none_or(|it| it.leaving || it.gone)
     }
 
     /// Whether the client has hung up.
@@ -246,21 +237,15 @@ impl Gateway {
     }
 
     pub fn forget_if_done(&mut self, conn: ConnId) {
-        let done = |connection: &&Connection| {
-            connection.gone && !connection.has_queued() && connection.running == 0
-        };
-        if self.conns.get(&conn).filter(done).is_some() {
+        let is_done = |it: &Connection| it.gone && !it.has_queued() && it.running == 0;
+        if self.conns.get(&conn).is_some_and(is_done) {
             self.conns.remove(&conn);
         }
     }
 
     /// Tells the driver to close a connection, and forgets it.
     pub fn close(&mut self, turn: &mut Turn, conn: ConnId, why: CloseReason) {
-        if self
-            .conns
-            .get(&conn)
-            .is_some_and(|connection| !connection.gone)
-        {
+        if !self.is_gone(conn) {
             turn.out.closes.push((conn, why));
             self.hangup(turn, conn);
         }

@@ -25,10 +25,8 @@ impl Gateway {
         };
         if (whole && !turn.is_only_node()) || records.iter().any(fences) {
             self.fenced_at = Some(turn.now.mono);
-            let waiting = self
-                .conns
-                .iter()
-                .filter(|(_, it)| it.has_added_offsets && !it.gone);
+            let conns = self.conns.iter();
+            let waiting = conns.filter(|(_, it)| it.has_added_offsets && !it.gone);
             for conn in Vec::from_iter(waiting.map(|(conn, _)| *conn)) {
                 self.close_if_silent(turn, conn);
             }
@@ -45,25 +43,20 @@ impl Gateway {
         if !matches!(response, Response::AddOffsetsToTxn(it) if it.error == ErrorCode::None) {
             return;
         }
-        let Some(connection) = self
-            .conns
-            .get_mut(&conn)
-            .filter(|it| !it.gone && !it.has_queued())
-        else {
+        let connection = self.conns.get_mut(&conn);
+        let Some(connection) = connection.filter(|it| !it.gone && !it.has_queued()) else {
             return;
         };
         connection.has_added_offsets = true;
-        if self
-            .fenced_at
-            .is_some_and(|at| turn.now.mono < at.plus_millis(CACHED_MS))
-        {
+        let cached_until = self.fenced_at.map(|at| at.plus_millis(CACHED_MS));
+        if cached_until.is_some_and(|until| turn.now.mono < until) {
             self.close_if_silent(turn, conn);
         }
     }
 
     fn close_if_silent(&mut self, turn: &mut Turn, conn: ConnId) {
         if let Some(connection) = self.conns.get_mut(&conn) {
-            connection.idle_at = Some(turn.now.mono.plus_millis(SILENT_MS));
+            connection.idle_at = Some(turn.after_ms(SILENT_MS));
             self.watch(turn, conn);
         }
     }

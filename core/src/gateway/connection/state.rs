@@ -179,13 +179,10 @@ impl Connection {
     /// TCP reports a reader's progress only when a sixteenth of its receive buffer is free. That buffer grows with what
     /// the client reads, so a client that has read nothing gets no allowance.
     fn may_have_read_at(&self) -> Instant {
-        let receive_buffer = self
-            .sent_bytes
-            .saturating_sub(SEND_BUFFER_MAX)
-            .min(RECEIVE_BUFFER_MAX);
-        self.pace_out
-            .since
-            .plus_millis(receive_buffer / 16 / STEADY_BYTES_PER_MS)
+        let delivered = self.sent_bytes.saturating_sub(SEND_BUFFER_MAX);
+        let receive_buffer = delivered.min(RECEIVE_BUFFER_MAX);
+        let reading_ms = receive_buffer / 16 / STEADY_BYTES_PER_MS;
+        self.pace_out.since.plus_millis(reading_ms)
     }
 
     /// The time since which the connection has held this kind of memory without progress.
@@ -241,10 +238,8 @@ impl Connection {
     pub fn deadline(&self, limits: &Limits) -> (Instant, CloseReason) {
         let heard_at = self.heard_at.max(self.paused_until.unwrap_or_default());
         let idle = (heard_at.plus_millis(limits.idle_ms), CloseReason::Idle);
-        let login = self
-            .login
-            .deadline()
-            .map(|at| (at, CloseReason::LoginTimeout));
+        let login = self.login.deadline();
+        let login = login.map(|at| (at, CloseReason::LoginTimeout));
         let request = self.received_at.plus_millis(limits.stalled_request_ms);
         let reader = self.sent_at.plus_millis(limits.stalled_reader_ms);
         let request = self

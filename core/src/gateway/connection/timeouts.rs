@@ -57,11 +57,11 @@ impl Gateway {
         let due = self.timeouts.awaited.take();
         let late = due.is_some_and(|due| turn.now.mono > due.plus_millis(LATE_MS));
         if late && turn.now.mono >= self.timeouts.sparing_until.plus_millis(SPARED_AGAIN_MS) {
-            self.timeouts.sparing_until = turn.now.mono.plus_millis(SPARED_MS);
+            self.timeouts.sparing_until = turn.after_ms(SPARED_MS);
             self.timeouts.spared = true;
         } else if away && (!spared || may_be_second_stop) {
             self.timeouts.is_second_stop = spared;
-            self.timeouts.recheck_at = turn.now.mono.plus_millis(AWAKE_MS);
+            self.timeouts.recheck_at = turn.after_ms(AWAKE_MS);
         }
     }
 
@@ -112,11 +112,8 @@ impl Gateway {
     /// Closes connections that hold memory of a nearly full pool and have stalled.
     fn close_stalled_holders(&mut self, turn: &mut Turn) {
         self.evict_blocking(turn);
-        if self
-            .timeouts
-            .pressure_check_at
-            .is_some_and(|at| at > turn.now.mono)
-        {
+        let check_at = self.timeouts.pressure_check_at;
+        if check_at.is_some_and(|at| at > turn.now.mono) {
             return;
         }
         self.timeouts.pressure_check_at = None;
@@ -125,7 +122,7 @@ impl Gateway {
             if matches!(held, Held::Request) && !decodes {
                 // The requests that waited for that memory are decoded first.
                 let most_ms = turn.config.limits.pressed_stall_ms;
-                let again = turn.now.mono.plus_millis(most_ms);
+                let again = turn.after_ms(most_ms);
                 self.timeouts.pressure_check_at.get_or_insert(again);
                 continue;
             }
@@ -146,11 +143,7 @@ impl Gateway {
         match held {
             // Reservations of running fetches do not count: they are large but brief.
             Held::Response(0) if pool.is_nearly_full() => {
-                let unread = self
-                    .conns
-                    .values()
-                    .map(|connection| connection.unsent[0])
-                    .sum();
+                let unread = self.conns.values().map(|it| it.unsent[0]).sum();
                 pool.holding(unread).is_nearly_full()
             }
             // A complete request that waits to be decoded is not its client's fault, and closing would not help.
@@ -188,11 +181,8 @@ impl Gateway {
             } else {
                 0
             };
-            Some((
-                Reverse((is_unauthenticated, most)),
-                connection.stalled_with(held)?,
-                *conn,
-            ))
+            let since = connection.stalled_with(held)?;
+            Some((Reverse((is_unauthenticated, most)), since, *conn))
         });
         stalled.min().map(|(_, since, conn)| (since, conn))
     }
@@ -216,13 +206,8 @@ impl Gateway {
             self.close(turn, conn, why);
             return true;
         }
-        let sooner = self
-            .timeouts
-            .pressure_check_at
-            .is_none_or(|before| at < before);
-        if sooner {
-            self.timeouts.pressure_check_at = Some(at);
-        }
+        let check_at = self.timeouts.pressure_check_at.get_or_insert(at);
+        *check_at = at.min(*check_at);
         false
     }
 }

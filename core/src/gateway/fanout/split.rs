@@ -43,11 +43,9 @@ fn partition_requests(request: Request) -> Option<(PartitionApi, Topics)> {
     }
     Some(match request {
         Request::Produce(request) => {
-            let convert = |PartitionProduce { index, records }| {
-                (
-                    index,
-                    PartitionRequest::Produce(records.unwrap_or_default()),
-                )
+            let convert = |part: PartitionProduce| {
+                let batch = part.records.unwrap_or_default();
+                (part.index, PartitionRequest::Produce(batch))
             };
             (PartitionApi::Produce, each(request.topics, convert))
         }

@@ -33,17 +33,10 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
     for (_, id, part) in parts {
         let follows = turn.image.partition(*id).is_some_and(|it| it.leader != me);
         // Only a leader can tell where a client's log diverges.
-        if let (
-            true,
-            PartitionRequest::Fetch(
-                fetch @ PartitionFetch {
-                    last_fetched_epoch: ..0,
-                    ..
-                },
-            ),
-        ) = (follows, part)
-        {
-            fetch.follower = Some(me);
+        if let PartitionRequest::Fetch(fetch) = part {
+            if follows && fetch.last_fetched_epoch < 0 {
+                fetch.follower = Some(me);
+            }
         }
     }
 }
@@ -69,10 +62,8 @@ impl Gateway {
     pub fn begin_fetch(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: FetchRequest) {
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         // A fetch does not wait for records that are written after its client's session has ended.
-        let ends_at = self
-            .conns
-            .get(&in_flight.conn)
-            .and_then(|it| it.login.ends_at());
+        let connection = self.conns.get(&in_flight.conn);
+        let ends_at = connection.and_then(|it| it.login.ends_at());
         let wait = ends_at.map_or(wait, |it| wait.min(it.millis_since(turn.now.mono)));
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
@@ -102,7 +93,7 @@ impl Gateway {
             last,
             gone: false,
         };
-        let deadline = Some(turn.now.mono.plus_millis(wait)).filter(|_| !last);
+        let deadline = Some(turn.after_ms(wait)).filter(|_| !last);
         let token = self.open_request(InFlight {
             deadline,
             awaits: Awaited::Fetch(Box::new(fetch)),
@@ -117,9 +108,7 @@ impl Gateway {
         let most = turn.config.batch_bytes_max();
         for (_, id, _) in parts {
             let topic = turn.image.topics().get(&id.topic);
-            let bytes = topic.map_or(0, |topic| {
-                topic.effective().max_message_bytes.unsigned_abs()
-            });
+            let bytes = topic.map_or(0, |it| it.effective().max_message_bytes.unsigned_abs());
             let bytes = bytes.min(most);
             let shard = largest.entry(shard_of(*id, turn.config.shards));
             let before: &mut u64 = shard.or_default();

@@ -49,14 +49,12 @@ impl Session {
             let cached = self.topics.entry(topic.topic.clone()).or_default();
             for fetch in topic.partitions.iter().copied() {
                 self.next_turn += 1;
-                cached
-                    .entry(fetch.index)
-                    .or_insert(Cached {
-                        turn: self.next_turn,
-                        fetch,
-                        reported: None,
-                    })
-                    .fetch = fetch;
+                let new = Cached {
+                    turn: self.next_turn,
+                    fetch,
+                    reported: None,
+                };
+                cached.entry(fetch.index).or_insert(new).fetch = fetch;
             }
         }
         for gone in request.forgotten.iter().filter(|_| forgets) {
@@ -204,14 +202,12 @@ impl Sessions {
             (0, _) => {
                 self.close(conn);
                 self.last_id = self.last_id % i32::MAX + 1;
-                (
-                    Session {
-                        id: self.last_id,
-                        by_id: request.by_id,
-                        ..Session::default()
-                    },
-                    InSession::Full,
-                )
+                let session = Session {
+                    id: self.last_id,
+                    by_id: request.by_id,
+                    ..Session::default()
+                };
+                (session, InSession::Full)
             }
             (_, None) => return Err(ErrorCode::FetchSessionIdNotFound),
             (epoch, Some(it)) if it.epoch != epoch => {
@@ -223,10 +219,8 @@ impl Sessions {
             _ => (self.take(conn).unwrap_or_default(), InSession::Incremental),
         };
         session.epoch = session.epoch % i32::MAX + 1;
-        session.update(
-            request,
-            how == InSession::Incremental && !planted!(turn, SessionForgetsNothing),
-        );
+        let forgets = how == InSession::Incremental && !planted!(turn, SessionForgetsNothing);
+        session.update(request, forgets);
         if how == InSession::Incremental {
             request.topics = session.all();
         }
@@ -253,10 +247,9 @@ impl Sessions {
         }
         if let Some(session) = self.of.get_mut(&conn).filter(|_| how != InSession::No) {
             response.session_id = session.id;
-            response
-                .topics
-                .iter_mut()
-                .for_each(|it| session.filter_unchanged(it, how == InSession::Full, turn));
+            for topic in &mut response.topics {
+                session.filter_unchanged(topic, how == InSession::Full, turn);
+            }
             response.topics.retain(|it| !it.partitions.is_empty());
         }
     }

@@ -132,22 +132,18 @@ impl Cluster<'_> {
         };
         let (error, why) = match request.endpoint_type {
             1 => {
+                let brokers = self.image.broker_ids(self.config);
                 return DescribeClusterResponse {
                     cluster_id: self.config.cluster_id.to_base64(),
                     controller: self.controller(),
-                    brokers: self
-                        .image
-                        .broker_ids(self.config)
-                        .into_iter()
-                        .filter_map(described)
-                        .collect(),
+                    brokers: brokers.into_iter().filter_map(described).collect(),
                     operations: if request.operations {
                         CLUSTER_OPERATIONS
                     } else {
                         OPERATIONS_OMITTED
                     },
                     ..DescribeClusterResponse::default()
-                }
+                };
             }
             2 => (
                 ErrorCode::MismatchedEndpointType,
@@ -182,19 +178,12 @@ impl Cluster<'_> {
         };
         let mut reported = DescribeTopicPartitionsResponse::default();
         if !request.has_valid_cursor() {
-            reported.topics.extend(
-                named
-                    .iter()
-                    .map(|name| refused(name, ErrorCode::InvalidRequest)),
-            );
+            let invalid = |name| refused(name, ErrorCode::InvalidRequest);
+            reported.topics = named.into_iter().map(invalid).collect();
             return reported;
         }
-        let all = self
-            .image
-            .names()
-            .range(first.clone()..)
-            .map(|(name, _)| name)
-            .take_while(|_| named.is_empty());
+        let rest = self.image.names().range(first.clone()..);
+        let all = rest.map(|(name, _)| name).take_while(|_| named.is_empty());
         let mut left = request.page_size();
         for name in all.chain(named.range::<&String, _>(&first..).copied()) {
             let Some((id, topic)) = self.image.named(name) else {
@@ -211,13 +200,11 @@ impl Cluster<'_> {
             let next = from + partitions.len();
             if left > 0 {
                 left -= partitions.len();
-                let is_internal = is_internal(name);
-                let operations = TOPIC_OPERATIONS;
                 reported.topics.push(DescribedTopic {
                     id,
-                    is_internal,
+                    is_internal: is_internal(name),
                     partitions,
-                    operations,
+                    operations: TOPIC_OPERATIONS,
                     ..refused(name, ErrorCode::None)
                 });
             }

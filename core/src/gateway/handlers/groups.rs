@@ -23,10 +23,8 @@ impl GroupRequest {
     /// Builds the response. Missing parts get an error that makes the client find its coordinator and retry.
     pub(in crate::gateway) fn respond_now(&mut self) -> Response {
         for request in std::mem::take(&mut self.open).values() {
-            join(
-                &mut self.joined,
-                refusal(request, ErrorCode::CoordinatorNotAvailable),
-            );
+            let part = refusal(request, ErrorCode::CoordinatorNotAvailable);
+            join(&mut self.joined, part);
         }
         std::mem::replace(&mut self.joined, Response::Nothing)
     }
@@ -42,11 +40,8 @@ impl Gateway {
     ) {
         let cluster = Cluster::of(turn);
         let Some(missing) = cluster.missing_coordinator_topic(&request) else {
-            return self.finish(
-                turn,
-                in_flight,
-                Response::FindCoordinator(cluster.coordinators(&request)),
-            );
+            let response = Response::FindCoordinator(cluster.coordinators(&request));
+            return self.finish(turn, in_flight, response);
         };
         let in_flight = in_flight.of(Awaited::Coordinators(request), self.timeout(turn, 0));
         self.send_to_controller(turn, in_flight, cluster.creation([missing.into()]));
@@ -54,11 +49,7 @@ impl Gateway {
 
     /// Splits a group request by coordinator partition, and sends the parts.
     pub fn send_to_coordinators(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
-        let Some((topic, count)) = turn
-            .image
-            .named(OFFSETS_TOPIC)
-            .map(|(id, it)| (id, it.partitions()))
-        else {
+        let Some((topic, known)) = turn.image.named(OFFSETS_TOPIC) else {
             let lists = matches!(request, Request::ListGroups(_));
             let error = if lists {
                 ErrorCode::None
@@ -69,7 +60,7 @@ impl Gateway {
         };
         let response_bytes = Cluster::of(turn).response_bytes(&request);
         let joined = Response::empty(request.api().key).unwrap_or(Response::Nothing);
-        let open: BTreeMap<_, _> = split(request, count)
+        let open: BTreeMap<_, _> = split(request, known.partitions())
             .into_iter()
             .map(|(index, it)| (index, Arc::new(it)))
             .collect();

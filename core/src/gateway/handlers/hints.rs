@@ -6,7 +6,7 @@ use crate::api::*;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::NodeId;
 
 impl Cluster<'_> {
     /// Adds the current leader and its address to partitions that failed with a leadership error.
@@ -53,10 +53,7 @@ impl Cluster<'_> {
         } else {
             named.id
         };
-        let state = self.image.partition(PartitionId {
-            topic,
-            index: index as u32,
-        })?;
+        let state = self.image.partition_at(topic, index)?;
         if endpoints.iter().all(|it| it.node != state.leader) {
             endpoints.push(self.endpoint(state.leader)?);
         }

@@ -3,7 +3,6 @@
 use super::metadata::Cluster;
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::ids::PartitionId;
 
 impl Cluster<'_> {
     /// Confirms each replica that is already in the named directory (`ReplicaManager.alterReplicaLogDirs`).
@@ -29,15 +28,8 @@ impl Cluster<'_> {
     }
 
     fn log_dir_error(&self, path: &str, name: &str, index: i32) -> ErrorCode {
-        let id = |(topic, _)| PartitionId {
-            topic,
-            index: index as u32,
-        };
-        match self
-            .image
-            .named(name)
-            .and_then(|it| self.image.partition(id(it)))
-        {
+        let known = self.image.named(name);
+        match known.and_then(|(topic, _)| self.image.partition_at(topic, index)) {
             _ if path != self.config.data_dir => ErrorCode::LogDirNotFound,
             None => ErrorCode::UnknownTopicOrPartition,
             Some(state) if state.replicas.contains(&self.config.node) => ErrorCode::None,

@@ -133,22 +133,16 @@ impl<'a> Cluster<'a> {
         let address = if node == self.config.node {
             self.config.advertised.clone()
         } else {
-            Some(
-                self.image
-                    .unfenced(node)
-                    .map(|it| (it.host.clone(), it.port))?,
-            )
+            let member = self.image.unfenced(node)?;
+            Some((member.host.clone(), member.port))
         };
         let (host, port) = address.unzip();
+        let member = self.image.members().get(&node);
         Some(Endpoint {
             node,
             host,
             port: port.map_or(0, i32::from),
-            rack: self
-                .image
-                .members()
-                .get(&node)
-                .and_then(|it| it.rack.clone()),
+            rack: member.and_then(|it| it.rack.clone()),
         })
     }
 
@@ -160,10 +154,8 @@ impl<'a> Cluster<'a> {
 
     /// The addresses of all unfenced brokers.
     pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
-        self.image
-            .broker_ids(self.config)
-            .into_iter()
-            .filter_map(|it| self.endpoint(it))
+        let brokers = self.image.broker_ids(self.config);
+        brokers.into_iter().filter_map(|it| self.endpoint(it))
     }
 
     /// The broker that admin clients are sent to. Any broker would do.
@@ -370,11 +362,8 @@ impl<'a> Cluster<'a> {
         let offset = ELEMENT_BYTES + self.config.settings.metadata_max_bytes;
         let groups = request.groups.iter().map(|group| match &group.topics {
             Some(topics) => {
-                offset
-                    * topics
-                        .iter()
-                        .map(|it| it.partitions.len() as u64)
-                        .sum::<u64>()
+                let partitions = topics.iter().map(|it| it.partitions.len() as u64);
+                offset * partitions.sum::<u64>()
             }
             None => UNKNOWN_BYTES,
         });

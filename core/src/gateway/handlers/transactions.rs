@@ -60,11 +60,8 @@ impl Gateway {
         if let Awaited::Prerequisite(request) = awaited {
             if self.is_gone(in_flight.conn) {
                 // Its client may have retried by now, and must not be fenced by its own earlier request.
-                self.finish(
-                    turn,
-                    in_flight,
-                    request.refusal(ErrorCode::NotCoordinator, ""),
-                )
+                let response = request.refusal(ErrorCode::NotCoordinator, "");
+                self.finish(turn, in_flight, response)
             } else {
                 self.send_to_transaction_coordinators(turn, in_flight, *request)
             }

@@ -32,7 +32,7 @@ impl Gateway {
 
     pub fn audit(&self, turn: &mut Turn, conn: ConnId, event: AuditEvent) {
         if let Some(connection) = self.conns.get(&conn) {
-            turn.out.notes.push(ShardEvent::Audit(Box::new(Audit {
+            turn.note(ShardEvent::Audit(Box::new(Audit {
                 conn,
                 listener: connection.listener,
                 identity: connection.login.identity().clone(),
@@ -50,10 +50,8 @@ impl Gateway {
         let Some(connection) = self.conns.get_mut(&in_flight.conn) else {
             return;
         };
-        let offered = self
-            .listeners
-            .get(connection.listener)
-            .map_or(&[][..], |it| &it.mechanisms);
+        let listener = self.listeners.get(connection.listener);
+        let offered = listener.map_or(&[][..], |it| &it.mechanisms);
         let mechanisms = Vec::from_iter(offered.iter().map(|it| it.name().to_string()));
         let response = |error| Response::SaslHandshake(SaslHandshakeResponse { error, mechanisms });
         if connection.login.is_exempt() {
@@ -63,21 +61,15 @@ impl Gateway {
             Mechanism::named(&request.mechanism).filter(|it| offered.contains(it))
         else {
             let failure = "the listener does not offer the client's mechanism".into();
-            return self.fail_login(
-                turn,
-                in_flight,
-                failure,
-                response(ErrorCode::UnsupportedSaslMechanism),
-            );
+            let response = response(ErrorCode::UnsupportedSaslMechanism);
+            return self.fail_login(turn, in_flight, failure, response);
         };
         match connection.login.handshake(turn.now.mono, mechanism) {
             Ok(()) => self.finish(turn, in_flight, response(ErrorCode::None)),
-            Err(failure) => self.fail_login(
-                turn,
-                in_flight,
-                failure,
-                response(ErrorCode::IllegalSaslState),
-            ),
+            Err(failure) => {
+                let response = response(ErrorCode::IllegalSaslState);
+                self.fail_login(turn, in_flight, failure, response)
+            }
         }
     }
 
@@ -150,14 +142,11 @@ impl Gateway {
                 return;
             }
             Ok(Step::LoggedIn(auth_bytes, lifetime_ms)) => {
-                self.audit(
-                    turn,
-                    conn,
-                    AuditEvent::Login {
-                        mechanism,
-                        is_renewal,
-                    },
-                );
+                let event = AuditEvent::Login {
+                    mechanism,
+                    is_renewal,
+                };
+                self.audit(turn, conn, event);
                 SaslAuthenticateResponse {
                     auth_bytes,
                     // Java multiplies it by a million.
@@ -193,21 +182,13 @@ impl Gateway {
             return;
         };
         login.fail();
-        let mechanism = login.mechanism();
-        let Failure { why, user } = failure;
-        self.audit(
-            turn,
-            in_flight.conn,
-            AuditEvent::LoginFailed {
-                mechanism,
-                user,
-                why,
-            },
-        );
-        let due = turn
-            .now
-            .mono
-            .plus_millis(turn.config.settings.failed_login_delay_ms);
+        let event = AuditEvent::LoginFailed {
+            mechanism: login.mechanism(),
+            user: failure.user,
+            why: failure.why,
+        };
+        self.audit(turn, in_flight.conn, event);
+        let due = turn.after_ms(turn.config.settings.failed_login_delay_ms);
         self.wait(in_flight.of(Awaited::FailedLogin(Box::new(response)), Some(due)));
     }
 

@@ -122,23 +122,16 @@ impl Claim {
             .get(&user)
             .or(security.users().values().next());
         let hash = known.and_then(|it| ScramHash::from_code(*it.keys().next_back()?));
-        Claim::new(
-            security,
-            user,
-            authorization_id,
-            hash.unwrap_or(ScramHash::Sha512),
-        )
+        let hash = hash.unwrap_or(ScramHash::Sha512);
+        Claim::new(security, user, authorization_id, hash)
     }
 }
 
 impl Login {
     pub fn new(turn: &Turn, origin: Origin, needs_login: bool) -> Login {
         let is_exempt = !needs_login || origin.identity.principal == Principal::BROKER;
-        let left_ms = turn
-            .config
-            .settings
-            .login_timeout_ms
-            .saturating_sub(origin.handshake_ms);
+        let timeout_ms = turn.config.settings.login_timeout_ms;
+        let left_ms = timeout_ms.saturating_sub(origin.handshake_ms);
         Login {
             identity: Identity {
                 address: origin.identity.address.map(|it| it.to_canonical()),
@@ -151,7 +144,7 @@ impl Login {
             },
             mechanism: None,
             session: None,
-            due_at: turn.now.mono.plus_millis(left_ms),
+            due_at: turn.after_ms(left_ms),
             entropy: origin.entropy,
         }
     }
@@ -237,46 +230,32 @@ impl Login {
         if message.len() > MESSAGE_BYTES_MAX {
             return Err("the SASL message is too long".into());
         }
-        match (
-            std::mem::replace(&mut self.stage, Stage::Failed),
-            self.mechanism,
-        ) {
+        let stage = std::mem::replace(&mut self.stage, Stage::Failed);
+        match (stage, self.mechanism) {
             (Stage::AwaitsFirst, Some(Mechanism::Scram(hash))) => {
                 let first = ClientFirst::parse(message)?;
-                let claim = Claim::new(
-                    security,
-                    first.user.clone(),
-                    first.authorization_id.clone(),
-                    hash,
-                );
+                let user = first.user.clone();
+                let claim = Claim::new(security, user, first.authorization_id.clone(), hash);
                 let server = ScramServer::new(hash, first, &claim.credential, &self.next_nonce()?);
                 let challenge = server.challenge();
                 self.stage = Stage::AwaitsProof(Box::new((claim, server)));
                 Ok(Step::Challenge(challenge))
             }
             (Stage::AwaitsFirst, Some(Mechanism::Plain)) => {
-                let Plain {
-                    authorization_id,
-                    user,
-                    password,
-                } = Plain::parse(message)?;
-                let claim = Claim::of_plain(security, user, authorization_id);
-                let hash = claim.hash;
-                let credential = claim.credential.clone();
+                let plain = Plain::parse(message)?;
+                let claim = Claim::of_plain(security, plain.user, plain.authorization_id);
+                let check = LoginCheck::Password {
+                    hash: claim.hash,
+                    credential: claim.credential.clone(),
+                    password: plain.password,
+                };
                 self.stage = Stage::ChecksPassword(Box::new(claim));
-                Ok(Step::Check(LoginCheck::Password {
-                    hash,
-                    credential,
-                    password,
-                }))
+                Ok(Step::Check(check))
             }
             (Stage::AwaitsFirst, Some(Mechanism::OAuthBearer)) => {
-                let Bearer {
-                    authorization_id,
-                    token,
-                } = Bearer::parse(message)?;
-                self.stage = Stage::ChecksToken(authorization_id);
-                Ok(Step::Check(LoginCheck::Token(token)))
+                let bearer = Bearer::parse(message)?;
+                self.stage = Stage::ChecksToken(bearer.authorization_id);
+                Ok(Step::Check(LoginCheck::Token(bearer.token)))
             }
             (Stage::AwaitsProof(exchange), _) => {
                 let (claim, server) = *exchange;
@@ -333,12 +312,8 @@ impl Login {
             (None, _) => return Err(failure(UNKNOWN_USER)),
             _ => return Err(failure(WRONG_PASSWORD)),
         };
-        let user = acting_user(
-            turn,
-            &claim.user,
-            &claim.user,
-            claim.authorization_id.as_deref(),
-        );
+        let id = claim.authorization_id.as_deref();
+        let user = acting_user(turn, &claim.user, &claim.user, id);
         let lifetime_ms =
             user.and_then(|it| self.begin_session(turn, it, Some(created_at), u64::MAX));
         Ok(Step::LoggedIn(last, lifetime_ms.map_err(failure)?))
@@ -351,10 +326,8 @@ impl Login {
         id: Option<String>,
     ) -> Result<Step, Failure> {
         let skew_ms = turn.config.settings.token_skew_seconds as i64 * 1_000;
-        let left_ms = claims
-            .expires_ms
-            .saturating_add(skew_ms)
-            .saturating_sub(turn.now.wall_ms);
+        let expires_ms = claims.expires_ms.saturating_add(skew_ms);
+        let left_ms = expires_ms.saturating_sub(turn.now.wall_ms);
         let failure = |why| Failure {
             why,
             user: Principal::user(&claims.user).map(|_| claims.user.clone()),
@@ -362,10 +335,8 @@ impl Login {
         if left_ms <= 0 {
             return Err(failure("the token has expired"));
         }
-        if claims
-            .not_before_ms
-            .is_some_and(|it| it.saturating_sub(skew_ms) > turn.now.wall_ms)
-        {
+        let valid_from_ms = claims.not_before_ms.map(|it| it.saturating_sub(skew_ms));
+        if valid_from_ms.is_some_and(|it| it > turn.now.wall_ms) {
             return Err(failure("the token is not valid yet"));
         }
         let user = acting_user(turn, &claims.user, &claims.subject, id.as_deref());
@@ -393,7 +364,7 @@ impl Login {
         };
         self.session = Some(Session {
             began_at: turn.now.mono,
-            ends_at: turn.now.mono.plus_millis(lifetime_ms),
+            ends_at: turn.after_ms(lifetime_ms),
             user_created_at,
         });
         (self.identity.principal, self.stage) = (principal, Stage::LoggedIn);

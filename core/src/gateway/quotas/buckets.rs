@@ -57,15 +57,10 @@ impl ClientQuotas {
         }
         self.found.take_if(|(found_at, _)| *found_at != offset);
         let (_, [produce, fetch]) = self.found.get_or_insert_with(|| {
-            let of = |kind| {
-                security
-                    .quotas()
-                    .of_client(kind, principal.name(), &self.client_id)
-            };
-            (
-                offset,
-                [QuotaKind::Produce, QuotaKind::Fetch].map(|it| of(it).map(Arc::new)),
-            )
+            let quotas = security.quotas();
+            let of = |kind| quotas.of_client(kind, principal.name(), &self.client_id);
+            let buckets = [QuotaKind::Produce, QuotaKind::Fetch].map(|it| of(it).map(Arc::new));
+            (offset, buckets)
         });
         match kind {
             QuotaKind::Produce => produce.clone(),
@@ -108,8 +103,12 @@ impl Buckets {
 
     /// The time from which the bucket has no debt.
     pub fn solvent_at(&self, bucket: &Arc<QuotaBucket>) -> Instant {
+        self.full_at(bucket).minus_millis(BURST_MS)
+    }
+
+    fn full_at(&self, bucket: &Arc<QuotaBucket>) -> Instant {
         let full_at = self.full_at.get(&self.admitted(bucket));
-        full_at.copied().unwrap_or_default().minus_millis(BURST_MS)
+        full_at.copied().unwrap_or_default()
     }
 
     /// The tokens in the bucket.
@@ -128,10 +127,8 @@ impl Buckets {
         let bucket = self.admitted(bucket);
         let nanos = u128::from(amount) * 1_000_000_000 / u128::from(bucket.rate);
         let full_at = self.full_at.entry(bucket.clone()).or_default();
-        let until = (*full_at)
-            .max(now)
-            .0
-            .saturating_add(nanos.try_into().unwrap_or(u64::MAX));
+        let from = now.max(*full_at);
+        let until = from.0.saturating_add(nanos.try_into().unwrap_or(u64::MAX));
         *full_at = Instant(until).min(now.plus_millis(DEBT_MAX_MS));
         if owner(turn, &bucket) != turn.config.shard && !planted!(turn, QuotaOfEachShard) {
             *self.unreported.entry(bucket).or_default() += amount;
@@ -143,32 +140,21 @@ impl Buckets {
         while let Some((bucket, amount)) = self.unreported.pop_first() {
             let to = owner(turn, &bucket);
             let full_at = self.full_at.get(&bucket).copied().unwrap_or_default();
-            turn.send_to_shard(
-                to,
-                ShardMessage::QuotaUsed(QuotaUse {
-                    bucket,
-                    amount,
-                    full_at,
-                }),
-            );
+            let used = QuotaUse {
+                bucket,
+                amount,
+                full_at,
+            };
+            turn.send_to_shard(to, ShardMessage::QuotaUsed(used));
         }
     }
 
     /// Takes the report of another shard.
     pub fn reported(&mut self, turn: &mut Turn, from: ShardId, used: QuotaUse) {
-        let QuotaUse {
-            bucket,
-            amount,
-            full_at: known,
-        } = used;
-        self.take(turn, &bucket, amount);
-        let full_at = self
-            .full_at
-            .get(&self.admitted(&bucket))
-            .copied()
-            .unwrap_or_default();
-        if full_at > known.plus_millis(TOLERANCE_MS) {
-            turn.send_to_shard(from, ShardMessage::QuotaLevel(bucket, full_at));
+        self.take(turn, &used.bucket, used.amount);
+        let full_at = self.full_at(&used.bucket);
+        if full_at > used.full_at.plus_millis(TOLERANCE_MS) {
+            turn.send_to_shard(from, ShardMessage::QuotaLevel(used.bucket, full_at));
         }
     }
 

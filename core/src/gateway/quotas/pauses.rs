@@ -40,16 +40,14 @@ impl Gateway {
 
     /// Charges a new connection to the quota of its address.
     pub fn charge_connection(&mut self, turn: &mut Turn, conn: ConnId) {
-        let address = self
-            .conns
-            .get(&conn)
-            .and_then(|it| it.login.identity().address);
+        let connection = self.conns.get(&conn);
+        let address = connection.and_then(|it| it.login.identity().address);
         let quotas = turn.image.security().quotas();
         let address = address.filter(|_| !quotas.all().is_empty());
         let Some(bucket) = address.and_then(|it| quotas.of_address(it)).map(Arc::new) else {
             return;
         };
-        if self.buckets.solvent_at(&bucket) < turn.now.mono.plus_millis(CONNECT_PAUSE_MAX_MS) {
+        if self.buckets.solvent_at(&bucket) < turn.after_ms(CONNECT_PAUSE_MAX_MS) {
             self.charge(turn, conn, &bucket, 1)
         } else {
             self.close(turn, conn, CloseReason::ConnectionRate)
@@ -99,10 +97,8 @@ impl Gateway {
         }
         self.buckets.take(turn, bucket, amount);
         let now = turn.now.mono;
-        let until = self
-            .buckets
-            .solvent_at(bucket)
-            .min(now.plus_millis(PAUSE_MAX_MS));
+        let solvent_at = self.buckets.solvent_at(bucket);
+        let until = solvent_at.min(now.plus_millis(PAUSE_MAX_MS));
         let Some(connection) = self.conns.get_mut(&conn).filter(|it| !it.gone) else {
             return;
         };

@@ -35,11 +35,8 @@ impl Gateway {
             filter: Filter::default(),
             session: InSession::No,
         };
-        if let Some(why) = self
-            .conns
-            .get(&conn)
-            .and_then(|it| it.login.objection(turn, &request))
-        {
+        let connection = self.conns.get(&conn);
+        if let Some(why) = connection.and_then(|it| it.login.objection(turn, &request)) {
             self.close(turn, conn, why);
             self.request_pool(in_flight.produce).give(held);
             return self.request_ended(conn);
@@ -70,14 +67,8 @@ impl Gateway {
         if let Some(event) = rights.into_audit(api) {
             self.audit(turn, conn, event);
         }
-        self.proceed(
-            turn,
-            InFlight {
-                filter,
-                ..in_flight
-            },
-            checked,
-        );
+        in_flight.filter = filter;
+        self.proceed(turn, in_flight, checked);
     }
 
     fn proceed(&mut self, turn: &mut Turn, in_flight: InFlight, checked: Checked) {
@@ -103,10 +94,8 @@ impl Gateway {
             self.close(turn, conn, CloseReason::UnansweredFailure);
             return self.request_ended(conn);
         }
-        filter.apply(
-            &mut response,
-            &Rights::new(turn, connection.login.identity()),
-        );
+        let rights = Rights::new(turn, connection.login.identity());
+        filter.apply(&mut response, &rights);
         match &mut response {
             Response::Fetch(it) => self.sessions.finish(turn, conn, session, it),
             Response::DescribeLogDirs(it) => {

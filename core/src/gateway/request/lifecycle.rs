@@ -65,7 +65,7 @@ impl Gateway {
     pub fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
         let wait = u64::try_from(timeout_ms).unwrap_or(0);
         let least = turn.config.limits.timeout_min_ms;
-        Some(turn.now.mono.plus_millis(wait.max(least)))
+        Some(turn.after_ms(wait.max(least)))
     }
 
     /// Passes the request to the component that serves it, or answers it from the metadata image.
@@ -260,12 +260,10 @@ impl Gateway {
     /// Sends an admin request to the controller.
     fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         // A controller below this feature level may not know the security APIs. Any other checks the level itself.
-        let is_old = turn.image.level() < SECURITY_SINCE;
-        if let Some(response) = is_old
-            .then(|| security::unavailable(turn.image, &request))
-            .flatten()
-        {
-            return self.finish(turn, in_flight, response);
+        if turn.image.level() < SECURITY_SINCE {
+            if let Some(response) = security::unavailable(turn.image, &request) {
+                return self.finish(turn, in_flight, response);
+            }
         }
         let why = "the request timed out; it may still take effect";
         let on_timeout = Box::new(request.refusal(ErrorCode::RequestTimedOut, why));
@@ -326,11 +324,8 @@ impl Gateway {
         let is_transactional = request.transactional_id.is_some();
         let request = Request::InitProducerId(request);
         if is_half {
-            return self.finish(
-                turn,
-                in_flight,
-                request.refusal(ErrorCode::InvalidRequest, ""),
-            );
+            let response = request.refusal(ErrorCode::InvalidRequest, "");
+            return self.finish(turn, in_flight, response);
         }
         if is_transactional {
             return self.begin_transaction_request(turn, in_flight, request);
@@ -458,7 +453,7 @@ impl Gateway {
         };
         match (&in_flight.awaits, &response) {
             (Awaited::AutoCreate(request), _) => {
-                let response = Cluster::of(turn).describe(&request.clone());
+                let response = Cluster::of(turn).describe(request);
                 self.reply(turn, token, Response::Metadata(response));
             }
             (Awaited::Coordinators(request), _) => {

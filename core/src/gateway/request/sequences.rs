@@ -74,10 +74,8 @@ impl Gateway {
     /// The sequences that follow the connection's earlier, unanswered batches. A shard reports a refusal only when the
     /// other partitions of that request have committed.
     fn successors_of_unanswered(&self, token: u64) -> BTreeSet<Sequence> {
-        let connection = self
-            .in_flight
-            .get(&token)
-            .and_then(|it| self.conns.get(&it.conn));
+        let in_flight = self.in_flight.get(&token);
+        let connection = in_flight.and_then(|it| self.conns.get(&it.conn));
         let earlier = connection.into_iter().flat_map(|it| it.open.range(..token));
         let batches = earlier.flat_map(|it| match self.in_flight.get(it).map(|it| &it.awaits) {
             Some(Awaited::Partitions { partial, .. }) => &partial.sequenced[..],

@@ -69,7 +69,7 @@ impl Gateway {
             for token in blocking {
                 turn.broadcast(&ShardMessage::Hurry { token });
             }
-            self.shedding.blocking_at = turn.now.mono.plus_millis(most_ms);
+            self.shedding.blocking_at = turn.after_ms(most_ms);
         }
         let again = self
             .shedding

@@ -52,10 +52,8 @@ pub struct Member {
 impl Member {
     /// Returns the member's metadata for this protocol.
     pub fn metadata(&self, protocol: Option<&str>) -> Bytes {
-        let offered = self
-            .protocols
-            .iter()
-            .find(|it| Some(&it.name[..]) == protocol);
+        let is_named = |it: &&Protocol| Some(&it.name[..]) == protocol;
+        let offered = self.protocols.iter().find(is_named);
         offered.map(|it| it.metadata.clone()).unwrap_or_default()
     }
 
@@ -111,10 +109,7 @@ impl ClassicGroup {
                 ..saved.clone()
             };
             if !planted!(step, LoadedMembersHaveNoSession) {
-                step.set(
-                    GroupTimer::Session(saved.member_id.clone()),
-                    millis(saved.session_ms),
-                );
+                step.set_session(&saved.member_id, saved.session_ms);
             }
             group.insert(Member {
                 saved,
@@ -162,11 +157,8 @@ impl ClassicGroup {
     }
 
     pub(super) fn rebalance_ms(&self) -> u64 {
-        let each = self
-            .members
-            .values()
-            .map(|it| millis(it.saved.rebalance_ms));
-        each.max().unwrap_or(0)
+        let timeouts = self.members.values().map(|it| it.saved.rebalance_ms);
+        timeouts.max().map_or(0, millis)
     }
 
     pub(super) fn insert(&mut self, member: Member) {
@@ -189,11 +181,9 @@ impl ClassicGroup {
                 _ => drop(self.offered.remove(&protocol.name)),
             }
         }
-        member
-            .saved
-            .instance_id
-            .as_ref()
-            .map(|it| self.instances.remove(it));
+        if let Some(instance_id) = &member.saved.instance_id {
+            self.instances.remove(instance_id);
+        }
         self.joined -= usize::from(member.joining.is_some());
         self.bytes -= member.bytes();
         Some(member)
@@ -208,15 +198,12 @@ impl ClassicGroup {
     pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let first = member.protocols.iter().find(|it| self.all_offer(&it.name));
-            first
-                .into_iter()
-                .for_each(|it| *votes.entry(&it.name).or_default() += 1);
+            if let Some(first) = member.protocols.iter().find(|it| self.all_offer(&it.name)) {
+                *votes.entry(&first.name).or_default() += 1;
+            }
         }
-        votes
-            .into_iter()
-            .max_by_key(|(_, votes)| *votes)
-            .map(|(name, _)| name.into())
+        let (winner, _) = votes.into_iter().max_by_key(|(_, votes)| *votes)?;
+        Some(winner.into())
     }
 
     /// Validates that the member exists, and that the instance id, if any, belongs to it.
@@ -231,10 +218,7 @@ impl ClassicGroup {
     /// Restarts the member's session timeout, after a request from the member or a response to it.
     pub fn refresh(&self, step: &mut Step, id: &str) {
         if let Some(member) = self.members.get(id) {
-            step.set(
-                GroupTimer::Session(id.into()),
-                millis(member.saved.session_ms),
-            );
+            step.set_session(id, member.saved.session_ms);
         }
     }
 
@@ -271,24 +255,34 @@ impl ClassicGroup {
 
 /// Validates the fields of a JoinGroup that do not depend on its group.
 pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
-    if !(settings.min_session_ms..=settings.max_session_ms)
-        .contains(&millis(request.session_timeout_ms))
-    {
+    let session_ms = millis(request.session_timeout_ms);
+    if !(settings.min_session_ms..=settings.max_session_ms).contains(&session_ms) {
         return Err(ErrorCode::InvalidSessionTimeout);
     }
     if request.protocol_type.is_empty() || !(1..=PROTOCOLS_MAX).contains(&request.protocols.len()) {
-        Err(ErrorCode::InconsistentGroupProtocol)
-    } else {
-        Ok(())
+        return Err(ErrorCode::InconsistentGroupProtocol);
+    }
+    Ok(())
+}
+
+/// Checks the protocol type and name of a SyncGroup, where it has them, against the group's.
+pub fn check_protocol(
+    request: &SyncGroupRequest,
+    protocol_type: &str,
+    protocol: Option<&str>,
+) -> Result<(), ErrorCode> {
+    match (&request.protocol_type, request.protocol_name.as_deref()) {
+        (Some(it), _) if it != protocol_type => Err(ErrorCode::InconsistentGroupProtocol),
+        (_, name @ Some(_)) if name != protocol => Err(ErrorCode::InconsistentGroupProtocol),
+        _ => Ok(()),
     }
 }
 
 /// Builds a JoinGroup response with this error.
 pub fn join_error(error: ErrorCode, member_id: &str) -> Response {
-    let member_id = member_id.into();
     Response::JoinGroup(JoinGroupResponse {
         error,
-        member_id,
+        member_id: member_id.into(),
         ..JoinGroupResponse::default()
     })
 }

@@ -46,18 +46,13 @@ impl ClassicGroup {
         assert!(!has_syncs, "a SyncGroup outlives its generation");
         self.joined_in_delay = None;
         let is_late = |it: &&Member| it.joining.is_none() && it.saved.instance_id.is_none();
-        for id in Vec::from_iter(
-            self.members
-                .values()
-                .filter(is_late)
-                .map(|it| it.saved.member_id.clone()),
-        ) {
+        let late = self.members.values().filter(is_late);
+        for id in Vec::from_iter(late.map(|it| it.saved.member_id.clone())) {
             self.remove(step, &id, ErrorCode::UnknownMemberId);
         }
         let leader = self.leader.iter().filter_map(|id| self.members.get(id));
-        let leader = leader
-            .chain(self.members.values())
-            .find(|it| it.joining.is_some());
+        let mut candidates = leader.chain(self.members.values());
+        let leader = candidates.find(|it| it.joining.is_some());
         self.leader = leader.map(|it| it.saved.member_id.clone());
         if self.leader.is_none() && !self.members.is_empty() {
             // No member has joined, so there is no leader. Keep waiting; a later join ends the wait as usual.
@@ -77,10 +72,8 @@ impl ClassicGroup {
         if self.has_unsaved_id && !planted!(step, StaticMemberIdNotStored) {
             self.save(step);
         }
-        let joining = self
-            .members
-            .iter_mut()
-            .filter_map(|(id, it)| Some((id.clone(), it.joining.take()?)));
+        let members = self.members.iter_mut();
+        let joining = members.filter_map(|(id, it)| Some((id.clone(), it.joining.take()?)));
         let joining = Vec::from_iter(joining);
         assert_eq!(joining.len(), self.joined, "joins are miscounted");
         self.joined = 0;
@@ -93,15 +86,12 @@ impl ClassicGroup {
     /// Builds this member's JoinGroup response for the current generation. Only the leader gets the member list.
     pub(super) fn generation_for(&self, id: &str) -> JoinGroupResponse {
         let leads = self.leader.as_deref() == Some(id);
-        let members = self
-            .members
-            .values()
-            .take_while(|_| leads)
-            .map(|it| JoinedMember {
-                member_id: it.saved.member_id.clone(),
-                group_instance_id: it.saved.instance_id.clone(),
-                metadata: it.metadata(self.protocol.as_deref()),
-            });
+        let listed = self.members.values().take_while(|_| leads);
+        let members = listed.map(|it| JoinedMember {
+            member_id: it.saved.member_id.clone(),
+            group_instance_id: it.saved.instance_id.clone(),
+            metadata: it.metadata(self.protocol.as_deref()),
+        });
         JoinGroupResponse {
             generation_id: self.generation,
             protocol_type: Some(self.protocol_type.clone()),
@@ -118,10 +108,8 @@ impl ClassicGroup {
         step: &mut Step,
         response: impl Fn(&ClassicGroup, &str) -> Response,
     ) {
-        let syncing = self
-            .members
-            .iter_mut()
-            .filter_map(|(id, it)| Some((id.clone(), it.syncing.take()?)));
+        let members = self.members.iter_mut();
+        let syncing = members.filter_map(|(id, it)| Some((id.clone(), it.syncing.take()?)));
         for (id, ticket) in Vec::from_iter(syncing) {
             step.reply(ticket, response(self, &id));
             self.refresh(step, &id);
@@ -189,16 +177,13 @@ impl ClassicGroup {
 
     /// Ends the join phase, or restarts the initial delay while members keep joining, up to the timeout (KIP-134).
     fn stop_waiting(&mut self, step: &mut Step) {
-        let left_ms = self
-            .rebalance_ms()
-            .saturating_sub(step.context.now.millis_since(self.since));
+        let waited_ms = step.context.now.millis_since(self.since);
+        let left_ms = self.rebalance_ms().saturating_sub(waited_ms);
         if self.joined_in_delay != Some(true) || left_ms == 0 {
             return self.complete_join(step);
         }
         self.joined_in_delay = Some(false);
-        step.set(
-            GroupTimer::Rebalance,
-            left_ms.min(step.settings().initial_rebalance_delay_ms),
-        );
+        let delay_ms = step.settings().initial_rebalance_delay_ms;
+        step.set(GroupTimer::Rebalance, left_ms.min(delay_ms));
     }
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::members::{join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase};
+use super::members::{
+    check_protocol, join_error, pending_bytes, sync_error, ClassicGroup, Member, Phase,
+};
 use crate::api::*;
 use crate::contract::RebalanceCause;
 use crate::error_code::ErrorCode;
-use crate::group::deadlines::GroupTimer;
 use crate::group::record::ClassicMember;
-use crate::group::step::{millis, Step};
+use crate::group::step::Step;
 
 /// Builds a member from its JoinGroup. The metadata is copied, because a slice would keep the whole frame in memory.
 fn member_of(request: &JoinGroupRequest, member_id: String) -> Member {
@@ -47,17 +48,14 @@ impl ClassicGroup {
         } else {
             Some(self.check_member(id, instance)?)
         };
-        let member = member_of(
-            request,
-            if id.is_empty() {
-                step.new_member_id(instance.unwrap_or(&request.client.id))
-            } else {
-                id.clone()
-            },
-        );
-        let more = member
-            .bytes()
-            .saturating_sub(before.map_or(0, Member::bytes));
+        let member_id = if id.is_empty() {
+            step.new_member_id(instance.unwrap_or(&request.client.id))
+        } else {
+            id.clone()
+        };
+        let member = member_of(request, member_id);
+        let held = before.map_or(0, Member::bytes);
+        let more = member.bytes().saturating_sub(held);
         let is_full = before.is_none() && self.members.len() as u64 >= step.settings().max_size;
         if is_full || !step.has_capacity(self.bytes, more) {
             return Err(ErrorCode::GroupMaxSizeReached);
@@ -83,10 +81,7 @@ impl ClassicGroup {
     /// Responds with MEMBER_ID_REQUIRED, so that a client's retries do not each create a member (KIP-394).
     fn require_member_id(&mut self, step: &mut Step, Member { saved, .. }: Member) {
         step.respond(join_error(ErrorCode::MemberIdRequired, &saved.member_id));
-        step.set(
-            GroupTimer::Session(saved.member_id.clone()),
-            millis(saved.session_ms),
-        );
+        step.set_session(&saved.member_id, saved.session_ms);
         self.bytes += pending_bytes(&saved.member_id);
         self.pending.insert(saved.member_id);
     }
@@ -106,10 +101,8 @@ impl ClassicGroup {
     /// group rejoins to force a rebalance, for example when a topic has gained partitions.
     fn rejoin(&mut self, step: &mut Step, mut member: Member) {
         let id = member.saved.member_id.clone();
-        let is_same = self
-            .members
-            .get(&id)
-            .is_some_and(|it| it.protocols == member.protocols);
+        let known = self.members.get(&id);
+        let is_same = known.is_some_and(|it| it.protocols == member.protocols);
         let keeps_generation = match self.phase {
             Phase::CompletingRebalance => is_same,
             Phase::Stable => is_same && self.leader.as_ref() != Some(&id),
@@ -138,11 +131,8 @@ impl ClassicGroup {
     fn replace(&mut self, step: &mut Step, old: &str, mut member: Member, may_skip: bool) {
         let id = member.saved.member_id.clone();
         let before = self.remove(step, old, ErrorCode::FencedInstanceId);
-        member.saved.assignment = before
-            .filter(|_| !planted!(step, ReturningStaticMemberGetsNothing))
-            .unwrap_or_default()
-            .saved
-            .assignment;
+        let before = before.filter(|_| !planted!(step, ReturningStaticMemberGetsNothing));
+        member.saved.assignment = before.unwrap_or_default().saved.assignment;
         let leads = self.leader.as_deref() == Some(old);
         if leads {
             self.leader = Some(id.clone());
@@ -173,29 +163,18 @@ impl ClassicGroup {
         generation: i32,
     ) -> Result<(), ErrorCode> {
         self.check_member(id, instance_id)?;
-        if generation == self.generation {
-            Ok(())
-        } else {
-            Err(ErrorCode::IllegalGeneration)
+        if generation != self.generation {
+            return Err(ErrorCode::IllegalGeneration);
         }
+        Ok(())
     }
 
     /// Handles SyncGroup.
     pub fn sync(&mut self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let id = &request.member_id;
-        self.check_generation(
-            id,
-            request.group_instance_id.as_deref(),
-            request.generation_id,
-        )?;
-        let other_type = request
-            .protocol_type
-            .as_ref()
-            .is_some_and(|it| *it != self.protocol_type);
-        if other_type || (request.protocol_name.is_some() && request.protocol_name != self.protocol)
-        {
-            return Err(ErrorCode::InconsistentGroupProtocol);
-        }
+        let instance = request.group_instance_id.as_deref();
+        self.check_generation(id, instance, request.generation_id)?;
+        check_protocol(request, &self.protocol_type, self.protocol.as_deref())?;
         if self.phase == Phase::PreparingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
         }
@@ -206,12 +185,10 @@ impl ClassicGroup {
         self.refresh(step, id);
         if self.phase == Phase::Stable {
             step.respond(self.assignment_for(id));
-        } else if let Some(earlier) = self
-            .members
-            .get_mut(id)
-            .and_then(|it| it.syncing.replace(step.context.ticket))
-        {
-            step.reply(earlier, sync_error(ErrorCode::RebalanceInProgress));
+        } else if let Some(member) = self.members.get_mut(id) {
+            if let Some(earlier) = member.syncing.replace(step.context.ticket) {
+                step.reply(earlier, sync_error(ErrorCode::RebalanceInProgress));
+            }
         }
         Ok(())
     }
@@ -227,11 +204,8 @@ impl ClassicGroup {
             .map(|it| (&it.member_id, &it.assignment))
             .collect();
         let of = |id: &String| given.get(id).map_or(&[][..], |it| &it[..]);
-        let before: usize = self
-            .members
-            .values()
-            .map(|it| it.saved.assignment.len())
-            .sum();
+        let assigned = self.members.values().map(|it| &it.saved.assignment);
+        let before: usize = assigned.map(Bytes::len).sum();
         let after: usize = self.members.keys().map(|id| of(id).len()).sum();
         if !step.has_capacity(self.bytes, 2 * after.saturating_sub(before) as u64) {
             // Kafka returns this error for an assignment that is too large for a batch.
@@ -251,25 +225,19 @@ impl ClassicGroup {
     }
 
     fn assignment_for(&self, id: &str) -> Response {
+        let assignment = self.members.get(id).map(|it| &it.saved.assignment);
         Response::SyncGroup(SyncGroupResponse {
             error: ErrorCode::None,
             protocol_type: Some(self.protocol_type.clone()),
             protocol_name: self.protocol.clone(),
-            assignment: self
-                .members
-                .get(id)
-                .map(|it| it.saved.assignment.clone())
-                .unwrap_or_default(),
+            assignment: assignment.cloned().unwrap_or_default(),
         })
     }
 
     /// Handles Heartbeat. The session is renewed even if the response is REBALANCE_IN_PROGRESS.
     pub fn heartbeat(&self, step: &mut Step, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
-        self.check_generation(
-            &request.member_id,
-            request.group_instance_id.as_deref(),
-            request.generation_id,
-        )?;
+        let instance = request.group_instance_id.as_deref();
+        self.check_generation(&request.member_id, instance, request.generation_id)?;
         if !planted!(step, HeartbeatDoesNotRenewSession) {
             self.refresh(step, &request.member_id);
         }
@@ -322,11 +290,8 @@ impl ClassicGroup {
         {
             return Ok(());
         }
-        self.check_generation(
-            &request.member_id,
-            request.group_instance_id.as_deref(),
-            request.epoch,
-        )?;
+        let instance = request.group_instance_id.as_deref();
+        self.check_generation(&request.member_id, instance, request.epoch)?;
         if self.phase == Phase::CompletingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
         }

@@ -49,11 +49,7 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
         }
     }
     // Topics with few subscribers go first, before other topics have loaded those members.
-    let mut order = Vec::from_iter(
-        owners
-            .iter_mut()
-            .map(|(id, owners)| (&topics[id].1, owners)),
-    );
+    let mut order = Vec::from_iter(owners.iter_mut().map(|(id, it)| (&topics[id].1, it)));
     order.sort_by_key(|(subscribers, _)| subscribers.len());
     for (subscribers, owners) in &mut order {
         assign_unowned(subscribers, owners, &mut loads);
@@ -68,11 +64,10 @@ pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
     }
     let mut targets = vec![Partitions::new(); before.len()];
     for (id, owners) in owners {
-        for (index, member) in (0..)
-            .zip(owners)
-            .filter_map(|(index, owner)| Some((index, owner?)))
-        {
-            targets[member].insert((id, index));
+        for (index, owner) in (0..).zip(owners) {
+            if let Some(member) = owner {
+                targets[member].insert((id, index));
+            }
         }
     }
     targets
@@ -105,12 +100,10 @@ fn rebalance_topic(
         return 0;
     }
     let mut owned: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (index, member) in owners
-        .iter()
-        .enumerate()
-        .filter_map(|(index, it)| Some((index, (*it)?)))
-    {
-        owned.entry(member).or_default().push(index);
+    for (index, owner) in owners.iter().enumerate() {
+        if let Some(member) = *owner {
+            owned.entry(member).or_default().push(index);
+        }
     }
     let mut most_loaded: BTreeSet<(usize, usize)> =
         owned.keys().map(|it| (loads[*it], *it)).collect();
@@ -120,11 +113,8 @@ fn rebalance_topic(
     while let (Some((most, giver)), Some(&(least, taker))) =
         (most_loaded.pop_last(), least_loaded.first())
     {
-        let Some(index) = owned
-            .get_mut(&giver)
-            .and_then(Vec::pop)
-            .filter(|_| most > least + 1)
-        else {
+        let last_owned = owned.get_mut(&giver).and_then(Vec::pop);
+        let Some(index) = last_owned.filter(|_| most > least + 1) else {
             continue;
         };
         (owners[index], loads[giver], loads[taker]) = (Some(taker), most - 1, least + 1);

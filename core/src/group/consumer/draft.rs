@@ -8,11 +8,11 @@ use super::assignor::{range, uniform, Topics, ASSIGNORS};
 use super::topics::Subscribed;
 use crate::codec::Wire;
 use crate::contract::RebalanceCause;
-use crate::group::assignment::{by_topic, Current, PartitionEpochs, Partitions, Progress};
+use crate::group::assignment::{Current, PartitionEpochs, Partitions, Progress};
 use crate::group::deadlines::GroupTimer;
-use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
+use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
-use crate::group::step::{millis, Step};
+use crate::group::step::Step;
 use crate::image::{AuthorizerMode, GroupConfig};
 
 /// The epoch of a new group's empty assignment. It is not 0, because member epoch 0 means that a member is joining.
@@ -28,18 +28,10 @@ pub(super) fn key_bytes(step: &Step, member_id: &str) -> u64 {
 
 /// Returns the assignor that most members prefer.
 pub fn preferred_assignor(group: &ConsumerGroup) -> &'static str {
-    let votes = |name: &&str| {
-        group
-            .members
-            .values()
-            .filter(|it| it.assignor.as_deref() == Some(name))
-            .count()
-    };
-    ASSIGNORS
-        .into_iter()
-        .rev()
-        .max_by_key(votes)
-        .unwrap_or_default()
+    let wishes = || group.members.values().flat_map(|it| &it.assignor);
+    let votes = |name: &&str| wishes().filter(|it| it == name).count();
+    let winner = ASSIGNORS.into_iter().rev().max_by_key(votes);
+    winner.unwrap_or_default()
 }
 
 /// A copy-on-write view of a consumer group during one decision. The hard state is copied when the decision first
@@ -73,26 +65,19 @@ impl<'a> Draft<'a> {
             if self.group.current_of(id).progress == Progress::Unrevoked
                 && !planted!(step, NoRevokeTimeoutAfterLoad)
             {
-                step.set(
-                    GroupTimer::Revocation(id.clone()),
-                    millis(member.rebalance_ms),
-                );
+                step.set_revocation(id, member.rebalance_ms);
             }
         }
     }
 
     /// Restarts the member's session timeout.
     pub(super) fn refresh(&self, step: &mut Step, id: &str) {
-        let own = self
-            .group
-            .members
-            .get(id)
-            .and_then(|it| it.classic.as_ref());
-        let of_group = || GroupConfig::of(step.image(), step.settings(), &step.group).session_ms;
-        step.set(
-            GroupTimer::Session(id.into()),
-            own.map_or_else(of_group, |it| millis(it.session_ms)),
-        );
+        let member = self.group.members.get(id);
+        if let Some(classic) = member.and_then(|it| it.classic.as_ref()) {
+            return step.set_session(id, classic.session_ms);
+        }
+        let config = GroupConfig::of(step.image(), step.settings(), &step.group);
+        step.set(GroupTimer::Session(id.into()), config.session_ms);
     }
 
     /// Whether the group has capacity for this member, either in place of the member `before` or as a new one.
@@ -107,11 +92,8 @@ impl<'a> Draft<'a> {
         let before = before.and_then(|id| Some(bytes(id, self.group.members.get(id)?)));
         let is_full = before.is_none()
             && self.group.members.len() as u64 >= step.settings().consumer_max_size;
-        !is_full
-            && step.has_capacity(
-                step.stored,
-                bytes(id, member).saturating_sub(before.unwrap_or(0)),
-            )
+        let more = bytes(id, member).saturating_sub(before.unwrap_or(0));
+        !is_full && step.has_capacity(step.stored, more)
     }
 
     /// Adds a member or updates its metadata, and marks the group as changed if that needs a new epoch.
@@ -159,27 +141,14 @@ impl<'a> Draft<'a> {
     pub(super) fn replace(&mut self, step: &mut Step, old: &str, new: &str) {
         let member = self.group.members.get(old).cloned();
         let target = self.group.target_of(old);
-        let assigned = self
-            .group
-            .current_of(old)
-            .owned()
-            .map(|it| (*it, 0))
-            .collect();
+        let before = self.group.current_of(old);
         let current = Current {
-            assigned,
+            assigned: before.owned().map(|it| (*it, 0)).collect(),
             ..Current::default()
         };
         self.forget(step, old);
         self.write(step, Change::Member(new.into(), member));
-        self.write(
-            step,
-            Change::Target(
-                new.into(),
-                Some(TargetValue {
-                    topics: by_topic(&*target),
-                }),
-            ),
-        );
+        self.write(step, Change::target(new, &target));
         self.write(step, Change::Current(new.into(), Some(current.value())));
     }
 
@@ -252,14 +221,7 @@ impl<'a> Draft<'a> {
             .zip(targets)
             .filter(|((_, before), target)| **before != *target)
             .filter(|(_, target)| !(target.is_empty() && planted!(step, EmptyTargetNotWritten)));
-        let changed = changed.map(|(((id, _), _), target)| {
-            Change::Target(
-                id.to_string(),
-                Some(TargetValue {
-                    topics: by_topic(&target),
-                }),
-            )
-        });
+        let changed = changed.map(|(((id, _), _), target)| Change::target(id, &target));
         let work: usize = topics
             .values()
             .map(|(count, subscribers)| *count as usize + subscribers.len())
@@ -332,16 +294,9 @@ impl<'a> Draft<'a> {
             };
         if next != *before {
             step.write(Change::Current(id.into(), Some(next.value())));
-            match self
-                .group
-                .members
-                .get(id)
-                .filter(|_| next.progress == Progress::Unrevoked)
-            {
-                Some(member) => step.set(
-                    GroupTimer::Revocation(id.into()),
-                    millis(member.rebalance_ms),
-                ),
+            let member = self.group.members.get(id);
+            match member.filter(|_| next.progress == Progress::Unrevoked) {
+                Some(member) => step.set_revocation(id, member.rebalance_ms),
                 None => step.cancel(GroupTimer::Revocation(id.into())),
             }
         }

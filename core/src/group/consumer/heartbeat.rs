@@ -54,28 +54,21 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
     if let Some((_, why)) = faults.into_iter().find(|(applies, _)| *applies) {
         return Err((ErrorCode::InvalidRequest, why));
     }
-    if request
-        .server_assignor
-        .as_deref()
-        .is_some_and(|it| !ASSIGNORS.contains(&it))
-    {
+    let assignor = request.server_assignor.as_deref();
+    if assignor.is_some_and(|it| !ASSIGNORS.contains(&it)) {
         return Err((
             ErrorCode::UnsupportedAssignor,
             "the server assignor must be uniform or range",
         ));
     }
-    if request
-        .topic_regex
-        .as_deref()
-        .is_some_and(|it| !it.is_empty() && compile(it).is_none())
-    {
-        Err((
+    let regex = request.topic_regex.as_deref();
+    if regex.is_some_and(|it| !it.is_empty() && compile(it).is_none()) {
+        return Err((
             ErrorCode::InvalidRegularExpression,
             "the regular expression is invalid or too large",
-        ))
-    } else {
-        Ok(())
+        ));
     }
+    Ok(())
 }
 
 /// Sorts and deduplicates topic names, as a record stores them.
@@ -92,10 +85,8 @@ fn updated_member(
     request: &ConsumerGroupHeartbeatRequest,
     level: i16,
 ) -> Option<MemberValue> {
-    let regex = request
-        .topic_regex
-        .as_ref()
-        .or(before.and_then(|it| it.topic_regex.as_ref()));
+    let stored_regex = before.and_then(|it| it.topic_regex.as_ref());
+    let regex = request.topic_regex.as_ref().or(stored_regex);
     let regex = regex.filter(|it| !it.is_empty());
     let identity = regex
         .filter(|_| level >= SECURITY_SINCE)
@@ -114,15 +105,13 @@ fn updated_member(
         return None;
     }
     let before = before.cloned().unwrap_or_default();
+    let topic_names = request.topic_names.as_deref();
     Some(MemberValue {
         instance_id: request.instance_id.clone().or(before.instance_id),
         rack_id: request.rack_id.clone().or(before.rack_id),
         client_id: request.client.id.clone(),
         client_host: request.client.host.clone(),
-        topic_names: request
-            .topic_names
-            .as_deref()
-            .map_or(before.topic_names, sorted_unique),
+        topic_names: topic_names.map_or(before.topic_names, sorted_unique),
         topic_regex: regex.cloned(),
         rebalance_ms: Some(request.rebalance_timeout_ms)
             .filter(|it| *it >= 0)
@@ -205,28 +194,23 @@ impl Draft<'_> {
             old = self.predecessor(&id, instance_id)?;
         } else {
             self.check_member(&id, instance_id)?;
-            check_epoch(
-                &self.group.current_of(&id),
-                request.member_epoch,
-                owned.as_ref(),
-            )?;
+            let current = self.group.current_of(&id);
+            check_epoch(&current, request.member_epoch, owned.as_ref())?;
         }
         let was = old.as_deref().unwrap_or(&id);
         let stored = self.group.members.get(was).map(|it| &**it);
         let member = updated_member(stored, request, step.image().level());
-        if member
-            .as_ref()
-            .is_some_and(|it| !self.has_capacity(step, &id, it, Some(was)))
-        {
+        let fits = |it| self.has_capacity(step, &id, it, Some(was));
+        if !member.as_ref().is_none_or(fits) {
             return Err((
                 ErrorCode::GroupMaxSizeReached,
                 "the group is full, or the broker has no more memory for groups",
             ));
         }
         old.iter().for_each(|old| self.replace(step, old, &id));
-        member
-            .into_iter()
-            .for_each(|member| self.set_member(step, &id, member));
+        if let Some(member) = member {
+            self.set_member(step, &id, member);
+        }
         self.update(step);
         let before = self.group.current_of(&id);
         let current = self.reconcile(step, &id, owned.as_ref());
@@ -295,24 +279,18 @@ impl Draft<'_> {
         if request.epoch < 0 && self.group.members.is_empty() {
             return Ok(());
         }
-        let member = self
-            .check_member(&request.member_id, None)
-            .map_err(|(code, _)| code)?;
+        let member = self.group.members.get(&request.member_id);
+        let member = member.ok_or(ErrorCode::UnknownMemberId)?;
         if member.classic.is_none() && !request.knows_epochs {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let current = self.group.current_of(&request.member_id);
         let has_owned_since = |it: &TopicCommit| {
-            let id = *step
-                .image()
-                .names()
-                .get(&it.topic.name)
-                .unwrap_or(&it.topic.id);
+            let named = step.image().names().get(&it.topic.name);
+            let id = *named.unwrap_or(&it.topic.id);
             it.partitions.iter().all(|part| {
-                let since = current
-                    .assigned
-                    .get(&(id, part.index))
-                    .or(current.revoking.get(&(id, part.index)));
+                let key = (id, part.index);
+                let since = current.assigned.get(&key).or(current.revoking.get(&key));
                 since.is_some_and(|since| *since <= request.epoch)
                     || planted!(step, AcceptCommitFromBeforeAssignment)
             })
@@ -333,11 +311,8 @@ impl Draft<'_> {
         if id.is_empty() && query.member_epoch < 0 {
             return Ok(());
         }
-        match &self
-            .check_member(id, None)
-            .map_err(|(code, _)| code)?
-            .classic
-        {
+        let member = self.check_member(id, None).map_err(|(code, _)| code)?;
+        match &member.classic {
             _ if query.member_epoch == self.group.current_of(id).epoch => Ok(()),
             Some(_) => Err(ErrorCode::IllegalGeneration),
             None => Err(ErrorCode::StaleMemberEpoch),

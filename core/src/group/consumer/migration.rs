@@ -11,12 +11,12 @@ use super::draft::{key_bytes, Draft, FIRST_EPOCH};
 use super::heartbeat::{sorted_unique, Refusal};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::assignment::{by_topic, Current, Partitions, Progress};
-use crate::group::classic::{join_error, ClassicGroup};
+use crate::group::assignment::{Current, Partitions, Progress};
+use crate::group::classic::{check_protocol, join_error, ClassicGroup};
 use crate::group::deadlines::GroupTimer;
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
-use crate::group::step::{millis, Step};
+use crate::group::step::Step;
 use crate::image::Image;
 
 /// Converts a classic member, and parses the subscription of its first protocol. Returns `None` if that is malformed.
@@ -46,24 +46,16 @@ fn convert_member(
 }
 
 fn offers(member: &MemberValue, protocol: &str) -> Option<bytes::Bytes> {
-    let offered = member
-        .classic
-        .as_ref()?
-        .protocols
-        .iter()
-        .find(|it| it.name == protocol);
+    let protocols = &member.classic.as_ref()?.protocols;
+    let offered = protocols.iter().find(|it| it.name == protocol);
     offered.map(|it| it.metadata.clone())
 }
 
 /// Returns the partitions that the last generation has assigned to any member.
 fn assigned_in(classic: &ClassicGroup, image: &Image) -> Partitions {
-    let assignments = classic
-        .members
-        .values()
-        .filter_map(|it| embedded::read::<Assignment>(&it.saved.assignment));
-    assignments
-        .flat_map(|it| by_id(image, &it.topics))
-        .collect()
+    let encoded = classic.members.values().map(|it| &it.saved.assignment);
+    let decoded = encoded.filter_map(embedded::read::<Assignment>);
+    decoded.flat_map(|it| by_id(image, &it.topics)).collect()
 }
 
 impl Draft<'_> {
@@ -115,12 +107,7 @@ impl Draft<'_> {
                 ..Current::default()
             };
             changes.push(Change::Member(id.clone(), Some(Arc::new(member))));
-            changes.push(Change::Target(
-                id.clone(),
-                Some(TargetValue {
-                    topics: by_topic(&partitions),
-                }),
-            ));
+            changes.push(Change::target(id, &partitions));
             changes.push(Change::Current(id.clone(), Some(current.value())));
         }
         changes.push(Change::Epoch(Some(EpochValue {
@@ -131,9 +118,9 @@ impl Draft<'_> {
             epoch,
             made_ms: step.wall_ms(),
         })));
-        changes
-            .into_iter()
-            .for_each(|change| self.write(step, change));
+        for change in changes {
+            self.write(step, change);
+        }
         Ok(())
     }
 
@@ -145,12 +132,8 @@ impl Draft<'_> {
     /// Writes the records that make this a classic group, which then rebalances. All members, if any, must be classic.
     pub fn downgrade(&mut self, step: &mut Step) -> Arc<ClassicValue> {
         let group = &self.group;
-        let first = group
-            .members
-            .values()
-            .next()
-            .and_then(|it| it.classic.as_ref());
-        let mut names = first.iter().flat_map(|it| &it.protocols).map(|it| &it.name);
+        let first = group.members.values().take(1).flat_map(|it| &it.classic);
+        let mut names = first.flat_map(|it| &it.protocols).map(|it| &it.name);
         let protocol = names
             .find(|name| group.members.values().all(|it| offers(it, name).is_some()))
             .cloned();
@@ -171,17 +154,13 @@ impl Draft<'_> {
                 &Partitions::from_iter(group.current_of(id).owned().copied()),
             ),
         });
+        let epochs = group.current.values().map(|it| it.epoch);
+        let newest = epochs.filter(|epoch| *epoch >= FIRST_EPOCH).max();
         let value = Arc::new(ClassicValue {
             protocol_type: CONSUMER.into(),
             // Most members are at the highest member epoch, so they can commit before they rejoin. A static member
             // that has just returned has no epoch yet.
-            generation: group
-                .current
-                .values()
-                .map(|it| it.epoch)
-                .filter(|epoch| *epoch >= FIRST_EPOCH)
-                .max()
-                .unwrap_or(group.epoch()),
+            generation: newest.unwrap_or(group.epoch()),
             members: members.collect(),
             protocol,
             leader: None,
@@ -190,29 +169,19 @@ impl Draft<'_> {
         for member in &value.members {
             self.forget(step, &member.member_id);
         }
-        for change in [
-            Change::TargetEpoch(None),
-            Change::Epoch(None),
-            Change::Classic(Some(value.clone())),
-        ] {
-            self.write(step, change);
-        }
+        self.write(step, Change::TargetEpoch(None));
+        self.write(step, Change::Epoch(None));
+        self.write(step, Change::Classic(Some(value.clone())));
         value
     }
 
     /// Handles a classic member's JoinGroup like a full heartbeat. The member must send SyncGroup next.
     pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
         let saved = ClassicMember::of(request);
-        let classic = || {
-            self.group
-                .members
-                .values()
-                .filter(|it| it.classic.is_some())
-        };
-        let shares = request
-            .protocols
-            .iter()
-            .any(|one| classic().all(|it| offers(it, &one.name).is_some()));
+        let members = &self.group.members;
+        let classic = || members.values().filter(|it| it.classic.is_some());
+        let all_offer = |name| classic().all(|it| offers(it, name).is_some());
+        let shares = request.protocols.iter().any(|it| all_offer(&it.name));
         let converted = convert_member(&saved, &request.protocols)
             .filter(|_| shares && request.protocol_type == CONSUMER);
         let (member, subscription) = converted.ok_or(ErrorCode::InconsistentGroupProtocol)?;
@@ -221,10 +190,8 @@ impl Draft<'_> {
         let mut old = None;
         // An evicted cooperative member must learn that it has lost its partitions. Nothing records the ids of
         // MEMBER_ID_REQUIRED, so a new member that claims partitions skips that round.
-        let claims_partitions = subscription
-            .owned
-            .iter()
-            .any(|it| !it.partitions.is_empty());
+        let owned = &subscription.owned;
+        let claims_partitions = owned.iter().any(|it| !it.partitions.is_empty());
         if id.is_empty() {
             id = step.new_member_id(instance.unwrap_or(&saved.client_id));
             old = instance
@@ -243,12 +210,9 @@ impl Draft<'_> {
         old.iter().for_each(|old| self.replace(step, old, &id));
         self.set_member(step, &id, member);
         self.update(step);
-        let current = self.reconcile(step, &id, Some(&by_id(step.image(), &subscription.owned)));
+        let current = self.reconcile(step, &id, Some(&by_id(step.image(), owned)));
         self.refresh(step, &id);
-        step.set(
-            GroupTimer::Revocation(id.clone()),
-            millis(saved.rebalance_ms),
-        );
+        step.set_revocation(&id, saved.rebalance_ms);
         step.respond(Response::JoinGroup(JoinGroupResponse {
             generation_id: current.epoch,
             protocol_type: Some(CONSUMER.into()),
@@ -266,10 +230,8 @@ impl Draft<'_> {
         instance_id: Option<&str>,
         generation: i32,
     ) -> Result<&MemberValue, ErrorCode> {
-        match self
-            .check_member(id, instance_id)
-            .map_err(|(code, _)| code)?
-        {
+        let member = self.check_member(id, instance_id);
+        match member.map_err(|(code, _)| code)? {
             MemberValue { classic: None, .. } => Err(ErrorCode::UnknownMemberId),
             _ if self.group.current_of(id).epoch != generation => Err(ErrorCode::IllegalGeneration),
             member => Ok(member),
@@ -279,35 +241,19 @@ impl Draft<'_> {
     /// Handles a classic member's SyncGroup, and responds with its currently assigned partitions.
     pub fn sync(&self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let id = &request.member_id;
-        let member = self.check_classic_member(
-            id,
-            request.group_instance_id.as_deref(),
-            request.generation_id,
-        )?;
-        let protocol_name = member
-            .classic
-            .iter()
-            .flat_map(|it| &it.protocols)
-            .next()
-            .map(|it| it.name.clone());
-        let other_type = request
-            .protocol_type
-            .as_ref()
-            .is_some_and(|it| it != CONSUMER);
-        if other_type || (request.protocol_name.is_some() && request.protocol_name != protocol_name)
-        {
-            return Err(ErrorCode::InconsistentGroupProtocol);
-        }
+        let instance = request.group_instance_id.as_deref();
+        let member = self.check_classic_member(id, instance, request.generation_id)?;
+        let mut protocols = member.classic.iter().flat_map(|it| &it.protocols);
+        let protocol_name = protocols.next().map(|it| it.name.clone());
+        check_protocol(request, CONSUMER, protocol_name.as_deref())?;
         step.cancel(GroupTimer::Revocation(id.clone()));
         self.refresh(step, id);
+        let current = self.group.current_of(id);
         step.respond(Response::SyncGroup(SyncGroupResponse {
             error: ErrorCode::None,
             protocol_type: Some(CONSUMER.into()),
             protocol_name,
-            assignment: embedded::assignment(
-                step.image(),
-                self.group.current_of(id).assigned.keys(),
-            ),
+            assignment: embedded::assignment(step.image(), current.assigned.keys()),
         }));
         Ok(())
     }
@@ -319,13 +265,9 @@ impl Draft<'_> {
         request: &HeartbeatRequest,
     ) -> Result<(), ErrorCode> {
         let id = &request.member_id;
-        let rebalance_ms = self
-            .check_classic_member(
-                id,
-                request.group_instance_id.as_deref(),
-                request.generation_id,
-            )?
-            .rebalance_ms;
+        let instance = request.group_instance_id.as_deref();
+        let member = self.check_classic_member(id, instance, request.generation_id)?;
+        let rebalance_ms = member.rebalance_ms;
         self.update(step);
         self.refresh(step, id);
         let current = self.group.current_of(id);
@@ -337,7 +279,7 @@ impl Draft<'_> {
             Progress::Unreleased => target.iter().any(|it| !self.group.owners.contains_key(it)),
         };
         if must_rejoin && step.left_ms(GroupTimer::Revocation(id.clone())).is_none() {
-            step.set(GroupTimer::Revocation(id.clone()), millis(rebalance_ms));
+            step.set_revocation(id, rebalance_ms);
         }
         let error = if must_rejoin {
             ErrorCode::RebalanceInProgress
@@ -356,14 +298,11 @@ impl Draft<'_> {
                 .and_then(|it| self.group.instance(it))
                 .filter(|_| leaving.member_id.is_empty());
             let id = known.unwrap_or(&leaving.member_id).to_string();
-            let refusal = self.check_member(&id, instance).err();
-            refusal.map_or_else(
-                || {
-                    self.remove(step, &id);
-                    ErrorCode::None
-                },
-                |(code, _)| code,
-            )
+            if let Err((code, _)) = self.check_member(&id, instance) {
+                return code;
+            }
+            self.remove(step, &id);
+            ErrorCode::None
         });
         let outcomes = outcomes.collect();
         self.update(step);

@@ -59,10 +59,8 @@ struct Matches {
 impl Matches {
     /// Continues the search while `work` is left. Returns true if the search is complete.
     fn continue_search(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
-        let (mut found, offset, mut last) =
-            self.search
-                .take()
-                .unwrap_or((BTreeSet::new(), image.offset(), String::new()));
+        let fresh = (BTreeSet::new(), image.offset(), String::new());
+        let (mut found, offset, mut last) = self.search.take().unwrap_or(fresh);
         let compiled = compile(pattern);
         *work = work.saturating_sub(WORK_MAX / 64 * (1 + pattern.len() / 512));
         for (name, id) in image.names().range((Excluded(last.clone()), Unbounded)) {
@@ -118,18 +116,12 @@ impl Subscribed {
             }
             self.checked = None;
         }
-        group
-            .patterns
-            .keys()
-            .all(|pattern| self.matched(pattern).is_some())
+        group.patterns.keys().all(|it| self.matched(it).is_some())
     }
 
     fn matched(&self, pattern: &str) -> Option<&BTreeSet<Uuid>> {
-        self.patterns
-            .get(pattern)?
-            .known
-            .as_ref()
-            .map(|(topics, _)| topics)
+        let (topics, _) = self.patterns.get(pattern)?.known.as_ref()?;
+        Some(topics)
     }
 
     /// Returns the existing topics that these names and expressions select, each with its partition count.
@@ -140,12 +132,9 @@ impl Subscribed {
         patterns: impl IntoIterator<Item = &'a String>,
     ) -> BTreeMap<Uuid, u32> {
         let named = names.into_iter().filter_map(|name| image.names().get(name));
-        let matched = patterns
-            .into_iter()
-            .filter_map(|it| self.matched(it))
-            .flatten();
+        let matched = patterns.into_iter().filter_map(|it| self.matched(it));
         named
-            .chain(matched)
+            .chain(matched.flatten())
             .filter_map(|id| Some((*id, image.topics().get(id)?.partitions())))
             .collect()
     }

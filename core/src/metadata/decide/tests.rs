@@ -431,7 +431,8 @@ fn a_topic_that_an_older_build_has_named_like_the_coordinators_stays_its_users()
         topics: vec![new(TRANSACTIONS_TOPIC, 1)],
         ..Default::default()
     };
-    let decision = create_topics(&image, SPACE, &config, &request, &mut || id(2));
+    let budget = Budget::new(&image, SPACE, &config);
+    let decision = create_topics(budget, &image, &config, &request, &mut || id(2));
     image.apply(&decision.records, 3);
     assert_eq!(image.transactions_topic().map(|it| it.0), Some(id(2)));
 }

@@ -49,11 +49,10 @@ fn validate(acl: &AclBinding) -> Result<(), Refusal> {
 }
 
 fn validate_filter(filter: &AclFilter) -> Result<(), Refusal> {
-    if filter.is_valid() {
-        Ok(())
-    } else {
-        Err(invalid_request("the filter has an unknown code"))
+    if !filter.is_valid() {
+        return Err(invalid_request("the filter has an unknown code"));
     }
+    Ok(())
 }
 
 fn too_many() -> Refusal {
@@ -104,11 +103,8 @@ pub fn delete(
     for filter in &request.filters {
         let (error, error_message) = split(validate_filter(filter));
         let mut matching = Vec::new();
-        for acl in security
-            .acls()
-            .candidates(filter)
-            .take_while(|_| error == ErrorCode::None)
-        {
+        let candidates = security.acls().candidates(filter);
+        for acl in candidates.take_while(|_| error == ErrorCode::None) {
             comparisons += 1;
             if filter.matches(acl) {
                 bytes += acl_bytes(acl);

@@ -13,7 +13,7 @@ use crate::image::security::authorizer_bytes;
 use crate::image::{
     AuthorizerMode, AuthorizerRecord, Image, Record, AUTHORIZER_MODE, SECURITY_SINCE, SUPER_USERS,
 };
-use crate::metadata::space::{doubled, Budget, Refusal};
+use crate::metadata::space::{doubled, invalid_config, Budget, Refusal};
 use crate::principal::Principal;
 
 /// The most bytes of [`SUPER_USERS`], which must fit a string of DescribeConfigs.
@@ -26,16 +26,12 @@ pub fn is_own(resource_type: i8, resource_name: &str, config: &str) -> bool {
         && [AUTHORIZER_MODE, SUPER_USERS].contains(&config)
 }
 
-fn invalid(why: String) -> Refusal {
-    (ErrorCode::InvalidConfig, why)
-}
-
 fn parse_super_users(list: &str) -> Result<Vec<String>, Refusal> {
     let users = BTreeSet::from_iter(list.split(';').map(str::trim).filter(|it| !it.is_empty()));
     let is_valid =
         |it: &str| it == Principal::ANONYMOUS.as_str() || Principal::from_trusted(it).is_user();
     match users.iter().find(|it| !is_valid(it)) {
-        Some(user) => Err(invalid(format!(
+        Some(user) => Err(invalid_config(format!(
             "'{}' cannot be a superuser: write User:NAME",
             Quote(user)
         ))),
@@ -53,23 +49,19 @@ fn changed(before: &AuthorizerRecord, asked: &ConfigChanges) -> Result<Authorize
         return Err((ErrorCode::InvalidRequest, "a config is named twice".into()));
     }
     let mut record = before.clone();
-    for ConfigChange {
-        name,
-        operation,
-        value,
-    } in own
-    {
-        match (&name[..], *operation, value) {
+    for change in own {
+        let name = &change.name[..];
+        match (name, change.operation, &change.value) {
             (AUTHORIZER_MODE, OPERATION_DELETE, _) => record.mode = AuthorizerMode::Off as i8,
             (AUTHORIZER_MODE, OPERATION_SET, Some(value)) => {
                 let mode = AuthorizerMode::named(&value.trim().to_ascii_lowercase());
-                record.mode =
-                    mode.ok_or_else(|| invalid(format!("{name} is off, log or enforce")))? as i8;
+                let unknown = || invalid_config(format!("{name} is off, log or enforce"));
+                record.mode = mode.ok_or_else(unknown)? as i8;
             }
             (_, OPERATION_DELETE, _) => record.super_users.clear(),
             (_, OPERATION_SET, Some(value)) => record.super_users = parse_super_users(value)?,
             _ => {
-                return Err(invalid(format!(
+                return Err(invalid_config(format!(
                     "{name} can only be set to a value, or deleted"
                 )))
             }
@@ -80,23 +72,19 @@ fn changed(before: &AuthorizerRecord, asked: &ConfigChanges) -> Result<Authorize
 
 fn validate(image: &Image, config: &Config, record: &AuthorizerRecord) -> Result<(), Refusal> {
     let enforces = AuthorizerMode::of(record) == AuthorizerMode::Enforce;
+    let is_user = |it: &String| Principal::from_trusted(it).is_user();
     let why = if image.level() < SECURITY_SINCE {
         format!("{AUTHORIZER_MODE} and {SUPER_USERS} need a higher feature level: run `seedlog cluster upgrade` first")
     } else if authorizer_bytes(record) > SUPER_USERS_BYTES_MAX {
         format!("{SUPER_USERS} has at most {SUPER_USERS_BYTES_MAX} bytes")
     } else if enforces && config.settings.has_keyless_peer_port {
         "anybody who reaches a peer port could act as a broker: give every node the same --cluster-key-file first".into()
-    } else if enforces
-        && !record
-            .super_users
-            .iter()
-            .any(|it| Principal::from_trusted(it).is_user())
-    {
+    } else if enforces && !record.super_users.iter().any(is_user) {
         format!("the mode enforce needs a user in {SUPER_USERS}")
     } else {
         return Ok(());
     };
-    Err(invalid(why))
+    Err(invalid_config(why))
 }
 
 /// Returns the record for one resource's changes, or `None` if they change neither config.

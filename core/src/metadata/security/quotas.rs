@@ -101,12 +101,8 @@ pub fn alter(
     request: &AlterClientQuotasRequest,
     records: &mut Vec<Record>,
 ) -> AlterClientQuotasResponse {
-    let twice = doubled(
-        request
-            .entries
-            .iter()
-            .filter_map(|it| checked_entity(&it.entity).ok()),
-    );
+    let entities = request.entries.iter().map(|it| checked_entity(&it.entity));
+    let twice = doubled(entities.flatten());
     let mut alter_one = |entry: &QuotaChanges| {
         let entity = checked_entity(&entry.entity)?;
         if twice.contains(&entity) {
@@ -159,10 +155,9 @@ fn check_filters(filters: &[QuotaFilter]) -> Result<(), Refusal> {
         }
     }
     if types.len() > 1 && types.contains(ENTITY_IP) {
-        Err(invalid_request(IP_ALONE))
-    } else {
-        Ok(())
+        return Err(invalid_request(IP_ALONE));
     }
+    Ok(())
 }
 
 pub fn describe(
@@ -177,10 +172,8 @@ pub fn describe(
     }));
     let matches = |record: &&QuotaRecord| {
         let has = |(filter, name): (&QuotaFilter, &Option<String>)| {
-            let part = record
-                .entity
-                .iter()
-                .find(|it| it.entity_type == filter.entity_type);
+            let mut parts = record.entity.iter();
+            let part = parts.find(|it| it.entity_type == filter.entity_type);
             part.is_some_and(|it| filter.match_type == MATCH_ANY || it.entity_name == *name)
         };
         filters.iter().zip(&names).all(has)

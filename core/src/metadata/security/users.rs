@@ -63,22 +63,17 @@ fn alter_user(
         )));
     }
     if !doubled(changes.iter().map(|it| it.0)).is_empty() {
-        return Err((
-            ErrorCode::DuplicateResource,
-            "a credential is named twice".into(),
-        ));
+        let why = "a credential is named twice";
+        return Err((ErrorCode::DuplicateResource, why.into()));
     }
     let mut records = Vec::new();
     let mut before = 0;
     let mut after = 0;
     for &(mechanism, new) in changes {
-        let unknown = || {
-            (
-                ErrorCode::UnsupportedSaslMechanism,
-                "the SCRAM mechanism is unknown".into(),
-            )
+        let Some(hash) = ScramHash::from_code(mechanism) else {
+            let why = "the SCRAM mechanism is unknown";
+            return Err((ErrorCode::UnsupportedSaslMechanism, why.into()));
         };
-        let hash = ScramHash::from_code(mechanism).ok_or_else(unknown)?;
         let old = security.credential(user, hash).map(credential_bytes);
         before += old.unwrap_or(0);
         records.push(match (new, old) {
@@ -100,10 +95,8 @@ fn alter_user(
                 })
             }
             (None, None) => {
-                return Err((
-                    ErrorCode::ResourceNotFound,
-                    "the user has no such credential".into(),
-                ))
+                let why = "the user has no such credential";
+                return Err((ErrorCode::ResourceNotFound, why.into()));
             }
         });
     }
@@ -127,16 +120,12 @@ pub fn alter(
     }
     let mut users = BTreeMap::<&str, Vec<Change>>::new();
     for it in &request.upsertions {
-        users
-            .entry(&it.name)
-            .or_default()
-            .push((it.mechanism, Some(it)));
+        let changes = users.entry(&it.name).or_default();
+        changes.push((it.mechanism, Some(it)));
     }
     for it in &request.deletions {
-        users
-            .entry(&it.name)
-            .or_default()
-            .push((it.mechanism, None));
+        let changes = users.entry(&it.name).or_default();
+        changes.push((it.mechanism, None));
     }
     for (user, changes) in users {
         let outcome = alter_user(budget, image, user, &changes).map(|it| records.extend(it));

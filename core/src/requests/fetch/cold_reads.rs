@@ -73,7 +73,7 @@ impl Requests {
             }
             ReadFor::Fetch(_) | ReadFor::Aborted(..) | ReadFor::Time(_) => {
                 let file = file.to_string();
-                turn.out.notes.push(ShardEvent::FaultyRange { file });
+                turn.note(ShardEvent::FaultyRange { file });
                 self.read_failed(turn, pending, ErrorCode::KafkaStorageError);
                 return Some((range, true));
             }

@@ -95,9 +95,7 @@ impl Unlinker {
         if names.is_empty() {
             // All segments were tried. Those that failed are retried after a pause.
             self.failing.insert(id, first);
-            return self
-                .waiting
-                .set(turn.now.mono.plus_millis(RETRY_AFTER_MS), id);
+            return self.waiting.set(turn.after_ms(RETRY_AFTER_MS), id);
         }
         let paths = |name: &SegmentName| [log.segment_path(*name), log.index_path(*name)];
         let mut files: Vec<Path> = names.iter().flat_map(paths).collect();
@@ -145,7 +143,7 @@ impl Unlinker {
                 .unwrap_or(SegmentName::at(i64::MAX));
             if self.failing.insert(id, last).is_none() {
                 let dir = log.dir().to_string();
-                turn.out.notes.push(ShardEvent::CannotRemove { dir });
+                turn.note(ShardEvent::CannotRemove { dir });
             }
         } else if !active.syncing && !planted!(turn, ForgetSegmentBeforeUnlinkSync) {
             (active.left, active.syncing) = (1, true);

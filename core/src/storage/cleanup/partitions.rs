@@ -259,8 +259,7 @@ impl Removals {
     }
 
     fn postpone(&mut self, turn: &Turn, id: PartitionId) {
-        self.waiting
-            .set(turn.now.mono.plus_millis(RETRY_AFTER_MS), id);
+        self.waiting.set(turn.after_ms(RETRY_AFTER_MS), id);
     }
 
     fn list(&mut self, turn: &mut Turn, ops: &mut DiskOps, id: PartitionId) {
@@ -340,7 +339,7 @@ impl Removals {
             dropped.step = Step::Waiting;
             if !std::mem::replace(&mut dropped.reported, true) {
                 let dir = dropped.tombstone().dir;
-                turn.out.notes.push(ShardEvent::CannotRemove { dir });
+                turn.note(ShardEvent::CannotRemove { dir });
             }
         }
         self.postpone(turn, id);

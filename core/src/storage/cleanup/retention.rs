@@ -17,7 +17,7 @@ impl Storage {
     /// arrives.
     pub(in crate::storage) fn run_retention(&mut self, turn: &mut Turn) {
         if turn.now.mono >= self.cleanup.next_scan_at {
-            self.cleanup.next_scan_at = turn.now.mono.plus_millis(SCAN_EVERY_MS);
+            self.cleanup.next_scan_at = turn.after_ms(SCAN_EVERY_MS);
             if turn.has_metadata() {
                 self.begin_retention_scan(turn);
                 self.unlink_leftovers(turn);

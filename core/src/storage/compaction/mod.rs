@@ -184,9 +184,9 @@ impl Cleaner {
         if let Some(why) = failure {
             if count == 0 {
                 let dir = log.dir().into();
-                turn.out.notes.push(ShardEvent::CannotCompact { dir, why });
+                turn.note(ShardEvent::CannotCompact { dir, why });
             }
-            let retry_at = turn.now.mono.plus_millis(RETRY_AFTER_MS << count.min(7));
+            let retry_at = turn.after_ms(RETRY_AFTER_MS << count.min(7));
             self.failures.insert(
                 id,
                 Failures {
@@ -291,7 +291,7 @@ impl Cleaner {
                 };
                 log.record_segment_time(turn.now.mono.millis_since(running.segment_begun));
                 (running.waits, running.segment_begun) = (false, turn.now.mono);
-                turn.out.notes.push(ShardEvent::Compacted);
+                turn.note(ShardEvent::Compacted);
                 Progress::Swapped(running.id, old)
             }
         }

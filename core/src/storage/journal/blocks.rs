@@ -106,7 +106,7 @@ impl Storage {
         let at = *self
             .journal
             .attest_at
-            .get_or_insert(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
+            .get_or_insert(turn.after_ms(ATTEST_AFTER_MS));
         if turn.now.mono < at && !self.lifecycle.is_stopping() {
             return;
         }
@@ -136,7 +136,7 @@ impl Storage {
         planted!(turn, JournalNeverReusesBlocks => block.tail = 0);
         self.journal.block_durable(block.seq, block.tail);
         self.checkpoints.proved(block.proof);
-        self.journal.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
+        self.journal.attest_at = Some(turn.after_ms(ATTEST_AFTER_MS));
         self.journal.unsynced.flush_at = None;
         for (id, end) in std::mem::take(&mut self.journal.unsynced.ends) {
             self.batches_durable(id, end);

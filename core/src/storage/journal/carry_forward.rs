@@ -100,7 +100,7 @@ impl Storage {
         if let Some(log) = self.replicas.log_mut(&id) {
             log.set_carrying(true);
         }
-        turn.out.notes.push(ShardEvent::Carried);
+        turn.note(ShardEvent::Carried);
         true
     }
 }

@@ -137,7 +137,7 @@ impl Storage {
             }
             Err(DiskError::NoSpace) if !planted!(turn, HaltOnFullDiskWhileGrowing) => {
                 self.journal.growth.is_running = false;
-                self.journal.growth.paused_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
+                self.journal.growth.paused_until = turn.after_ms(RETRY_AFTER_MS);
                 self.set_disk_full(turn, true);
             }
             Err(error) => self.journal_failed(turn, DiskAction::Grow, error),

@@ -199,7 +199,7 @@ impl Storage {
             }
             Verified::Whole(_, batches) if cause == Cause::Round => {
                 let bytes = batches.iter().map(|it| it.len() as u64).sum();
-                turn.out.notes.push(ShardEvent::Scrubbed { bytes });
+                turn.note(ShardEvent::Scrubbed { bytes });
             }
             Verified::Faulty(range) if range.to > start => {
                 self.mark_range(id, range, true);
@@ -212,7 +212,7 @@ impl Storage {
                     .log(&id)
                     .is_some_and(|it| it.faulty() != marks)
                 {
-                    turn.out.notes.push(ShardEvent::FaultyRange {
+                    turn.note(ShardEvent::FaultyRange {
                         file: read.file().to_string(),
                     });
                     self.scrubber.sweep_soon(turn.now.mono);
@@ -247,7 +247,7 @@ impl Storage {
             }
             Need::Quiet => {
                 self.scan_for_orphans(turn, id, false);
-                self.scrubber.due = Some(turn.now.mono.plus_millis(PAUSE_MS));
+                self.scrubber.due = Some(turn.after_ms(PAUSE_MS));
             }
             Need::Disk(request) => self.scrub_disk(turn, id, request),
             Need::Overtaken => return self.end_repair(turn, id, &repair, None),
@@ -279,7 +279,7 @@ impl Storage {
         if let Some(why) = failure.filter(|_| {
             self.scrubber.reported.insert(id) && !planted!(turn, UnrepairableNotReported)
         }) {
-            turn.out.notes.push(ShardEvent::CannotRepair {
+            turn.note(ShardEvent::CannotRepair {
                 dir: log.dir().into(),
                 why,
             });

@@ -329,7 +329,7 @@ impl Storage {
         if let Some(replica) = self.replicas.get_mut(&id).filter(|it| !it.is_quarantined()) {
             replica.quarantine();
             let dir = replica.log().dir().to_string();
-            turn.out.notes.push(ShardEvent::Quarantined { dir });
+            turn.note(ShardEvent::Quarantined { dir });
         }
     }
 

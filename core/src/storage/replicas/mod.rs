@@ -267,7 +267,7 @@ impl Replicas {
         let entries = limits.row_bytes as usize / size_of::<BatchEntry>();
         let forgot = self.bound(entries, limits.producers as usize);
         if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
-            turn.out.notes.push(ShardEvent::ProducersForgotten);
+            turn.note(ShardEvent::ProducersForgotten);
         }
     }
 

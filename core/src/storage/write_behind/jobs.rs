@@ -40,7 +40,7 @@ impl Storage {
         }
         log.job_began(turn.now.mono);
         self.write_behind.jobs += 1;
-        (0..rolled).for_each(|_| turn.out.notes.push(ShardEvent::SegmentRolled));
+        (0..rolled).for_each(|_| turn.note(ShardEvent::SegmentRolled));
         let job = JobId::of(log);
         for request in requests {
             self.ops.submit(turn, request, DiskTask::WriteBehind(job));
@@ -101,7 +101,7 @@ impl Storage {
         if error == DiskError::NoSpace {
             self.set_disk_full(turn, true);
         } else if self.set_failing(id, true) {
-            turn.out.notes.push(ShardEvent::CannotWrite { dir });
+            turn.note(ShardEvent::CannotWrite { dir });
         }
     }
 
@@ -138,7 +138,7 @@ impl Storage {
     pub(in crate::storage) fn set_disk_full(&mut self, turn: &mut Turn, full: bool) {
         let full = full || self.checkpoints.log().is_refused();
         if std::mem::replace(&mut self.write_behind.is_disk_full, full) != full {
-            turn.out.notes.push(if full {
+            turn.note(if full {
                 ShardEvent::DiskFull
             } else {
                 ShardEvent::DiskFullOver
@@ -203,7 +203,7 @@ impl Storage {
                 let dir = log.dir().to_string();
                 self.write_behind.jobs -= 1;
                 if aside.files > 0 {
-                    turn.out.notes.push(ShardEvent::SetAside { dir, aside });
+                    turn.note(ShardEvent::SetAside { dir, aside });
                 }
                 self.release_dropped(job.partition);
                 // The round has waited for this job, so it joins even if others are already written.

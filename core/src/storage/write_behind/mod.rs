@@ -177,7 +177,7 @@ impl WriteBehind {
             .segments
             .saturating_sub(replicas.closed_segments());
         if !std::mem::replace(&mut self.is_at_segment_limit, left == 0) && left == 0 {
-            turn.out.notes.push(ShardEvent::SegmentsGrow);
+            turn.note(ShardEvent::SegmentsGrow);
         }
         left
     }
