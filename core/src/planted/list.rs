@@ -361,7 +361,7 @@ bugs! {
     DamagedLeaderStaysOnFullDisks = 742, [Test("where_all_disks_are_full_a_replica_that_can_be_read_leads")], "A damaged leader does not resign for a sound replica whose disk is full.";
     RepairPinnedSegment = 743, [ClusterSeeds], "A repair rewrites a segment whose file holds batches of the tail.";
     ExtentsBelowFeatureLevel = 744, [Test("below_level_3_journals_give_up_their_extents_and_take_no_more")], "A broker journals extents below the feature level that allows them.";
-    DamagedTailKeepsLeading = 745, [Test("a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off")], "A leader under min ISR with a damaged uncommitted tail does not resign.";
+    DamagedTailKeepsLeading = 745, [Test("a_leader_that_cannot_read_what_only_it_has_resigns_and_cuts_that_off")], "A leader under min ISR with a damaged uncommitted tail does not resign.";
     ResendUndoneRequest = 746, [Test("a_creation_that_was_undone_is_not_sent_again")], "A broker sends an admin request again after another client has undone its effect.";
     EmptyBatchKeepsTimestamp = 747, [ClusterSeeds], "A follower indexes a batch that compaction has emptied under its old timestamp.";
     DivergeAtLogStart = 748, [Test("a_consumer_at_the_start_of_a_log_that_began_anew_has_not_diverged")], "A leader that began anew at its log start tells a consumer there to truncate.";
@@ -373,6 +373,7 @@ bugs! {
     CopyOfLastRunPasses = 754, [Test("a_copy_from_the_last_run_loses_its_vote_and_its_eligibility")], "A directory that was copied during its last run keeps its vote.";
     OutOfOrderBehindRefusal = 755, [ClusterSeeds, Test("only_the_batches_directly_behind_a_retriable_error_are_retriable")], "A batch behind one with a retriable error gets OUT_OF_ORDER_SEQUENCE_NUMBER.";
     LeaseAsLongAsSession = 756, [ClusterSeeds], "A lease lasts for broker.session.timeout.ms, and so outlives a lowered one.";
+    DamagedLeaderBlocksCatchUp = 757, [Test("damaged_replicas_lead_in_turn_until_a_new_one_has_caught_up")], "A leader under min ISR keeps leading although a follower cannot fetch past its damage.";
     FetchCheckedWithoutSession = 900, [ClusterSeeds, Test("a_revocation_reaches_a_fetch_session")], "A fetch is checked on the partitions that it names, not on those of its session.";
     ParkedFetchUnfiltered = 901, [ClusterSeeds, Test("a_revocation_reaches_a_parked_fetch")], "A parked fetch returns records after its client has lost the right to read them.";
     ExistenceCheckedFirst = 902, [ClusterSeeds, Test("a_hidden_topic_and_an_absent_one_answer_alike")], "A topic's existence is checked before the client's rights, which reveals hidden topics.";

@@ -36,7 +36,7 @@ struct Watch {
     awaited: Option<(u64, Progress)>,
     /// A sweep, and the offset that a follower needed then to join the ISR. Kept while a follower tries to join.
     catch_up_target: Option<(u64, i64)>,
-    /// The sweep since which the leader cannot commit, although another replica could. See [`blocks_commits`].
+    /// The sweep since which the leader cannot commit, although another replica could. See [`resignation`].
     blocking_since: Option<u64>,
     /// Whether the leader's own disk takes writes.
     can_write: bool,
@@ -236,26 +236,25 @@ impl InSync {
             }
             self.to_send.extend(watch.proposal);
         }
-        self.keep(turn, replica, state, watch);
+        self.keep(turn, id, resignation(turn, replica, state, progress), watch);
         counts.filter(|_| !planted!(turn, ProposedReplicaNotCounted))
     }
 
-    /// Stores the `Watch` if it waits for something. A leader that has blocked commits for the lag time leaves the ISR.
-    fn keep(&mut self, turn: &Turn, replica: &Replica, state: &PartitionState, mut watch: Watch) {
-        let id = replica.log().id();
-        let state = Some(state).filter(|it| blocks_commits(turn, replica, it));
+    /// Stores the `Watch` if it waits for something. A leader that has blocked commits for the lag time resigns.
+    fn keep(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        resignation: Option<IsrChange>,
+        mut watch: Watch,
+    ) {
         let since = watch.blocking_since.unwrap_or(self.sweeps);
-        watch.blocking_since = state.map(|_| since);
+        watch.blocking_since = resignation.map(|_| since);
         if watch.proposal.is_none() && self.has_lag_passed(turn, since) {
-            watch.proposal = state.map(|it| IsrChange {
-                id,
-                partition_epoch: it.partition_epoch,
-                node: it.leader,
-                ..IsrChange::default()
-            });
-            self.to_send.extend(watch.proposal);
+            watch.proposal = resignation;
+            self.to_send.extend(resignation);
         }
-        if state.is_some()
+        if resignation.is_some()
             || watch.proposal.is_some()
             || watch.awaited.is_some()
             || watch.catch_up_target.is_some()
@@ -300,6 +299,51 @@ fn awaits_eligible(
     let is_alive = |it: &&NodeId| turn.image.unfenced(**it).is_some();
     let mut alive = state.elr.iter().filter(is_alive);
     !turn.has_lease() || alive.any(|it| progress(*it).is_none_or(|it| it.start < start))
+}
+
+/// The change with which the leader resigns, if it blocks commits.
+fn resignation(
+    turn: &Turn,
+    replica: &Replica,
+    state: &PartitionState,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> Option<IsrChange> {
+    let mut change = IsrChange {
+        id: replica.log().id(),
+        partition_epoch: state.partition_epoch,
+        node: state.leader,
+        ..IsrChange::default()
+    };
+    if !blocks_commits(turn, replica, state) {
+        change.node = NodeId::NONE;
+        change.successor = successor_for_catch_up(replica, state, progress)?;
+    }
+    Some(change)
+}
+
+/// The next ISR member, if a follower that commits need cannot fetch past the leader's damage.
+///
+/// A repair would not help: it waits until the last segment's extents are committed, which takes that follower. The
+/// other ISR members may be damaged too, but in other places, so they lead in turn.
+fn successor_for_catch_up(
+    replica: &Replica,
+    state: &PartitionState,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> Option<NodeId> {
+    let log = replica.log();
+    let is_faulty = |offset| {
+        log.faulty()
+            .iter()
+            .any(|it| (it.from..it.to).contains(&offset))
+    };
+    let outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
+    let mut ends = outside.filter_map(|it| Some(progress(*it)?.end));
+    let is_blocked = replica.is_under_min_isr() && log.is_pinned() && ends.any(is_faulty);
+    if !is_blocked || planted!(log, DamagedLeaderBlocksCatchUp) {
+        return None;
+    }
+    let own = state.isr.iter().position(|it| *it == state.leader)?;
+    Some(state.isr[(own + 1) % state.isr.len()]).filter(|it| *it != state.leader)
 }
 
 /// Whether the leader blocks commits that another replica could make. The ISR is too small, although enough other

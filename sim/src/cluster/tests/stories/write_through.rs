@@ -24,6 +24,22 @@ fn with_extents(world: &World) -> usize {
         .count()
 }
 
+/// Crashes a node, and damages the batch at this offset, which is written through and still in the tail.
+fn crash_and_damage(world: &mut World, node: usize, offset: i64) {
+    let log = world.replica_at(node).log();
+    let batch = log.tail().iter().find(|it| it.row.base == offset);
+    let position = batch.expect("it is in the tail").row.position;
+    let file = log.segment_path(log.file_of(offset).expect("it is written through"));
+    world.verb(&format!("crash n{node}"), 0);
+    let node = &mut world.nodes[node];
+    node.disk.patch(&file, position as usize + 30, b"rot");
+    let next = ShardAddress {
+        life: node.life + 1,
+        ..node.place(0)
+    };
+    world.damage.strike_file(next, &file);
+}
+
 #[test]
 fn below_level_3_journals_give_up_their_extents_and_take_no_more() {
     let plan = plan_of(PLAN);
@@ -73,7 +89,7 @@ fn a_start_reads_what_is_written_through_and_not_committed_from_its_segment() {
 }
 
 #[test]
-fn a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off() {
+fn a_leader_that_cannot_read_what_only_it_has_resigns_and_cuts_that_off() {
     let plan = plan_of(&format!("{PLAN}\nbrokers 3"));
     let takes_writes = |bug| {
         let mut world = without_clients(&plan, bug);
@@ -83,21 +99,31 @@ fn a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off() {
         world.verbs(&["wait"], 12_000);
         let log = world.replica_at(0).log();
         let last = log.tail().back().expect("it is not committed").row;
-        let file = log.segment_path(log.file_of(last.base).expect("it is written through"));
-        world.verbs(&["crash n0"], 0);
-        world.nodes[0]
-            .disk
-            .patch(&file, last.position as usize + 30, b"rot");
-        let next = ShardAddress {
-            life: world.nodes[0].life + 1,
-            ..world.nodes[0].place(0)
-        };
-        world.damage.strike_file(next, &file);
+        crash_and_damage(&mut world, 0, last.base);
         world.verbs(&["start n0", "start n1", "wait"], 12_000);
         let responses = ["produce n0", "produce n1"].map(|it| world.verb(it, 500));
         responses.concat().contains(&"acknowledged at 30".into()) && world.is_whole().is_ok()
     };
     assert_eq!([0, 745].map(takes_writes), [true, false]);
+}
+
+/// Neither repair can begin before the last batch is committed, and that commit needs the new replica.
+#[test]
+fn damaged_replicas_lead_in_turn_until_a_new_one_has_caught_up() {
+    let plan = plan_of(PLAN);
+    let recovers = |bug| {
+        let mut world = writing_through(&plan, bug);
+        world.verbs(&["need-three n0", "produce n0", "produce n0"], 100);
+        world.verbs(&["cut-bulk n2", "produce n0"], 100);
+        let end = world.replica_at(0).log().end();
+        world.verbs(&["wipe n2"], 0);
+        crash_and_damage(&mut world, 0, end - 3);
+        crash_and_damage(&mut world, 1, end - 2);
+        world.verbs(&["heal", "start n0", "start n1", "start n2"], 10_000);
+        let replicas = [0, 1, 2].map(|node| world.replica_at(node));
+        replicas.map(|it| it.high_watermark() == end && it.log().faulty().is_empty())
+    };
+    assert_eq!([0, 757].map(recovers), [[true; 3], [false; 3]]);
 }
 
 #[test]
