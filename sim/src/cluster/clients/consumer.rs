@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::api::{
-    FetchRequest, ListOffsetsRequest, PartitionFetch, PartitionFetched, PartitionOffsetQuery,
-    Request, Response, TopicFetch, TopicOffsetQuery,
-};
+use seedlog_core::api::{FetchRequest, PartitionFetched, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::consumer::Isolation;
 
 use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::Phase;
@@ -86,28 +84,12 @@ impl Consumer {
 
     fn fetch_of(&mut self, current_leader_epoch: i32, cx: &mut Context) -> Request {
         let max_bytes = cx.draw.pick(&[2_000, 100_000]);
-        let partition = PartitionFetch {
-            index: self.route.id.index as i32,
-            current_leader_epoch,
-            fetch_offset: self.requested,
-            max_bytes,
-            ..Default::default()
-        };
-        self.fetch = FetchRequest {
-            max_wait_ms: cx.draw.pick(&[0, 100]),
-            min_bytes: 1,
-            max_bytes,
-            by_id: true,
-            rack_id: match cx.plan.racks {
-                racks @ 1.. if self.phase == Phase::Chaos => cx.draw.below(racks).to_string(),
-                _ => String::new(),
-            },
-            topics: vec![TopicFetch {
-                topic: self.route.by_id(),
-                partitions: vec![partition],
-            }],
-            ..FetchRequest::default()
-        };
+        self.fetch = self.route.fetch(self.requested, max_bytes);
+        self.fetch.topics[0].partitions[0].current_leader_epoch = current_leader_epoch;
+        self.fetch.max_wait_ms = cx.draw.pick(&[0, 100]);
+        if cx.plan.racks > 0 && self.phase == Phase::Chaos {
+            self.fetch.rack_id = cx.draw.below(cx.plan.racks).to_string();
+        }
         Request::Fetch(self.fetch.clone())
     }
 
@@ -193,7 +175,6 @@ impl Script for Consumer {
             .any_due(routes)
             .filter(|_| is_chaos || self.phase == Phase::Reading)?;
         let id = route.id;
-        let index = route.id.index as i32;
         self.route = route.clone();
         (self.least_start, self.least_end) = if cx.must_be_current(id, route.leader) {
             (cx.history.log(id).start_acked, cx.history.log(id).end())
@@ -211,22 +192,12 @@ impl Script for Consumer {
         let current_leader_epoch = cx.draw.pick(&[-1, route.epoch]);
         self.sought = self.choose_sought(cx);
         if self.requested < 0 || self.sought.is_some() {
-            let partitions = vec![PartitionOffsetQuery {
-                index,
-                current_leader_epoch,
-                timestamp: self.sought.map_or(self.requested, |it| it.1),
-            }];
-            let topics = vec![TopicOffsetQuery {
-                topic: route.by_name(),
-                partitions,
-            }];
-            return Some((
-                route.leader,
-                Request::ListOffsets(ListOffsetsRequest {
-                    topics,
-                    ..Default::default()
-                }),
-            ));
+            let timestamp = self.sought.map_or(self.requested, |(_, time)| time);
+            let mut request = route.list_offsets(timestamp, Isolation::ReadUncommitted);
+            if let Request::ListOffsets(it) = &mut request {
+                it.topics[0].partitions[0].current_leader_epoch = current_leader_epoch;
+            }
+            return Some((route.leader, request));
         }
         Some((route.leader, self.fetch_of(current_leader_epoch, cx)))
     }

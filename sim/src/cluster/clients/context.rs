@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::ids::{ConnId, NodeId, PartitionId};
+use seedlog_net::consumer::*;
 
 use crate::choices::Choices;
 use crate::cluster::history::tenancy::Peer;
@@ -47,10 +48,7 @@ impl Route {
     }
 
     pub fn by_name(&self) -> TopicRef {
-        TopicRef {
-            name: self.name.clone(),
-            ..TopicRef::default()
-        }
+        topic_ref(&self.name)
     }
 
     pub fn produce(&self, batch: Bytes, timeout_ms: i32) -> Request {
@@ -72,19 +70,16 @@ impl Route {
     }
 
     pub fn fetch(&self, offset: i64, max_bytes: i32) -> FetchRequest {
-        let partition = PartitionFetch {
-            index: self.id.index as i32,
-            fetch_offset: offset,
-            max_bytes,
-            ..Default::default()
-        };
+        let topic = topic_fetch(self.by_id(), [(self.id.index as i32, offset)], max_bytes);
         FetchRequest {
-            min_bytes: 1,
-            max_bytes,
             by_id: true,
-            topics: vec![TopicFetch::new(self.by_id(), vec![partition])],
-            ..Default::default()
+            ..fetch_request(vec![topic], Isolation::ReadUncommitted, 0, max_bytes)
         }
+    }
+
+    pub fn list_offsets(&self, timestamp: i64, isolation: Isolation) -> Request {
+        let partition = TopicPartition::new(&self.name, self.id.index as i32);
+        list_offsets_request([&partition], timestamp, isolation, -1)
     }
 
     pub fn fetch_offset(&self, group: &str, require_stable: bool) -> Request {

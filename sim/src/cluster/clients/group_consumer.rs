@@ -1,12 +1,15 @@
-//! One consumer in a group that a scenario declares (KIP-848). It heartbeats, reads its partitions, and commits.
+//! One consumer in a group that a scenario declares. It drives the consumer of the command line and the HTTP API.
 //!
 //! Each consumer is a separate client and finds the coordinator by itself. A fault can crash it, or make it leave.
-
-use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::time::Instant;
+use seedlog_core::work::plain;
+use seedlog_net::consumer::{
+    self, Consumer, Member, Offsets, ReadLimits, Subscription, TopicPartition,
+};
 
 use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::groups::Group;
@@ -14,7 +17,7 @@ use crate::cluster::history::metadata::LEASE_US;
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
 use crate::cluster::report::findings::{require, Verdict, Violation};
-use crate::cluster::scenario::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
+use crate::cluster::scenario::workload::{GroupPlan, SESSION_MS};
 
 /// How long a member owns its partitions after it sent its last successful heartbeat. This is the session timeout on
 /// the fastest clock, less the time for which a former coordinator may still respond.
@@ -22,24 +25,21 @@ const OWNS_US: u64 = SESSION_MS * 980 - LEASE_US;
 /// The errors after which a member heartbeats to learn its state.
 const OUT_OF_DATE: &[ErrorCode] = &[ErrorCode::StaleMemberEpoch, ErrorCode::UnknownMemberId];
 
-/// The state of one consumer process. A restart resets it.
-#[derive(Clone, Default)]
-struct Session {
-    epoch: i32,
-    /// The assigned partitions, each with its position once the committed offset is known.
-    positions: BTreeMap<PartitionId, Option<i64>>,
-    owns_until_us: u64,
-    heartbeat_due_us: u64,
-    /// The group's coordinator. Each request to it clears the field, and a normal response restores it.
-    coordinator: Option<NodeId>,
-}
+const READ_LIMITS: ReadLimits = ReadLimits {
+    decompress: |attributes, records| plain(attributes, records, 1 << 20).ok(),
+    headers_max: usize::MAX,
+    header_name_bytes_max: usize::MAX,
+};
 
 #[derive(Clone, Default)]
 pub struct GroupConsumer {
     group: String,
     topic: String,
     index: usize,
-    session: Session,
+    consumer: Consumer,
+    owns_until_us: u64,
+    /// The group's coordinator. Each request to it clears the field, and a normal response restores it.
+    coordinator: Option<NodeId>,
     /// The number of restarts, which is part of the member id.
     life: u64,
     /// The time before which the consumer does not run.
@@ -59,13 +59,42 @@ pub struct GroupConsumer {
 
 impl GroupConsumer {
     pub fn new(plan: &GroupPlan, index: usize) -> GroupConsumer {
-        GroupConsumer {
+        let mut client = GroupConsumer {
             group: plan.name.clone(),
             topic: plan.topic.clone(),
             index,
             down_until_us: plan.start_ms * 1_000,
             ..GroupConsumer::default()
-        }
+        };
+        client.start_session();
+        client
+    }
+
+    /// Forgets the partitions and the coordinator, and joins with the next heartbeat.
+    fn start_session(&mut self) {
+        let subscription = Subscription::Topics(vec![self.topic.clone()]);
+        let member = Member::new(self.member_id(), subscription, 300_000);
+        self.consumer = Consumer::new(&self.group, Some(member));
+        self.owns_until_us = 0;
+        self.coordinator = None;
+    }
+
+    fn epoch(&self) -> i32 {
+        self.consumer.member.as_ref().map_or(0, |it| it.epoch)
+    }
+
+    fn owned(&self) -> Vec<PartitionId> {
+        let id = |(it, &topic): (&TopicPartition, _)| PartitionId {
+            topic,
+            index: it.index as u32,
+        };
+        self.consumer.assignment().iter().map(id).collect()
+    }
+
+    /// Returns this offset in the partition of the last request.
+    fn at(&self, offset: i64) -> Offsets {
+        let partition = TopicPartition::new(&self.topic, self.partition.index as i32);
+        Offsets::from([(partition, offset)])
     }
 
     fn member_id(&self) -> String {
@@ -76,86 +105,26 @@ impl GroupConsumer {
         cx.history.groups.entry(self.group.clone()).or_default()
     }
 
-    fn heartbeat(&self, member_epoch: i32) -> Request {
-        let ids = self.session.positions.keys();
-        let owned = ids.clone().next().map(|first| PartitionsById {
-            topic_id: first.topic,
-            partitions: ids.map(|it| it.index as i32).collect(),
-        });
-        Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
-            group_id: self.group.clone(),
-            member_id: self.member_id(),
-            member_epoch,
-            rebalance_timeout_ms: 300_000,
-            topic_names: Some(vec![self.topic.clone()]),
-            owned: Some(Vec::from_iter(owned)),
-            names_itself: true,
-            ..Default::default()
-        })
-    }
-
     fn fetch_offset(&self, route: &Route) -> Request {
-        let topic = TopicIndexes {
-            topic: route.by_name(),
-            partitions: vec![route.id.index as i32],
-        };
-        let group = GroupOffsetQuery {
-            group_id: self.group.clone(),
-            member_id: Some(self.member_id()),
-            member_epoch: self.session.epoch,
-            topics: Some(vec![topic]),
-        };
-        Request::OffsetFetch(OffsetFetchRequest {
-            groups: vec![group],
-            ..Default::default()
-        })
-    }
-
-    fn commit(&self, route: &Route) -> Request {
-        let partition = PartitionCommit {
-            index: route.id.index as i32,
-            offset: self.offset,
-            ..Default::default()
-        };
-        let topic = TopicCommit {
-            topic: route.by_name(),
-            partitions: vec![partition],
-        };
-        Request::OffsetCommit(OffsetCommitRequest {
-            group_id: self.group.clone(),
-            member_id: self.member_id(),
-            epoch: self.session.epoch,
-            knows_epochs: true,
-            topics: vec![topic],
-            ..Default::default()
-        })
+        let mut request = route.fetch_offset(&self.group, false);
+        // As in the Java client, the coordinator is to validate the member.
+        if let Request::OffsetFetch(it) = &mut request {
+            it.groups[0].member_id = Some(self.member_id());
+            it.groups[0].member_epoch = self.epoch();
+        }
+        request
     }
 
     fn fetch(&self, route: &Route) -> Request {
-        let partition = PartitionFetch {
-            index: route.id.index as i32,
-            current_leader_epoch: route.epoch,
-            fetch_offset: self.offset,
-            max_bytes: 20_000,
-            ..Default::default()
-        };
-        let topic = TopicFetch {
-            topic: route.by_id(),
-            partitions: vec![partition],
-        };
-        Request::Fetch(FetchRequest {
-            max_wait_ms: 100,
-            min_bytes: 1,
-            max_bytes: 20_000,
-            by_id: true,
-            topics: vec![topic],
-            ..Default::default()
-        })
+        let mut request = route.fetch(self.offset, 20_000);
+        request.max_wait_ms = 100;
+        request.topics[0].partitions[0].current_leader_epoch = route.epoch;
+        Request::Fetch(request)
     }
 
     /// Sends a request to the coordinator, or looks for the coordinator first.
     fn coordinator_request(&mut self, request: Request, cx: &mut Context) -> Call {
-        let Some(node) = self.session.coordinator.take() else {
+        let Some(node) = self.coordinator.take() else {
             return cx.find_coordinator(&self.group);
         };
         (self.sent_to, self.requested_us) = (node, cx.findings.now_us);
@@ -165,10 +134,11 @@ impl GroupConsumer {
 
     /// Returns the next request for one assigned partition: an OffsetFetch, a commit of what was read, or a Fetch.
     fn consume(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call> {
-        let positions = &self.session.positions;
-        let route = cx.any_of(routes.values().filter(|it| positions.contains_key(&it.id)))?;
+        let owned = self.owned();
+        let route = cx.any_of(routes.values().filter(|it| owned.contains(&it.id)))?;
         self.partition = route.id;
-        let Some(position) = positions[&route.id] else {
+        let partition = TopicPartition::new(&self.topic, route.id.index as i32);
+        let Some(&position) = self.consumer.positions.get(&partition) else {
             return Some(self.coordinator_request(self.fetch_offset(route), cx));
         };
         self.offset = position;
@@ -177,13 +147,8 @@ impl GroupConsumer {
             return Some((route.leader, self.fetch(route)));
         }
         progress.sent = progress.sent.max(position);
-        Some(self.coordinator_request(self.commit(route), cx))
-    }
-
-    /// Gives up all partitions, and joins again with the next heartbeat.
-    fn rejoin(&mut self, cx: &mut Context) {
-        self.group(cx).revoke(self.index);
-        self.session = Session::default();
+        let commit = self.consumer.commit_request(&self.at(position), |_| None);
+        Some(self.coordinator_request(Request::OffsetCommit(commit), cx))
     }
 
     fn on_heartbeat(
@@ -192,7 +157,6 @@ impl GroupConsumer {
         cx: &mut Context,
     ) -> Verdict {
         let now_us = cx.findings.now_us;
-        let until_us = self.requested_us + OWNS_US;
         match response.error {
             // This is the response to the heartbeat that left the group.
             _ if response.member_epoch < 0 => return Ok(()),
@@ -200,35 +164,27 @@ impl GroupConsumer {
             error => {
                 let is_forgotten = error == ErrorCode::UnknownMemberId && self.is_current;
                 require!(
-                    !is_forgotten || now_us >= self.session.owns_until_us,
+                    !is_forgotten || now_us >= self.owns_until_us,
                     "member-lost",
                     "group {} has forgotten member {} within its session",
                     self.group,
                     self.index
                 );
-                self.rejoin(cx);
+                self.consumer.rejoin_if_fenced(error);
+                self.group(cx).revoke(self.index);
+                self.owns_until_us = 0;
                 return Ok(());
             }
         }
-        let session = &mut self.session;
-        (session.epoch, session.owns_until_us) = (response.member_epoch, until_us);
-        session.heartbeat_due_us = self.requested_us + HEARTBEAT_MS * 1_000;
-        if let Some(assignment) = response.assignment {
-            let before = std::mem::take(&mut session.positions);
-            for assigned in assignment.topics {
-                for index in assigned.partitions {
-                    let topic = assigned.topic_id;
-                    let index = index as u32;
-                    let id = PartitionId { topic, index };
-                    let position = before.get(&id).copied().flatten();
-                    session.positions.insert(id, position);
-                }
-            }
-            // The coordinator waits for a heartbeat that confirms the revocation.
-            if !before.keys().eq(session.positions.keys()) {
-                session.heartbeat_due_us = 0;
-            }
-        }
+        self.owns_until_us = self.requested_us + OWNS_US;
+        let sent_at = Instant(self.requested_us * 1_000);
+        let offered = self.consumer.heartbeat_succeeded(sent_at, response);
+        let named = |id| TopicRef {
+            name: self.topic.clone(),
+            id,
+        };
+        let topics = Vec::from_iter(offered.into_iter().map(named));
+        self.consumer.accept_offer(&topics);
         // A member acts on the response of a former coordinator too, but that proves no ownership.
         if self.is_current {
             return self.claim_partitions(cx);
@@ -238,7 +194,7 @@ impl GroupConsumer {
     }
 
     fn claim_partitions(&self, cx: &mut Context) -> Verdict {
-        let owned = Vec::from_iter(self.session.positions.keys().copied());
+        let owned = self.owned();
         let group = &self.group;
         let member = self.index;
         let now_us = cx.findings.now_us;
@@ -249,9 +205,7 @@ impl GroupConsumer {
             );
             return Err(("two-owners", text));
         }
-        let taken_over = self
-            .group(cx)
-            .assign(member, &owned, self.session.owns_until_us);
+        let taken_over = self.group(cx).assign(member, &owned, self.owns_until_us);
         cx.findings.count_many("taken-over", taken_over);
         Ok(())
     }
@@ -262,7 +216,21 @@ impl GroupConsumer {
         let next = match returned.error {
             ErrorCode::None => {
                 let compacts = cx.plan.workload.is_compacted(&self.topic);
-                cx.history.read(id, from, &returned.records, compacts)?
+                let end = cx.history.read(id, from, &returned.records, compacts)?;
+                let mut next = from;
+                let mut records = Vec::new();
+                let read =
+                    consumer::read_partition(returned, &mut next, READ_LIMITS, |record, plain| {
+                        records.push(record.into_record(plain));
+                        true
+                    });
+                require!(
+                    read.is_ok() && next == end,
+                    "garbled",
+                    "{id:?}: a consumer reads up to {next} instead of {end}"
+                );
+                cx.history.polled(id, from..next, &records, compacts)?;
+                next
             }
             // The position was committed, so only a deletion can have put it out of range.
             ErrorCode::OffsetOutOfRange => {
@@ -270,13 +238,13 @@ impl GroupConsumer {
                 let may_be = from < start || !self.is_current;
                 require!(may_be, "lost", "{id:?}: {from} is out of range");
                 let next = from.max(start.min(cx.history.log(id).end()));
-                self.session.positions.insert(id, Some(next));
+                self.consumer.positions.extend(self.at(next));
                 return Ok(());
             }
             error => return cx.allows(error, &[]),
         };
         cx.findings.count_many("consumed", (next - from) as u64);
-        self.session.positions.insert(id, Some(next));
+        self.consumer.positions.extend(self.at(next));
         Ok(())
     }
 
@@ -310,7 +278,7 @@ impl GroupConsumer {
                     let fact = || Fact::GroupOffset(self.group.clone(), id);
                     cx.history.contradicted.unless(verdict.is_ok(), fact);
                     verdict?;
-                    self.session.positions.insert(id, Some(offset.max(0)));
+                    self.consumer.resume_from(&self.at(offset.max(0)));
                 }
                 group.error
             }
@@ -319,6 +287,7 @@ impl GroupConsumer {
                 if error == ErrorCode::None {
                     let progress = self.group(cx).partitions.entry(id).or_default();
                     progress.committed = progress.committed.max(self.offset);
+                    self.consumer.commit_succeeded(self.at(self.offset));
                 }
                 error
             }
@@ -350,11 +319,12 @@ impl Script for GroupConsumer {
         }
         self.is_finished =
             cx.history.phase == Phase::Reading && self.has_group_finished(routes, cx);
-        if self.session.epoch > 0 && now_us >= self.session.owns_until_us {
-            self.rejoin(cx);
+        if self.epoch() > 0 && now_us >= self.owns_until_us {
+            self.group(cx).revoke(self.index);
+            self.start_session();
         }
-        if now_us >= self.session.heartbeat_due_us {
-            return Some(self.coordinator_request(self.heartbeat(self.session.epoch), cx));
+        if let Some(heartbeat) = self.consumer.due_heartbeat(Instant(now_us * 1_000)) {
+            return Some(self.coordinator_request(heartbeat, cx));
         }
         let call = self.consume(routes, cx)?;
         if matches!(call.1, Request::Fetch(_)) {
@@ -373,11 +343,11 @@ impl Script for GroupConsumer {
         }
         let error = self.on_coordinator_response(response, cx)?;
         let is_out_of_date = OUT_OF_DATE.contains(&error);
-        if is_out_of_date {
-            self.session.heartbeat_due_us = 0;
+        if let Some(member) = self.consumer.member.as_mut().filter(|_| is_out_of_date) {
+            member.heartbeat_at_once();
         }
         let is_there = error == ErrorCode::None || is_out_of_date;
-        self.session.coordinator = is_there.then_some(self.sent_to);
+        self.coordinator = is_there.then_some(self.sent_to);
         cx.allows(error, OUT_OF_DATE)?;
         Ok(is_there)
     }
@@ -391,12 +361,12 @@ impl Script for GroupConsumer {
     }
 
     fn end_process(&mut self, is_clean: bool, until_us: u64) {
-        let coordinator = self.session.coordinator.unwrap_or(self.sent_to);
-        if is_clean && self.session.epoch > 0 {
-            self.farewell = Some((coordinator, self.heartbeat(-1)));
+        let coordinator = self.coordinator.unwrap_or(self.sent_to);
+        if let Some(heartbeat) = self.consumer.leave().filter(|_| is_clean) {
+            self.farewell = Some((coordinator, heartbeat));
         }
-        self.session = Session::default();
         self.life += 1;
+        self.start_session();
         self.down_until_us = self.down_until_us.max(until_us);
         self.is_finished = self.down_until_us == u64::MAX;
     }

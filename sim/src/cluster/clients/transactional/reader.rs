@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::consumer::Isolation;
 use seedlog_net::records::Record;
 
 use crate::cluster::clients::context::{unexpected_response, Call, Context, Route, Routes, Script};
@@ -16,7 +17,7 @@ use crate::cluster::scenario::workload::LATEST;
 
 pub const READ_COMMITTED: i8 = 1;
 
-/// One Fetch, or one ListOffsets for the position [`LATEST`].
+/// One Fetch, or one ListOffsets for the last stable offset if the position is [`LATEST`].
 #[derive(Clone, Default)]
 pub struct Fetching {
     pub route: Route,
@@ -40,41 +41,19 @@ impl Fetching {
 
     pub fn call(&mut self, node: NodeId, cx: &mut Context) -> Call {
         let id = self.route.id;
-        let isolation = self.isolation;
         let is_current = node == self.route.leader && cx.must_be_current(id, node);
         let log = cx.history.log(id);
         self.known = is_current.then(|| (log.end(), log.stable));
         if self.position == LATEST {
-            let partitions = vec![PartitionOffsetQuery {
-                index: id.index as i32,
-                current_leader_epoch: -1,
-                timestamp: self.position,
-            }];
-            let topic = self.route.by_name();
-            let request = ListOffsetsRequest {
-                isolation,
-                topics: vec![TopicOffsetQuery { topic, partitions }],
-                ..Default::default()
-            };
-            return (node, Request::ListOffsets(request));
+            return (
+                node,
+                self.route.list_offsets(LATEST, Isolation::ReadCommitted),
+            );
         }
         let max_bytes = cx.draw.pick(&[300, 2_000, 20_000, 20_000]);
-        let partitions = vec![PartitionFetch {
-            index: id.index as i32,
-            fetch_offset: self.position,
-            max_bytes,
-            ..Default::default()
-        }];
-        let topic = self.route.by_id();
-        let request = FetchRequest {
-            max_wait_ms: cx.draw.pick(&[0, 100, 300]),
-            min_bytes: 1,
-            max_bytes,
-            isolation,
-            by_id: true,
-            topics: vec![TopicFetch { topic, partitions }],
-            ..Default::default()
-        };
+        let mut request = self.route.fetch(self.position, max_bytes);
+        request.max_wait_ms = cx.draw.pick(&[0, 100, 300]);
+        request.isolation = self.isolation;
         (node, Request::Fetch(request))
     }
 
