@@ -17,6 +17,7 @@ mod mover;
 mod operator;
 mod pipeliner;
 pub mod probes;
+mod produce_command;
 mod producer;
 mod rescuer;
 mod roster;

@@ -217,6 +217,13 @@ impl Roster {
             1,
         );
         self.add_if(plan.timeouts, "timeouts operator", timeouts::Timeouts, 10);
+        let has_http = u64::from(plan.workload.http.is_some());
+        self.add_if(
+            has_http,
+            "produce command",
+            produce_command::ProduceCommand::default(),
+            1,
+        );
     }
 }
 

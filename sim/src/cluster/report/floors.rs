@@ -149,6 +149,8 @@ const HTTP_FLOORS: &[(&str, u64)] = &[
     ("http-repeated", 40),
     ("http-resent", 400),
     ("http-restarted", 2),
+    ("produce-command-acknowledged", 250),
+    ("produce-command-refused", 5),
 ];
 /// The APIs that need no right.
 const OPEN_APIS: [i16; 5] = [
