@@ -71,7 +71,7 @@ impl MetadataShard {
         }
     }
 
-    /// Reads on in a sole voter's metadata log, and halts if the broker must not append to it.
+    /// Continues reading a sole voter's metadata log, and halts if the broker must not append to it.
     pub fn check_log(&mut self, turn: &mut Turn, storage: &mut Storage, read: Option<DiskResult>) {
         let Some((preview, replica)) = self.preview.as_mut().zip(storage.replica_mut(METADATA))
         else {

@@ -123,7 +123,7 @@ schema! {
     pub struct TransactionTopic {
         /// The topic's name.
         name: String;
-        /// The partition indexes, rising.
+        /// The partition indexes, in ascending order.
         partitions: Vec<u32>;
         /// The topic's id. A topic that was recreated under the same name gets no marker.
         id: Uuid, tag(OWN_TAG);

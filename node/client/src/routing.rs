@@ -78,7 +78,7 @@ fn has_error(response: &Response) -> bool {
         Response::OffsetCommit(it) => of_partitions!(it),
         Response::AddPartitionsToTxn(it) => of_partitions!(it),
         Response::ConsumerGroupHeartbeat(it) => it.error != ErrorCode::None,
-        // Other requests are so rare that the coordinator may as well be looked up each time.
+        // Other requests are rare, so each one looks the coordinator up again.
         _ => true,
     }
 }

@@ -177,12 +177,12 @@ impl Clone for Box<dyn Script> {
     }
 }
 
-/// The behaviour of one kind of client. `ask` runs again only when no request is in flight.
+/// The behaviour of one kind of client. `next_request` runs again only when no request is in flight.
 pub trait Script: Boxed + Send {
     fn next_request(&mut self, routes: &Routes, cx: &mut Context) -> Option<Call>;
 
     /// Checks the rules that no response triggers. Runs before each step.
-    fn check(&mut self, _scene: &mut Context) -> Verdict {
+    fn check(&mut self, _cx: &mut Context) -> Verdict {
         Ok(())
     }
 
@@ -191,13 +191,13 @@ pub trait Script: Boxed + Send {
         None
     }
 
-    /// Returns a login request to send instead of the one from `ask`, now that the connection is known.
-    fn login_request(&mut self, _scene: &mut Context) -> Option<Request> {
+    /// Returns a login request to send instead of the one from `next_request`, now that the connection is known.
+    fn login_request(&mut self, _cx: &mut Context) -> Option<Request> {
         None
     }
 
-    /// Returns the requests to pipeline behind the one from `ask`, each with its delay in microseconds after the last.
-    fn pipelined(&mut self, _scene: &mut Context) -> Vec<(u64, Request)> {
+    /// Returns the requests to pipeline behind the first, each with its delay in microseconds after the last.
+    fn pipelined(&mut self, _cx: &mut Context) -> Vec<(u64, Request)> {
         Vec::new()
     }
 
@@ -222,10 +222,10 @@ pub trait Script: Boxed + Send {
     }
 
     /// Handles a timeout or a closed connection: no more responses to the current requests will come.
-    fn on_no_response(&mut self, _scene: &mut Context) {}
+    fn on_no_response(&mut self, _cx: &mut Context) {}
 
     /// Handles the response to a metadata refresh.
-    fn on_metadata(&mut self, _told: &MetadataResponse) {}
+    fn on_metadata(&mut self, _response: &MetadataResponse) {}
 
     /// Whether the client uses only private topics, which the general producers and consumers leave alone.
     fn is_private(&self) -> bool {
