@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::{CurrentValue, HeldPartitions};
+use super::record::{Change, CurrentValue, HeldPartitions, TargetValue};
 use crate::api::PartitionsById;
 use crate::ids::Uuid;
 
@@ -34,6 +34,12 @@ pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<
         }
     }
     topics
+}
+
+/// Returns the change that sets a member's target assignment.
+pub fn target_change(id: &str, partitions: &Partitions) -> Change {
+    let topics = by_topic(partitions);
+    Change::Target(id.into(), Some(TargetValue { topics }))
 }
 
 /// A member's progress towards its target assignment (Kafka's `MemberState`).

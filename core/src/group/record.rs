@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::assignment::{by_topic, Partitions};
 use crate::api::{JoinGroupRequest, PartitionsById, Protocol};
 use crate::codec::{read_versioned, write_versioned};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer, OWN_TAG};
@@ -206,14 +205,6 @@ fn write_value(value: Option<&impl Wire>, format: (i16, Form)) -> Option<Bytes> 
 
 fn read_value<T: Wire>(bytes: Option<&[u8]>, format: (i16, Form)) -> Result<Option<T>, Malformed> {
     bytes.map(|it| read_versioned(it, format)).transpose()
-}
-
-impl Change {
-    /// The change that sets a member's target assignment.
-    pub(super) fn target(id: &str, partitions: &Partitions) -> Change {
-        let topics = by_topic(partitions);
-        Change::Target(id.into(), Some(TargetValue { topics }))
-    }
 }
 
 impl Record {

@@ -8,7 +8,7 @@ use super::assignor::{range, uniform, Topics, ASSIGNORS};
 use super::topics::Subscribed;
 use crate::codec::Wire;
 use crate::contract::RebalanceCause;
-use crate::group::assignment::{Current, PartitionEpochs, Partitions, Progress};
+use crate::group::assignment::{target_change, Current, PartitionEpochs, Partitions, Progress};
 use crate::group::deadlines::GroupTimer;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
@@ -148,7 +148,7 @@ impl<'a> Draft<'a> {
         };
         self.forget(step, old);
         self.write(step, Change::Member(new.into(), member));
-        self.write(step, Change::target(new, &target));
+        self.write(step, target_change(new, &target));
         self.write(step, Change::Current(new.into(), Some(current.value())));
     }
 
@@ -221,7 +221,7 @@ impl<'a> Draft<'a> {
             .zip(targets)
             .filter(|((_, before), target)| **before != *target)
             .filter(|(_, target)| !(target.is_empty() && planted!(step, EmptyTargetNotWritten)));
-        let changed = changed.map(|(((id, _), _), target)| Change::target(id, &target));
+        let changed = changed.map(|(((id, _), _), target)| target_change(id, &target));
         let work: usize = topics
             .values()
             .map(|(count, subscribers)| *count as usize + subscribers.len())

@@ -11,7 +11,7 @@ use super::draft::{key_bytes, Draft, FIRST_EPOCH};
 use super::heartbeat::{sorted_unique, Refusal};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::assignment::{Current, Partitions, Progress};
+use crate::group::assignment::{target_change, Current, Partitions, Progress};
 use crate::group::classic::{check_protocol, join_error, ClassicGroup};
 use crate::group::deadlines::GroupTimer;
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
@@ -107,7 +107,7 @@ impl Draft<'_> {
                 ..Current::default()
             };
             changes.push(Change::Member(id.clone(), Some(Arc::new(member))));
-            changes.push(Change::target(id, &partitions));
+            changes.push(target_change(id, &partitions));
             changes.push(Change::Current(id.clone(), Some(current.value())));
         }
         changes.push(Change::Epoch(Some(EpochValue {
