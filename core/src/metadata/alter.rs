@@ -120,7 +120,7 @@ fn check_cluster(image: &Image, config: &Config, set: &Set) -> Result<(), Refusa
 /// Validates the complete configs for one broker.
 fn check_broker(image: &Image, config: &Config, node: NodeId, set: &Set) -> Result<(), Refusal> {
     if !set.keys().all(|it| is_rate(it) || *it == DECOMMISSIONING) {
-        return Err((ErrorCode::InvalidRequest, FOR_ALL.into()));
+        return Err(invalid_request(FOR_ALL));
     }
     if balancing::is_on(&entries(set), DECOMMISSIONING) && !image.is_decommissioning(node) {
         check_decommission(image, config, node)?;
@@ -134,7 +134,7 @@ fn changed(
     before: &[ConfigEntry],
     changes: &[ConfigChange],
 ) -> Result<BTreeMap<String, String>, Refusal> {
-    let malformed = |text: &str| Err((ErrorCode::InvalidRequest, text.into()));
+    let malformed = |text: &str| Err(invalid_request(text));
     if !doubled(changes.iter().map(|it| &it.name)).is_empty() {
         return malformed("a config is named twice");
     }
@@ -183,7 +183,7 @@ pub(super) fn configs_of<'a>(
     asked: &ConfigChanges,
 ) -> Result<&'a [ConfigEntry], Refusal> {
     let name = &asked.resource_name;
-    let refused = |text: &str| Err((ErrorCode::InvalidRequest, text.into()));
+    let refused = |text: &str| Err(invalid_request(text));
     match asked.resource_type {
         RESOURCE_TOPIC => match image.named(name) {
             Some((_, topic)) => Ok(topic.configs()),

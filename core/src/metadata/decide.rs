@@ -119,7 +119,7 @@ fn create_topics(
                 continue;
             }
             let text = "the topic is named twice in the request".to_string();
-            Err((ErrorCode::InvalidRequest, text))
+            Err(invalid_request(text))
         } else {
             check_new_topic(image, config, topic, &taken).and_then(|checked| {
                 budget.take(checked.0, ConfigEntry::bytes(&topic.name, &checked.1))?;
@@ -252,14 +252,14 @@ fn check_new_topic(
     check_name(&topic.name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
     if topic.name == CLUSTER_METADATA {
         let text = "this is the name of the cluster's own metadata".to_string();
-        return Err((ErrorCode::InvalidRequest, text));
+        return Err(invalid_request(text));
     }
     if image.names().contains_key(&topic.name) {
         let text = format!("topic '{}' already exists", topic.name);
         return Err((ErrorCode::TopicAlreadyExists, text));
     }
     if topic.name == TRANSACTIONS_TOPIC && image.level() < TRANSACTIONS_SINCE {
-        return Err((ErrorCode::InvalidRequest, TRANSACTIONS_NEED_UPGRADE.into()));
+        return Err(invalid_request(TRANSACTIONS_NEED_UPGRADE));
     }
     let folded = fold_name(&topic.name);
     let twin = image.folded().get(&folded);
@@ -340,7 +340,7 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
     let bad = |text: &str| Err((ErrorCode::InvalidReplicaAssignment, text.to_string()));
     if (topic.partitions, topic.replication_factor) != (-1, -1) {
         let text = "a manual assignment needs a partition count and a replication factor of -1";
-        return Err((ErrorCode::InvalidRequest, text.to_string()));
+        return Err(invalid_request(text));
     }
     let mut indexes: Vec<i32> = topic.assignments.iter().map(|it| it.index).collect();
     indexes.sort();

@@ -1,11 +1,11 @@
 //! Responds to DescribeConfigs and ListConfigResources from the metadata image and the broker's settings (Kafka's
 //! `ConfigHelper.scala`).
 
-use crate::image::topic_config::TopicConfig;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::defaults::MIN_ISR;
-use super::space::{check_name, Refusal};
+use super::space::{check_name, invalid_request, Refusal};
 use crate::api::*;
 use crate::codec::Wire;
 use crate::config::{ClientListener, Config, DEFAULT_LISTENER, TRANSACTION_CONNECTION_CHECK};
@@ -20,6 +20,7 @@ use crate::image::record::{value_of, ConfigEntry, TopicRecord};
 use crate::image::state::Image;
 use crate::image::throttles::is_rate;
 use crate::image::timeouts::Timeout;
+use crate::image::topic_config::TopicConfig;
 use crate::image::{AUTHORIZER_MODE, SUPER_USERS};
 
 /// The approximate bytes of memory that the configs of one resource take in a response.
@@ -443,7 +444,7 @@ fn of_resource(
     inherits: bool,
 ) -> Result<Vec<DescribedConfig>, Refusal> {
     let name = &query.resource_name;
-    let invalid = |text| Err((ErrorCode::InvalidRequest, text));
+    let invalid = |text| Err(invalid_request(text));
     match query.resource_type {
         RESOURCE_TOPIC => {
             check_name(name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
@@ -573,8 +574,10 @@ pub fn list_config_resources(
     if asked.iter().any(|it| !known.contains(it)) {
         told.error = ErrorCode::UnsupportedVersion;
     } else if request.of_any_type {
+        // A request may repeat a type many times, so it is not searched for each resource.
+        let wanted = BTreeSet::from_iter(asked);
         let mut list = |resource_type, resource_name| {
-            if asked.is_empty() || asked.contains(&resource_type) {
+            if wanted.is_empty() || wanted.contains(&resource_type) {
                 told.resources.push(ConfigResource {
                     resource_name,
                     resource_type,

@@ -4,9 +4,8 @@
 //! such a directory is called lost: a recovery has given it up, and the controller has not unregistered it yet.
 
 use super::brokers::changed;
-use super::space::Refusal;
+use super::space::{invalid_request, Refusal};
 use crate::config::Config;
-use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
 use crate::image::balancing::REMOVED;
 use crate::image::record::*;
@@ -23,7 +22,7 @@ pub(super) fn check_decommission(
     config: &Config,
     node: NodeId,
 ) -> Result<(), Refusal> {
-    let refuse = |why: String| Err((ErrorCode::InvalidRequest, why));
+    let refuse = |why: String| Err(invalid_request(why));
     let staying = image.placeable_ids(config).into_iter();
     let staying = staying.filter(|it| *it != node).count();
     if staying == 0 {

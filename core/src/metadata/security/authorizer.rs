@@ -7,13 +7,12 @@ use std::collections::BTreeSet;
 
 use crate::api::*;
 use crate::config::Config;
-use crate::error_code::ErrorCode;
 use crate::image::quote::Quote;
 use crate::image::security::authorizer_bytes;
 use crate::image::{
     AuthorizerMode, AuthorizerRecord, Image, Record, AUTHORIZER_MODE, SECURITY_SINCE, SUPER_USERS,
 };
-use crate::metadata::space::{doubled, invalid_config, Budget, Refusal};
+use crate::metadata::space::{doubled, invalid_config, invalid_request, Budget, Refusal};
 use crate::principal::Principal;
 
 /// The most bytes of [`SUPER_USERS`], which must fit a string of DescribeConfigs.
@@ -46,7 +45,7 @@ fn changed(before: &AuthorizerRecord, asked: &ConfigChanges) -> Result<Authorize
         .iter()
         .filter(|it| is_own(asked.resource_type, &asked.resource_name, &it.name));
     if !doubled(own.clone().map(|it| &it.name)).is_empty() {
-        return Err((ErrorCode::InvalidRequest, "a config is named twice".into()));
+        return Err(invalid_request("a config is named twice"));
     }
     let mut record = before.clone();
     for change in own {
