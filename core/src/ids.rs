@@ -4,7 +4,6 @@
 pub use crate::legacy::ids::*;
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 
 /// A shard of one broker. The last one hosts the metadata log, and the others host partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,7 +20,7 @@ pub struct RequestId(pub u64);
 /// One disk operation of one shard; unique for the life of the shard.
 ///
 /// The top byte names the component that gets the result. The rest is a number, which alone identifies the operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub u64);
 
 /// The component that gets the result of a disk operation.
@@ -61,13 +60,6 @@ impl OpId {
         ];
         all.into_iter()
             .find(|it| *it as u64 == self.0 >> Self::NUMBER_BITS)
-    }
-}
-
-impl Hash for OpId {
-    /// Hashes only the number, so that a trace's hash does not depend on how a shard is divided into components.
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.0 % (1 << Self::NUMBER_BITS)).hash(state);
     }
 }
 
