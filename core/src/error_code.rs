@@ -173,7 +173,7 @@ error_codes! {
     InvalidRecord = 87, "INVALID_RECORD";
     /// An open transaction has committed an offset for this partition (KIP-447).
     UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT";
-    /// The request makes too many changes at once, and should be retried.
+    /// The controller has no capacity for this change now, and the client should retry (KIP-599).
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED";
     /// A newer producer has this transactional id, or the transaction has timed out.
     ProducerFenced = 90, "PRODUCER_FENCED";

@@ -71,7 +71,7 @@ impl Turn<'_> {
         self.out.peers.push(Datagram { from, to, message });
     }
 
-    /// Requests a disk operation.
+    /// Requests a disk operation whose result goes to storage.
     pub fn disk(&mut self, request: DiskRequest) -> OpId {
         self.disk_for(OpOwner::Storage, request)
     }

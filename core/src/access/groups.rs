@@ -7,7 +7,7 @@ use crate::api::AclOperation::{Delete, Describe, Read};
 use crate::api::AclResourceType::{Group, TransactionalId};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::fetch_error;
+use crate::group::offset_fetch_error;
 use crate::ids::NodeId;
 
 /// Implements `Guarded` for the group membership APIs, which need only READ on the group.
@@ -136,7 +136,7 @@ impl Guarded for OffsetFetchRequest {
         let mut kept = Box::new(Unfetched::default());
         kept.groups = remove(&mut self.groups, |it| {
             let error = rights.require(Describe, Group, &it.group_id).err()?;
-            Some(fetch_error(it, error))
+            Some(offset_fetch_error(it, error))
         });
         for query in &mut self.groups {
             let Some(topics) = &mut query.topics else {

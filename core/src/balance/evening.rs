@@ -157,7 +157,7 @@ impl Planner {
 
     fn exchange_among(&mut self, from: NodeId, to: NodeId, sample: usize) -> bool {
         let [more, less] = [from, to].map(|it| self.brokers[&it].load);
-        let [offers, returns] = [(from, to), (to, from)].map(|(from, to)| {
+        let [offers, mut returns] = [(from, to), (to, from)].map(|(from, to)| {
             let movable = self.sample(from, sample, |planner, it| planner.may_move(it, from, to));
             Vec::from_iter(
                 movable
@@ -166,7 +166,6 @@ impl Planner {
             )
         });
         let gap = more.bytes - less.bytes;
-        let mut returns = returns;
         returns.extend((more.replicas > less.replicas).then_some((0, None)));
         returns.sort_unstable();
         let exchanges = offers.into_iter().flat_map(|(bytes, index)| {

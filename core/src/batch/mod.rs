@@ -140,7 +140,7 @@ pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 }
 
 /// Returns the id of the idempotent producer that sent this batch, if its header is readable and has one.
-pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
+pub(crate) fn producer_id_of(batch: &[u8]) -> Option<i64> {
     let header = parse_header(batch).ok()?;
     header.has_producer().then_some(header.producer_id)
 }

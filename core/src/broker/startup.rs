@@ -146,16 +146,12 @@ impl Startup {
             }
             Phase::Resharding(done) if done.len() == usize::from(config.running) => {
                 self.phase = Phase::AfterReshard;
-                let journals = config.shards;
-                let home = config.shards;
-                self.store.write(
-                    turn,
-                    NodeState {
-                        journals,
-                        home,
-                        ..state
-                    },
-                );
+                let resharded = NodeState {
+                    journals: config.shards,
+                    home: config.shards,
+                    ..state
+                };
+                self.store.write(turn, resharded);
             }
             Phase::AfterReshard => {
                 self.phase = Phase::Over;

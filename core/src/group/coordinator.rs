@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::deadlines::{Deadlines, GroupTimer, Schedule};
 use super::entry::{Entry, Key};
 use super::record::{Change, Record};
-use super::routing::{fetch_error, group_of, refusal};
+use super::routing::{group_of, offset_fetch_error, refusal};
 use super::state::Groups;
 use super::step::Step;
 use super::view::{GroupView, SoftState};
@@ -252,7 +252,7 @@ impl<'a> PendingDecision<'a> {
                             topics,
                             error: ErrorCode::None,
                         },
-                        Err(error) => fetch_error(query, error),
+                        Err(error) => offset_fetch_error(query, error),
                     }
                 });
                 Response::OffsetFetch(OffsetFetchResponse {

@@ -23,7 +23,7 @@ mod view;
 pub(crate) use consumer::compile_pattern;
 pub(crate) use coordinator::{Command, GroupCoordinator};
 pub use record::{Change, Record};
-pub(crate) use routing::fetch_error;
+pub(crate) use routing::offset_fetch_error;
 pub use routing::partition_of;
 pub(crate) use routing::{join, refusal, split};
 pub use state::Groups;

@@ -160,7 +160,7 @@ pub fn join(whole: &mut Response, part: Response) {
 }
 
 /// Builds one group's OffsetFetch result with this error.
-pub(crate) fn fetch_error(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
+pub(crate) fn offset_fetch_error(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
     let failed = |index: &i32| PartitionCommitted {
         index: *index,
         error,
@@ -209,7 +209,11 @@ pub fn refusal(request: &Request, error: ErrorCode) -> Response {
         }
         Request::OffsetCommit(it) => Response::OffsetCommit(commit_error(it, error)),
         Request::OffsetFetch(it) => Response::OffsetFetch(OffsetFetchResponse {
-            groups: it.groups.iter().map(|it| fetch_error(it, error)).collect(),
+            groups: it
+                .groups
+                .iter()
+                .map(|it| offset_fetch_error(it, error))
+                .collect(),
             ..Default::default()
         }),
         Request::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse {

@@ -86,7 +86,7 @@ impl<'a> Step<'a> {
         self.replies.push((to, response));
     }
 
-    /// Sets a timer, and replaces an earlier one for the same `timer`.
+    /// Sets this timer, and replaces its previous deadline.
     pub fn set(&mut self, timer: GroupTimer, after_ms: u64) {
         let at = self.context.now.plus_millis(after_ms);
         self.deadlines.set(self.schedule, timer, at);

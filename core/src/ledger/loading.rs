@@ -108,7 +108,7 @@ pub struct Loading<L: Ledger> {
     failures: u8,
     /// The value of [`Log::swaps`] when the load began.
     swaps: Option<u64>,
-    /// Whether all applied records are kept for [`Loading::take_applied`].
+    /// Whether the load reads only committed records. It then keeps them for [`Loading::take_applied`].
     is_committed_only: bool,
 }
 

@@ -26,7 +26,7 @@ pub enum Unverified {
 }
 
 impl Unverified {
-    /// This request as the write of a TxnOffsetCommit.
+    /// Wraps a TxnOffsetCommit for verification. Fails if its group id is empty.
     pub fn of_commit(self, commit: &TxnOffsetCommitRequest) -> Result<Write<Self>, ErrorCode> {
         if commit.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);

@@ -110,10 +110,11 @@ impl Shard {
         let producer = proposal.producer();
         let is_granted = producer.is_none_or(|it| self.may_open(now, id, it, out));
         let turn = turn!(self, now, out);
-        let mut result = Err(ErrorCode::CoordinatorNotAvailable);
-        if is_granted {
-            result = self.storage.append_decided(turn, id, proposal.batches());
-        }
+        let mut result = if is_granted {
+            self.storage.append_decided(turn, id, proposal.batches())
+        } else {
+            Err(ErrorCode::CoordinatorNotAvailable)
+        };
         planted!(turn, RefusedBatchNotUndone => result = Ok(()));
         let requests = &mut self.requests;
         conclude(turn, &mut self.groups, requests, id, proposal, result);
@@ -139,7 +140,7 @@ impl Shard {
             self.storage.append_decided(turn, id, proposal.batches())
         };
         conclude(turn, ledgers, &mut self.requests, id, proposal, result);
-        // A refusal has cleared the events of its decision.
+        // If the append has failed, the ledger has discarded this decision's events.
         if let Some(soft) = ledgers.soft_mut(id) {
             let events = soft.take_events().into_iter();
             turn.out.notes.extend(events.map(ShardEvent::Transaction));

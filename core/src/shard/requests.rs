@@ -152,8 +152,10 @@ impl Shard {
             }
             PartitionRequest::Abort(marker) => {
                 let outcome = check_abort(replica, marker)
-                    .and_then(|()| self.append_marker(now, id, marker, out))
-                    .inspect(|_| self.participants.revoke(id, marker.producer_id));
+                    .and_then(|()| self.append_marker(now, id, marker, out));
+                if outcome.is_ok() {
+                    self.participants.revoke(id, marker.producer_id);
+                }
                 let turn = turn!(self, now, out);
                 self.requests.aborted(turn, at, id, outcome)
             }

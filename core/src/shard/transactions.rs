@@ -34,7 +34,8 @@ impl Shard {
         }
     }
 
-    /// When a datagram of transactions is due. A broker that stops only has waiting writes to fail.
+    /// When the next marker, confirmation or verification request is due. During a shutdown only the writes that await
+    /// verification count, so that they can be failed.
     pub(super) fn next_datagram_at(&self) -> Option<Instant> {
         let runs = !self.stopping.is_requested();
         let markers = self.marker_sender.next_deadline().filter(|_| runs);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::journal::Change;
 use super::Storage;
-use crate::batch::{headers_in, parse_header, producer_of, Marker};
+use crate::batch::{headers_in, parse_header, producer_id_of, Marker};
 use crate::config::Config;
 use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
@@ -109,7 +109,7 @@ impl Storage {
             .filter(|_| !is_duplicate)
         {
             log.refuse(validated.header());
-            self.record_misdirected(turn, producer_of(records));
+            self.record_misdirected(turn, producer_id_of(records));
             return Some(AppendOutcome::Refused(error, -1));
         }
         if (!has_space || is_unwritable) && !is_duplicate {
@@ -319,7 +319,7 @@ impl Storage {
     /// partition.
     pub fn record_if_misdirected(&mut self, turn: &Turn, id: PartitionId, records: &Bytes) {
         if self.replica(id).is_none_or(|it| it.leader_epoch() < 0) {
-            self.record_misdirected(turn, producer_of(records));
+            self.record_misdirected(turn, producer_id_of(records));
         }
     }
 

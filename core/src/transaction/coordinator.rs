@@ -60,14 +60,14 @@ impl Soft {
 pub struct TransactionCoordinator;
 
 /// A decision in progress.
-struct Deciding<'a> {
+struct PendingDecision<'a> {
     hard: &'a Transactions,
     soft: &'a mut Soft,
     context: &'a Context<'a>,
     decision: Decision<TransactionCoordinator>,
 }
 
-impl Deciding<'_> {
+impl PendingDecision<'_> {
     /// Runs a transition of this id, and writes its record.
     fn apply<T>(
         &mut self,
@@ -185,7 +185,7 @@ impl Deciding<'_> {
     }
 
     /// Decides a command about one id.
-    fn of_one(&mut self, id: &Arc<str>, command: Command) {
+    fn handle_single(&mut self, id: &Arc<str>, command: Command) {
         self.decision.reads = Reads::Keys(vec![id.clone()]);
         let ticket = self.context.ticket;
         match command {
@@ -218,7 +218,7 @@ impl Deciding<'_> {
         self.soft.activity.schedule(id, state);
     }
 
-    fn of_many(&mut self, request: &Request) {
+    fn handle_multiple(&mut self, request: &Request) {
         let response = match request {
             Request::DescribeTransactions(it) => {
                 Response::DescribeTransactions(describe(self.hard, it))
@@ -264,9 +264,10 @@ impl Deciding<'_> {
             let is_idle = self.hard.get(id).is_some_and(|it| it.state.is_idle());
             assert!(is_idle, "an id expires during its transaction");
             bytes_left = bytes_left.saturating_sub(id.len() as u64 + 32);
-            let id = id.clone();
-            let value = None;
-            self.decision.records.push(Record { id, value });
+            self.decision.records.push(Record {
+                id: id.clone(),
+                value: None,
+            });
         }
         (self.soft.sweep_at, self.soft.swept) = (None, turn.now);
     }
@@ -340,7 +341,7 @@ impl Ledger for TransactionCoordinator {
             replies: Vec::new(),
             reads: Reads::All,
         };
-        let mut deciding = Deciding {
+        let mut pending = PendingDecision {
             hard,
             soft,
             context,
@@ -348,15 +349,19 @@ impl Ledger for TransactionCoordinator {
         };
         match &command {
             Command::Client(request, _) => match id_of(request) {
-                Some(id) => deciding.of_one(&id.into(), command),
-                None => deciding.of_many(request),
+                Some(id) => pending.handle_single(&id.into(), command),
+                None => pending.handle_multiple(request),
             },
-            Command::Enlist(it) => deciding.of_one(&it.transactional_id.as_str().into(), command),
-            Command::Complete(id, _) | Command::Due(id) => deciding.of_one(&id.clone(), command),
-            Command::Sweep => deciding.sweep(),
+            Command::Enlist(it) => {
+                pending.handle_single(&it.transactional_id.as_str().into(), command)
+            }
+            Command::Complete(id, _) | Command::Due(id) => {
+                pending.handle_single(&id.clone(), command)
+            }
+            Command::Sweep => pending.sweep(),
         }
-        deciding.schedule_sweep();
-        deciding.decision
+        pending.schedule_sweep();
+        pending.decision
     }
 
     /// The parked requests of the refused ids end, because they may wait for the refused record.

@@ -29,7 +29,8 @@ pub enum Opening {
     Allowed,
     /// The coordinator has not granted the partition, or the grant has ended.
     Refused,
-    /// Only after this marker, which aborts a transaction of an older epoch. An unclean election has lost its own.
+    /// This abort marker must be appended first. The producer's transaction of an older epoch is still open, because an
+    /// unclean election has lost its marker.
     AfterAbort(Marker),
 }
 
@@ -141,7 +142,10 @@ impl<T> Participants<T> {
     /// Ends the producer's grant, and confirms the marker once its partition is committed so far.
     pub fn marker_appended(&mut self, from: Address, marker: PartitionMarker, until: Watermark) {
         self.verifier.marked(&marker);
-        assert_eq!(until.epoch, marker.leader_epoch, "a marker's wrong leader");
+        assert_eq!(
+            until.epoch, marker.leader_epoch,
+            "a marker was appended in another leader epoch"
+        );
         let is_new = self.uncommitted.insert((marker.id, marker.position));
         assert!(is_new, "a marker is appended again before its commit");
         self.waiters

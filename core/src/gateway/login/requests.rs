@@ -202,7 +202,7 @@ impl Gateway {
         });
     }
 
-    /// Closes the connections of the users that these records have deleted. With `first` they are a whole image.
+    /// Closes the connections of deleted users. With `first`, `records` are a whole image, which may lack any user.
     pub fn close_deleted_users(&mut self, turn: &mut Turn, first: bool, records: &[Record]) {
         let deletes = |it: &Record| matches!(it, Record::RemoveCredential(_));
         if !first && !records.iter().any(deletes) {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::in_flight::{Awaited, InFlight};
 use crate::access::Permitted;
 use crate::api::*;
-use crate::batch::producer_of;
+use crate::batch::producer_id_of;
 use crate::contract::{CloseReason, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
@@ -25,7 +25,7 @@ fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
         return None;
     };
     let mut batches = request.topics.iter().flat_map(|it| &it.partitions);
-    let producer_id = producer_of(batches.next()?.records.as_deref()?)?;
+    let producer_id = producer_id_of(batches.next()?.records.as_deref()?)?;
     Some((producer_id, 1 + batches.count()))
 }
 

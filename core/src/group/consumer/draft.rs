@@ -284,7 +284,11 @@ impl<'a> Draft<'a> {
             }
         }
         if next.progress == Progress::Stable {
-            assert_eq!(next.assigned.len(), target.len(), "stable off its target");
+            assert_eq!(
+                next.assigned.len(),
+                target.len(),
+                "a stable member's assignment differs from its target"
+            );
         }
         (next.epoch, next.previous_epoch) =
             if next.progress == Progress::Unrevoked || epoch == before.epoch {

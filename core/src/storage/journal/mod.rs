@@ -446,7 +446,10 @@ impl Journal {
         assert!(!self.is_writing(), "two blocks in flight");
         // Recovery must know that acknowledged records may be missing.
         let is_announced = sync || changes.is_empty() || self.unsynced_acks;
-        assert!(is_announced, "an unsynced block without a warning");
+        assert!(
+            is_announced,
+            "a block is unsynced, but the journal is not marked for that"
+        );
         let tail = self.tail;
         self.attest_at = None;
         self.attested = self.ring.durable_seq();

@@ -117,7 +117,8 @@ impl Storage {
         self.release_dropped(id);
     }
 
-    /// Calls [`Log::list_extents`](crate::log::Log::list_extents) and stages the manifest. Returns false without any.
+    /// Calls [`Log::list_extents`](crate::log::Log::list_extents) and stages the manifest. Returns whether any
+    /// extent was listed.
     pub(in crate::storage) fn list_extents(
         &mut self,
         turn: &Turn,

@@ -1,6 +1,6 @@
 //! The scrubber, which finds damaged segments and repairs them from peers.
 //!
-//! This file chooses what to read next. Ranges in which a client's read has failed come first. Sweeps then read the
+//! This file chooses what to read next. Ranges in which a read has failed come first. Sweeps then read the
 //! ranges that are marked faulty: one that still fails is repaired, and a mark is removed only after a successful read.
 //! In between, a round reads all segments at a bounded rate. `scrub.rs` runs the reads, and `rewrite.rs` the repairs.
 
@@ -32,7 +32,7 @@ const READ_BYTES_MIN: u64 = 32 << 10;
 /// Why a range is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// A client's read has failed there.
+    /// A read has failed there.
     Suspicion,
     /// The range is marked as faulty.
     Mark,

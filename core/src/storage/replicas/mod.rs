@@ -40,7 +40,7 @@ pub enum Released {
     Start {
         /// The partition.
         id: PartitionId,
-        /// The request that waits for it.
+        /// The DeleteRecords request that waits for the new log start.
         ask: Requester,
         /// The log start offset, or `None` if the partition is no longer hosted.
         start: Option<i64>,
@@ -215,8 +215,8 @@ impl Replicas {
         &self.index().uncommitted
     }
 
-    /// Returns the oldest journal block that is still needed once `tails` are written behind and the staged copies of
-    /// tails are durable, with its partition.
+    /// Returns the oldest journal block that is still needed once `tails` and the staged tails have been carried
+    /// forward, with its partition.
     pub fn first_kept(&mut self, tails: &ByBlock) -> Option<(u64, PartitionId)> {
         self.index();
         let is_carried = |id| self.log(id).is_some_and(Log::is_carrying);

@@ -15,7 +15,8 @@ use crate::ids::PartitionId;
 use crate::limits::PRODUCERS_MAX;
 use crate::time::Instant;
 
-/// While nothing else enters the journal, a tail is carried forward at most this often. Heartbeats cause the next turn.
+/// The shortest interval at which an idle journal copies a partition's uncommitted batches to its head. This needs no
+/// timer, because heartbeats wake the shard.
 const CARRIED_EVERY_MS: u64 = 100;
 
 /// The changes that the other brokers have not learned or fetched yet. The records of an only replica do not count.

@@ -133,10 +133,10 @@ fn set_aside(dir: &str, aside: &Aside) -> String {
         aside.files,
         aside.bytes,
         if aside.now.is_empty() {
-String::new()
-} else {
-format!("; set aside by this start: {}", aside.now.join(" "))
-}
+            String::new()
+        } else {
+            format!("; set aside by this start: {}", aside.now.join(" "))
+        }
     )
 }
 

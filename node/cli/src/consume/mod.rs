@@ -2,6 +2,11 @@
 
 mod member;
 
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::thread;
+use std::time::{Duration, Instant};
+
 use clap::Args;
 use indicatif::ProgressBar;
 use rustix::event::PollFlags;
@@ -22,10 +27,6 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 use seedlog_net::consumer::{read_partition, ReadError, ReadLimits};
 use seedlog_net::records::Record;
-use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, IsTerminal, Write};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use crate::advice::with_advice;
 use crate::error::CommandError;

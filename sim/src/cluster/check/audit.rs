@@ -8,7 +8,7 @@ use seedlog_net::records;
 use seedlog_net::records::Record;
 
 use super::monitor::setting;
-use super::transactions::CommittedLog;
+use super::transactions::LogTransactions;
 use crate::cluster::faults::damaged_files::log_of;
 use crate::cluster::history::{batches_of, is_commit_marker, records_in, records_of};
 use crate::cluster::report::excuses::Excuse;
@@ -193,7 +193,7 @@ impl World {
         let Some(committed) = self.transactions.fold(log.id()) else {
             return Ok(());
         };
-        let mut own = CommittedLog::default();
+        let mut own = LogTransactions::default();
         let mut offsets = Vec::new();
         for (header, records) in batches_of(&stored_bytes(log, disk))? {
             let marker = header

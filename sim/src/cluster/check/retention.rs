@@ -115,12 +115,10 @@ impl World {
             }
         }
         let ids = self.transactions.ledgers.ids();
-        for name in self.groups.with_offsets().chain(ids) {
-            require!(
-                self.plan.expiry_days <= 7,
-                "not-expired",
-                "its coordinator still knows {name} after a week"
-            );
+        let known = self.groups.with_offsets().chain(ids).next();
+        if let Some(name) = known.filter(|_| self.plan.expiry_days > 7) {
+            let text = format!("its coordinator still knows {name} after a week");
+            return Err(("not-expired", text));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_net::records::Record;
 
 use super::commits::Commits;
-use super::transactions::CommittedLog;
+use super::transactions::LogTransactions;
 use crate::cluster::history::records_in;
 use crate::cluster::report::findings::Verdict;
 
@@ -22,7 +22,7 @@ pub struct Table {
 
 impl Table {
     /// Whether this record is aborted, or a later committed record has its key. `fold` has the log's transactions.
-    pub fn is_obsolete(&self, record: &Record, fold: Option<&CommittedLog>) -> bool {
+    pub fn is_obsolete(&self, record: &Record, fold: Option<&LogTransactions>) -> bool {
         let outcome = |offset| fold.map_or(Some(true), |it| it.outcome_of(offset));
         let same_key = self.offsets_by_key[&record.key].iter().rev();
         let mut later = same_key.take_while(|it| **it > record.offset);

@@ -13,6 +13,7 @@ use seedlog_net::consumer::{
 
 use super::context::{unexpected_response, Call, Context, Route, Routes, Script};
 use crate::cluster::history::groups::Group;
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::metadata::LEASE_US;
 use crate::cluster::history::Phase;
 use crate::cluster::report::facts::Fact;
@@ -46,9 +47,10 @@ pub struct GroupConsumer {
     down_until_us: u64,
     /// The heartbeat that leaves the group, until it is sent.
     farewell: Option<Call>,
-    /// The receiver of the last coordinator request, sent at `requested_us`. The next two are the last request's position.
+    /// The receiver of the last coordinator request, and the time at which it was sent.
     sent_to: NodeId,
     requested_us: u64,
+    /// The partition and the offset of the last request.
     partition: PartitionId,
     offset: i64,
     /// Whether the receiver of the last request cannot have been a former coordinator or leader.
@@ -84,10 +86,7 @@ impl GroupConsumer {
     }
 
     fn owned(&self) -> Vec<PartitionId> {
-        let id = |(it, &topic): (&TopicPartition, _)| PartitionId {
-            topic,
-            index: it.index as u32,
-        };
+        let id = |(it, &topic): (&TopicPartition, _)| partition_id(topic, it.index);
         self.consumer.assignment().iter().map(id).collect()
     }
 

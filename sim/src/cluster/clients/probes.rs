@@ -3,6 +3,7 @@
 use seedlog_core::api::*;
 use seedlog_core::batch::into_transactional;
 use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::topic_ref;
 use seedlog_net::records::{self, Record};
 
 use super::context::Context;
@@ -14,16 +15,9 @@ const NO_NODE: NodeId = NodeId(99);
 const NO_PRODUCER: i64 = 1 << 50;
 const TIMEOUT_MS: i32 = 1_000;
 
-pub fn named(topic: &str) -> TopicRef {
-    TopicRef {
-        name: topic.into(),
-        ..TopicRef::default()
-    }
-}
-
 fn first_partition(topic: &str) -> Vec<TopicIndexes> {
     vec![TopicIndexes {
-        topic: named(topic),
+        topic: topic_ref(topic),
         partitions: vec![0],
     }]
 }
@@ -117,8 +111,8 @@ pub fn probe(key: i16, topic: &str, group: &str, cx: &mut Context) -> Option<Req
     let mut request = Request::empty(key)?;
     match &mut request {
         Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return None,
-        Request::Produce(_) => request = produce(named(topic), cx),
-        Request::Fetch(it) => *it = fetch(named(topic), 0, 0),
+        Request::Produce(_) => request = produce(topic_ref(topic), cx),
+        Request::Fetch(it) => *it = fetch(topic_ref(topic), 0, 0),
         Request::CreateTopics(_) => request = new_topic(topic, topic != PASSING),
         Request::IncrementalAlterConfigs(_) => {
             let tag = (1_000_000 + next_serial(cx)).to_string();
@@ -139,7 +133,7 @@ fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
     let name = || topic.to_string();
     match request {
         Request::Metadata(it) => {
-            it.topics = (!lists_all).then(|| vec![named(topic).into()]);
+            it.topics = (!lists_all).then(|| vec![topic_ref(topic).into()]);
             it.allow_auto_topic_creation = false;
         }
         Request::DescribeTopicPartitions(it) => {
@@ -153,13 +147,15 @@ fn name_topic(request: &mut Request, topic: &str, lists_all: bool) {
                 timestamp: -1,
                 ..PartitionOffsetQuery::default()
             };
-            it.topics = vec![TopicOffsetQuery::new(named(topic), vec![latest])];
+            it.topics = vec![TopicOffsetQuery::new(topic_ref(topic), vec![latest])];
         }
         Request::OffsetForLeaderEpoch(it) => {
-            it.topics = vec![TopicEpochQuery::new(named(topic), vec![Default::default()])];
+            let partitions = vec![Default::default()];
+            it.topics = vec![TopicEpochQuery::new(topic_ref(topic), partitions)];
         }
         Request::DeleteRecords(it) => {
-            it.topics = vec![TopicLogStarts::new(named(topic), vec![Default::default()])];
+            let partitions = vec![Default::default()];
+            it.topics = vec![TopicLogStarts::new(topic_ref(topic), partitions)];
             it.timeout_ms = TIMEOUT_MS;
         }
         Request::DescribeProducers(it) => it.topics = first_partition(topic),
@@ -228,7 +224,7 @@ fn name_group(request: &mut Request, group: &str, topic: &str, lists_all: bool) 
         Request::OffsetCommit(it) => {
             it.group_id = GROUPS[0].into();
             it.topics = vec![TopicCommit {
-                topic: named(topic),
+                topic: topic_ref(topic),
                 partitions: vec![PartitionCommit::default()],
             }];
         }

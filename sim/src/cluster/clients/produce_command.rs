@@ -70,6 +70,12 @@ impl ProduceCommand {
 
     fn judge(&mut self, outcomes: &[Outcome], cx: &mut Context) -> Verdict {
         let id = self.partition;
+        let is_complete = outcomes.len() == self.records.len();
+        require!(
+            is_complete,
+            "answer-shape",
+            "{id:?}: a record has no outcome"
+        );
         for (record, outcome) in std::mem::take(&mut self.records).into_iter().zip(outcomes) {
             let is_first_failure = outcome.is_err() && self.producer.take().is_some();
             match outcome {
@@ -103,7 +109,14 @@ impl ProduceCommand {
 
 impl Script for ProduceCommand {
     fn check(&mut self, cx: &mut Context) -> Verdict {
-        match (self.producer.as_mut()).and_then(|it| it.poll(now(cx)).pop()) {
+        let mut actions = (self.producer.as_mut()).map_or(Vec::new(), |it| it.poll(now(cx)));
+        // The command line's driver takes only one action from a poll.
+        require!(
+            actions.len() <= 1,
+            "answer-shape",
+            "the producer has several actions for one batch"
+        );
+        match actions.pop() {
             Some(Action::Send {
                 attempt, request, ..
             }) => self.attempt = Some((attempt, request)),

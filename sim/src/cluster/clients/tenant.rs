@@ -9,9 +9,10 @@ use seedlog_core::api::table::ApiRequest;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::consumer::topic_ref;
 
 use super::context::{Call, Context, Routes, Script};
-use super::probes::{fetch, named, probe, produce};
+use super::probes::{fetch, probe, produce};
 use super::sasl::{makes_mistake, Sasl};
 use crate::cluster::history::tenancy::*;
 use crate::cluster::history::Phase;
@@ -62,7 +63,7 @@ fn leader_of(id: PartitionId, cx: &mut Context) -> NodeId {
 fn refer_to(topic: &str, cx: &mut Context) -> TopicRef {
     let id = cx.history.metadata.partition(topic, 0).topic;
     if id.is_zero() || cx.draw.chance(1, 2) {
-        named(topic)
+        topic_ref(topic)
     } else {
         TopicRef {
             id,
@@ -132,7 +133,7 @@ impl Tenant {
             }
             Step::FetchInSession(topic) => {
                 self.fetched = topic;
-                let mut request = fetch(named(topic), 0, 50);
+                let mut request = fetch(topic_ref(topic), 0, 50);
                 (request.session_id, request.session_epoch) = self.session;
                 request.topics.retain(|_| self.session.1 == 0);
                 Request::Fetch(request)

@@ -1,8 +1,8 @@
 //! Faults that damage segments within the budget of `damage_budget.rs`, and the checks of the brokers' reaction.
 //!
-//! A broker repairs bit rot within milliseconds of finding it. A [`DiskOutage`] tests a broker that cannot repair: the fault
-//! and the chaos phase last until the broker has reacted. Beyond the budget, a broker must report the damage and keep
-//! all safety rules. Then one copy is restored, and all replicas must recover, because none may have discarded data.
+//! A broker repairs bit rot within milliseconds of finding it. A [`DiskOutage`] tests a broker that cannot repair: the
+//! fault and the chaos phase last until the broker has reacted. Beyond the budget, a broker must report the damage and
+//! keep all safety rules. Then one copy is restored, and all replicas must recover, because none may have discarded data.
 
 use seedlog_core::contract::Note;
 use seedlog_core::disk::DiskRequest;
@@ -43,7 +43,7 @@ impl World {
     }
 
     /// Damages a node's log between these offsets. Returns false if that is impossible or exceeds the budget.
-    pub fn wound(
+    pub fn damage_batch(
         &mut self,
         node: usize,
         (id, first, last): (PartitionId, u64, u64),
@@ -57,9 +57,11 @@ impl World {
             drawn
         };
         let offset = draw.between(first, last) as i64;
-        let mut wound = FileDamage::at(&self.nodes[node], id, offset, kind, &mut draw);
-        wound.iter_mut().for_each(|it| it.is_passing = is_passing);
-        wound.is_some_and(|it| self.apply_damage(it))
+        let mut damaged_file = FileDamage::at(&self.nodes[node], id, offset, kind, &mut draw);
+        damaged_file
+            .iter_mut()
+            .for_each(|it| it.is_passing = is_passing);
+        damaged_file.is_some_and(|it| self.apply_damage(it))
     }
 
     pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
@@ -90,22 +92,23 @@ impl World {
             }
             (Kind::StuckRot, Some(log)) if is_free => {
                 self.damage.outage = self
-                    .wound(node, log, false)
+                    .damage_batch(node, log, false)
                     .then_some(DiskOutage::Stuck(node, log.0));
             }
             (Kind::Ruin, Some((id, first, last))) if is_free => {
                 let offset = draw.between(first, last);
-                if self.wound(node, (id, offset, offset), true) {
+                if self.damage_batch(node, (id, offset, offset), true) {
                     self.damage.outage = Some(DiskOutage::Ruin(id, offset as i64));
-                    (0..self.nodes.len())
-                        .for_each(|other| _ = self.wound(other, (id, offset, offset), false));
+                    (0..self.nodes.len()).for_each(|other| {
+                        _ = self.damage_batch(other, (id, offset, offset), false)
+                    });
                 }
             }
             (Kind::Rot, Some(_)) => {
                 for _ in 0..draw.between(1, 4) {
                     let log = draw.pick(&logs);
                     for next in 0..draw.pick(&[1, 3, 6, 12]) {
-                        self.wound((node + next) % self.nodes.len(), log, false);
+                        self.damage_batch((node + next) % self.nodes.len(), log, false);
                     }
                 }
             }
@@ -161,9 +164,11 @@ impl World {
         let mut damaged_files = self.damage.damaged_files.iter();
         match outage {
             DiskOutage::Ruin(id, offset) => {
-                let is_reported = |wound: &FileDamage| {
+                let is_reported = |damaged_file: &FileDamage| {
                     let mut refused = self.damage.refused.iter();
-                    refused.any(|(node, dir)| *node == wound.node && wound.file.starts_with(dir))
+                    refused.any(|(node, dir)| {
+                        *node == damaged_file.node && damaged_file.file.starts_with(dir)
+                    })
                 };
                 let silent = damaged_files
                     .find(|it| it.id == id && it.offsets.contains(&offset) && !is_reported(it));
@@ -175,13 +180,13 @@ impl World {
                 );
             }
             DiskOutage::Stuck(node, id) => {
-                let wound = damaged_files
+                let damaged_file = damaged_files
                     .find(|it| (it.node, it.id) == (node, id) && self.blocks_successor(node, id));
                 require!(
-                    wound.is_none(),
+                    damaged_file.is_none(),
                     "unfit-leads",
                     "the leader has {}",
-                    wound.words()
+                    damaged_file.words()
                 );
             }
             DiskOutage::Folder(node, id) => {

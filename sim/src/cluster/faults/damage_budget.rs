@@ -32,15 +32,15 @@ impl World {
         })
     }
 
-    fn has_good_copy(&self, wound: &FileDamage, without: Option<usize>) -> bool {
+    fn has_good_copy(&self, damaged_file: &FileDamage, without: Option<usize>) -> bool {
         let is_good = |node: usize| {
-            let offsets = self.monitor.offsets_on(node, wound.id);
-            let mut own = self.damage.of_replica(node, wound.id);
-            offsets.is_some_and(|it| it.durable.min(it.watermark) >= wound.reach.end)
-                && !own.any(|it| !it.is_passing && overlap(&it.reach, &wound.reach))
-                && !self.may_discard(node, wound.id)
+            let offsets = self.monitor.offsets_on(node, damaged_file.id);
+            let mut own = self.damage.of_replica(node, damaged_file.id);
+            offsets.is_some_and(|it| it.durable.min(it.watermark) >= damaged_file.reach.end)
+                && !own.any(|it| !it.is_passing && overlap(&it.reach, &damaged_file.reach))
+                && !self.may_discard(node, damaged_file.id)
         };
-        self.holders(wound.id)
+        self.holders(damaged_file.id)
             .iter()
             .map(|it| it.0 as usize)
             .any(|it| Some(it) != without && is_good(it))
@@ -53,24 +53,28 @@ impl World {
     }
 
     /// Applies the damage, unless it exceeds the budget or overlaps other damage. Returns whether it was applied.
-    pub fn apply_damage(&mut self, mut wound: FileDamage) -> bool {
-        let overlaps = |it: &FileDamage| overlap(&it.reach, &wound.reach);
-        let is_apart = !self.damage.of_replica(wound.node, wound.id).any(overlaps);
-        wound.replicas = self.holders(wound.id);
-        wound.metadata_offset = self.monitor.newest().offset();
-        self.damage.damaged_files.push(wound.clone());
+    pub fn apply_damage(&mut self, mut damaged_file: FileDamage) -> bool {
+        let overlaps = |it: &FileDamage| overlap(&it.reach, &damaged_file.reach);
+        let is_apart = !self
+            .damage
+            .of_replica(damaged_file.node, damaged_file.id)
+            .any(overlaps);
+        damaged_file.replicas = self.holders(damaged_file.id);
+        damaged_file.metadata_offset = self.monitor.newest().offset();
+        self.damage.damaged_files.push(damaged_file.clone());
         if !is_apart || !self.is_within_budget(None) {
             self.damage.damaged_files.pop();
             return false;
         }
         self.findings.count("wound");
 
-        self.findings.trace("fault", format_args!("{wound:?}"));
-        let node = &mut self.nodes[wound.node];
-        self.damage.strike_file(node.place(0), &wound.file);
-        node.changed.insert(wound.file.to_string());
-        wound.apply(&mut node.disk);
-        if let DamageKind::Overwritten | DamageKind::Unwritten = wound.damage_kind {
+        self.findings
+            .trace("fault", format_args!("{damaged_file:?}"));
+        let node = &mut self.nodes[damaged_file.node];
+        self.damage.strike_file(node.place(0), &damaged_file.file);
+        node.changed.insert(damaged_file.file.to_string());
+        damaged_file.apply(&mut node.disk);
+        if let DamageKind::Overwritten | DamageKind::Unwritten = damaged_file.damage_kind {
             self.findings.count("misdirected-write");
         }
         true
@@ -80,25 +84,27 @@ impl World {
     /// start, where it would fail the final audit, and where a reassignment has removed the good copy.
     pub fn review_damage(&mut self) {
         for index in (0..self.damage.damaged_files.len()).rev() {
-            let wound = &self.damage.damaged_files[index];
-            let node = &self.nodes[wound.node];
-            let is_due = wound.is_passing && self.damage.outage.is_none();
+            let damaged_file = &self.damage.damaged_files[index];
+            let node = &self.nodes[damaged_file.node];
+            let is_due = damaged_file.is_passing && self.damage.outage.is_none();
             // A replica may be removed and added again between two reviews.
-            let state = self.monitor.newest().partition(wound.id);
-            let has_new = state.is_some_and(|it| it.added_at > wound.metadata_offset);
-            let is_moved = (has_new || self.holders(wound.id) != wound.replicas)
-                && !self.has_good_copy(wound, None);
-            match log_of(node, wound.id) {
+            let state = self.monitor.newest().partition(damaged_file.id);
+            let has_new = state.is_some_and(|it| it.added_at > damaged_file.metadata_offset);
+            let is_moved = (has_new || self.holders(damaged_file.id) != damaged_file.replicas)
+                && !self.has_good_copy(damaged_file, None);
+            match log_of(node, damaged_file.id) {
                 _ if !has_recovered(node) => continue,
-                Some(log) if wound.is_in(log, node) => {
-                    if log.start() < wound.offsets.end && !is_due && !is_moved {
+                Some(log) if damaged_file.is_in(log, node) => {
+                    if log.start() < damaged_file.offsets.end && !is_due && !is_moved {
                         continue;
                     }
                     self.findings
-                        .trace("fault", format_args!("undone: {wound:?}"));
-                    self.nodes[wound.node]
-                        .disk
-                        .patch(&wound.file, wound.at, &wound.before);
+                        .trace("fault", format_args!("undone: {damaged_file:?}"));
+                    self.nodes[damaged_file.node].disk.patch(
+                        &damaged_file.file,
+                        damaged_file.at,
+                        &damaged_file.before,
+                    );
                 }
                 Some(log) if log.has_unproved_swap() => continue,
                 Some(_) | None => {}

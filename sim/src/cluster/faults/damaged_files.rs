@@ -194,6 +194,7 @@ impl FileDamage {
     }
 }
 
+/// A disk fault that lasts until the brokers have reacted to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskOutage {
     /// All copies of a batch are damaged, until each of their brokers has reported that.

@@ -17,13 +17,13 @@ impl World {
         if !std::mem::take(&mut node.has_damage_coming) {
             return;
         }
-        if !node.has_served || !self.can_spare(index) {
-            let why = if self.nodes[index].has_served {
-                "the cluster could not spare that folder"
-            } else {
-                "the node had not served from that folder yet"
-            };
-            let text = format!("journal-damage n{index}: {why}");
+        let skipped = |why| format!("journal-damage n{index}: {why}");
+        if !node.has_served {
+            let text = skipped("the node had not served from its data directory yet");
+            return self.findings.not_as_planned.push(text);
+        }
+        if !self.can_spare(index) {
+            let text = skipped("the cluster could not spare its data directory");
             return self.findings.not_as_planned.push(text);
         }
         let node = &mut self.nodes[index];

@@ -74,7 +74,7 @@ impl World {
         let aimed = self.node_of(fault.target, any);
         let node = aimed.unwrap_or(any) % self.nodes.len();
         if fault.kind == Kind::Wipe && !self.can_spare(node) {
-            return self.not_as_planned(fault, "the cluster could not spare that folder");
+            return self.not_as_planned(fault, "the cluster could not spare its data directory");
         }
         if aimed.is_none() {
             let why = format!("no node was found in that role, so it struck n{node}");
@@ -89,7 +89,7 @@ impl World {
         if peer == Some(None) {
             return self.not_as_planned(fault, "no other node was found at the cut's other end");
         }
-        let wounds_before = self.findings.counters.get("wound").copied();
+        let damaged_before = self.findings.counters.get("wound").copied();
         self.last_struck = node;
         self.findings.count(fault.kind.name());
         let text = self.plan.fault_text(&fault);
@@ -107,7 +107,7 @@ impl World {
             None => self.strike(fault.kind, node, until_us, draw),
         }
         let damages = matches!(fault.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin);
-        if damages && self.findings.counters.get("wound").copied() == wounds_before {
+        if damages && self.findings.counters.get("wound").copied() == damaged_before {
             self.not_as_planned(fault, "it found no segment that it was allowed to damage");
         }
     }
@@ -353,7 +353,7 @@ impl World {
 
     fn cut_link(&mut self, kind: Kind, node: usize, peer: usize, until_us: u64) {
         self.observe_node_fault(node, &format!("{} to n{peer}", kind.name()), until_us);
-        self.links.troubles.push(LinkFault {
+        self.links.faults.push(LinkFault {
             kind,
             near: 1 << node,
             far: 1 << peer,
@@ -376,7 +376,7 @@ impl World {
         }
         let far = !near;
         let percent = draw.pick(&[3, 15, 50]);
-        self.links.troubles.push(LinkFault {
+        self.links.faults.push(LinkFault {
             kind,
             near,
             far,

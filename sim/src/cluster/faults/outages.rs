@@ -47,7 +47,7 @@ impl World {
             if kind == Kind::Cut {
                 let near = 1 << node;
                 let bridge = 1 << ((node + dead) % count);
-                self.links.troubles.push(LinkFault {
+                self.links.faults.push(LinkFault {
                     kind,
                     near,
                     far: !(near | bridge),
@@ -67,7 +67,7 @@ impl World {
         let controller = self.monitor.last_leader(METADATA).unwrap_or(0);
         let bridges = self
             .links
-            .troubles
+            .faults
             .iter()
             .filter(|it| it.kind == Kind::Cut && it.until_us == NEVER_US);
         let own = bridges.clone().find(|it| {
@@ -90,7 +90,7 @@ impl World {
     /// Ends every fault that still lasts.
     pub fn thaw(&mut self) {
         self.history.frozen = 0;
-        self.links.troubles.clear();
+        self.links.faults.clear();
 
         let is_disk_op = |it: &Event| matches!(it, Event::Kernel(_, kernel::Event::Disk { .. }));
         for op in self.queue.take(|_, it| is_disk_op(it)) {

@@ -64,7 +64,9 @@ impl World {
                 && it.serves()
                 && !it.is_restored
                 && !self.history.unregistered.contains(&it.id)
-                && !damaged_files.iter().any(|wound| wound.node == it.index)
+                && !damaged_files
+                    .iter()
+                    .any(|damaged_file| damaged_file.node == it.index)
                 && log_of(it, METADATA).is_some_and(|log| {
                     log.start().max(log.pending_start()) < self.monitor.applied_by(it.place(0))
                 })

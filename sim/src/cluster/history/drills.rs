@@ -37,9 +37,9 @@ pub enum Action {
 #[derive(Clone, Debug, Default)]
 pub struct Drill {
     pub group: &'static str,
-    /// The actions that members have yet to begin, by slot. `deeds` has those that they have begun.
+    /// The actions that members have yet to begin, by slot. `actions` has those that they have begun.
     pub orders: BTreeMap<usize, Action>,
-    pub deeds: BTreeMap<usize, Action>,
+    pub actions: BTreeMap<usize, Action>,
     /// The fault for the coordinator, and the number of responses to members that are left before it is injected.
     pub due_fault: Option<(Kind, u64)>,
 }

@@ -50,7 +50,7 @@ fn first_of(world: &World, name: &str) -> PartitionId {
 fn cut_for_good(world: &mut World, kind: Kind) {
     world.disturb(1 << 50);
     for near in [1, 2] {
-        world.links.troubles.push(LinkFault {
+        world.links.faults.push(LinkFault {
             kind,
             near,
             far: !near,

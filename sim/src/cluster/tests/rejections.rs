@@ -7,6 +7,7 @@ use seedlog_core::contract::{CloseReason, Effects, Input, Note, TransactionEvent
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_net::consumer::topic_ref;
 
 use crate::cluster::clients::probes;
 use crate::cluster::history::{Phase, Promise};
@@ -252,13 +253,13 @@ fn what_was_acknowledged_and_is_not_there_is_rejected() {
         }
     };
     assert_eq!(rule_of_answers(ONE, Phase::Chaos, invents), "topic-change");
-    let makes_mistake = |it: &mut Response| {
+    let returns_corrupt_message = |it: &mut Response| {
         if let Response::Produce(it) = it {
             it.topics[0].partitions[0].error = ErrorCode::CorruptMessage;
         }
     };
     assert_eq!(
-        rule_of_answers(ONE, Phase::Writing, makes_mistake),
+        rule_of_answers(ONE, Phase::Writing, returns_corrupt_message),
         "implausible"
     );
 }
@@ -340,13 +341,13 @@ fn a_cluster_that_gives_in_to_load_or_to_bad_input_is_rejected() {
 fn a_sound_broker_that_does_not_serve_is_rejected() {
     let mut world = world_at(ONE, Phase::Resting);
     let mut rule = |request: &Request, response| rule_of_exchange(&mut world, request, response);
-    let fetch = Request::Fetch(probes::fetch(probes::named(PLAIN), 0, 0));
+    let fetch = Request::Fetch(probes::fetch(topic_ref(PLAIN), 0, 0));
     let partitions = vec![PartitionFetched {
         error: ErrorCode::NotLeaderOrFollower,
         ..Default::default()
     }];
     let topics = vec![TopicFetched {
-        topic: probes::named(PLAIN),
+        topic: topic_ref(PLAIN),
         partitions,
     }];
     assert_eq!(
@@ -383,11 +384,11 @@ fn a_fetch_that_withholds_committed_records_is_rejected() {
         ..Default::default()
     }];
     let response = Response::Fetch(FetchResponse {
-        topics: vec![TopicFetched::new(probes::named(PLAIN), partitions)],
+        topics: vec![TopicFetched::new(topic_ref(PLAIN), partitions)],
         ..Default::default()
     });
     let rules = [end, 0].map(|offset| {
-        let fetch = Request::Fetch(probes::fetch(probes::named(PLAIN), offset, 0));
+        let fetch = Request::Fetch(probes::fetch(topic_ref(PLAIN), offset, 0));
         rule_of_exchange(&mut world, &fetch, response.clone())
     });
     assert_eq!(rules, [None, Some("empty-fetch")]);

@@ -56,7 +56,7 @@ impl LinkFault {
 /// All links of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Links {
-    pub troubles: Vec<LinkFault>,
+    pub faults: Vec<LinkFault>,
     /// The transfer time for each byte of a topic's batches. Only the story tests set it.
     pub us_per_byte: u64,
     /// The arrival time of the last datagram on each link.
@@ -86,8 +86,8 @@ impl Links {
             *last_us += batches.map(|it| it.len() as u64).sum::<u64>() * self.us_per_byte;
         }
         let mut times = vec![*last_us];
-        self.troubles.retain(|it| it.until_us > now_us);
-        for trouble in self.troubles.iter().filter(|it| it.reaches(datagram)) {
+        self.faults.retain(|it| it.until_us > now_us);
+        for trouble in self.faults.iter().filter(|it| it.reaches(datagram)) {
             let is_hit = draw.chance(trouble.percent, 100);
             match trouble.kind {
                 Kind::Lose | Kind::Duplicate | Kind::Reorder | Kind::Echo if !is_hit => {}
@@ -113,8 +113,8 @@ impl Links {
         now_us: u64,
         draws: &mut Draws,
     ) -> Option<(Datagram, u64)> {
-        let mut troubles = self.troubles.iter().filter(|it| it.until_us > now_us);
-        troubles.find(|it| it.kind == Kind::EchoTransactions && it.reaches(datagram))?;
+        let mut faults = self.faults.iter().filter(|it| it.until_us > now_us);
+        faults.find(|it| it.kind == Kind::EchoTransactions && it.reaches(datagram))?;
         let latest = self.echoed.entry(producer_of(datagram)?).or_default();
         if latest.len() == ECHOED_MAX {
             latest.pop_front();

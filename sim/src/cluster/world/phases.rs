@@ -150,9 +150,9 @@ impl World {
             return Ok(());
         }
         // A broker whose directory is not admitted has no vote, so it would add to the broken minority.
-        let is_admitted = |it: &Node| self.has_vote(it) && !it.has_damage_coming;
+        let keeps_vote = |it: &Node| self.has_vote(it) && !it.has_damage_coming;
         let can_freeze =
-            self.plan.dead > 0 && self.is_whole().is_ok() && self.nodes.iter().all(is_admitted);
+            self.plan.dead > 0 && self.is_whole().is_ok() && self.nodes.iter().all(keeps_vote);
         self.begin(if can_freeze {
             Phase::Minority
         } else {
@@ -364,13 +364,13 @@ impl World {
                 continue;
             };
             let pauses = node.threads.iter().map(|it| it.paused_until);
-            let troubles = pauses.chain([
+            let faults = pauses.chain([
                 node.slow.0,
                 node.stalled_until,
                 node.full_until,
                 node.blocked_us,
             ]);
-            let due_us = troubles.fold(requested_us, u64::max) + STOP_WITHIN_US;
+            let due_us = faults.fold(requested_us, u64::max) + STOP_WITHIN_US;
             require!(
                 self.now_us < due_us,
                 "clean-stop",

@@ -108,12 +108,12 @@ impl World {
     /// Checks that a shard that stops cleanly has answered its earlier requests, unless their clients do not read.
     pub fn check_all_answered(&self, place: ShardAddress) -> Verdict {
         let node = &self.nodes[place.node];
-        let requested_us = node.stopping_since.unwrap_or(0);
-        let is_earlier = |it: &Arrival| it.place == place && it.since_us < requested_us;
+        let stopping_us = node.stopping_since.unwrap_or(0);
+        let is_earlier = |it: &Arrival| it.place == place && it.since_us < stopping_us;
         for ((conn, _), it) in self.responses.open.iter().filter(|(_, it)| is_earlier(it)) {
             let link = node.links.get(conn);
             let reads = self.connections.get(conn).is_some_and(|it| !it.is_cut)
-                && link.is_some_and(|it| !it.is_full() && !it.reads_nothing(requested_us));
+                && link.is_some_and(|it| !it.is_full() && !it.reads_nothing(stopping_us));
             require!(
                 !reads,
                 "clean-stop",

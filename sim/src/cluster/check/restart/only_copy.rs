@@ -170,15 +170,15 @@ impl World {
             .map(Replica::log)
             .find(|it| self.keeps_all(it.id()) && it.tail_start() > 0);
         let damage_kind = DamageKind::draw(draw);
-        let Some(wound) = log.and_then(|it| {
+        let Some(damage) = log.and_then(|it| {
             let offset = draw.below(it.tail_start() as u64) as i64;
             FileDamage::at(&self.nodes[node], it.id(), offset, damage_kind, draw)
         }) else {
             return Ok(());
         };
-        let id = wound.id;
+        let id = damage.id;
         let mut disk = self.nodes[node].disk.clone();
-        wound.apply(&mut disk);
+        damage.apply(&mut disk);
         let mut restarted = self.restart_alone(node, disk);
         let end = self.monitor.commits[&id].end;
         let leads = |it: &Restarted| {
@@ -189,14 +189,14 @@ impl World {
         // A start may find the batches in its journal, and a node that was the only voter cannot take over.
         let is_listed = restarted
             .replica(id)
-            .is_some_and(|it| it.log().tail_start() >= wound.reach.end);
+            .is_some_and(|it| it.log().tail_start() >= damage.reach.end);
         if !is_listed || !restarted.serve(leads) {
             return Ok(());
         }
         self.findings.count("only-copy-damaged");
         restarted.give(self.accept(0, CONN, node));
         let near =
-            self.monitor.commits[&id].overlapping(wound.reach.start - 4..wound.reach.end + 4);
+            self.monitor.commits[&id].overlapping(damage.reach.start - 4..damage.reach.end + 4);
         for offset in Vec::from_iter(near.map(|(header, _)| header.base_offset)) {
             let request = Route {
                 id,
@@ -207,7 +207,7 @@ impl World {
                 return Err(("hung-call", format!("a fetch of {id:?} gets no response")));
             };
             let response = &response.topics[0].partitions[0];
-            if response.error == ErrorCode::KafkaStorageError && wound.reach.contains(&offset) {
+            if response.error == ErrorCode::KafkaStorageError && damage.reach.contains(&offset) {
                 continue;
             }
             require!(
@@ -215,7 +215,7 @@ impl World {
                 "storage-error",
                 "offset {offset} gets no records and {}, with {}",
                 response.error.name(),
-                wound.words()
+                damage.words()
             );
             let end = records_of(&response.records)?.1;
             let batches = records::batches(response.records.concat().into()).unwrap_or_default();
@@ -225,7 +225,7 @@ impl World {
         let log = restarted.replica(id).map(Replica::log);
         let wrong = log
             .filter(|_| damage_kind == DamageKind::FlipRow)
-            .and_then(|it| wrong_entry(it, it.segment_at(wound.offsets.start)?, &restarted.disk));
+            .and_then(|it| wrong_entry(it, it.segment_at(damage.offsets.start)?, &restarted.disk));
         wrong.map_or(Ok(()), |text| Err(("rows", text)))
     }
 }

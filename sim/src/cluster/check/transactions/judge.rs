@@ -12,7 +12,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::ledgers::Ledgers;
-use super::partition::CommittedLog;
+use super::partition::LogTransactions;
 use crate::cluster::check::commits::Commits;
 use crate::cluster::check::groups::group_records;
 use crate::cluster::check::monitor::Monitor;
@@ -44,7 +44,7 @@ impl fmt::Display for Seen {
 
 #[derive(Clone, Debug, Default)]
 pub struct Judge {
-    folds: BTreeMap<PartitionId, CommittedLog>,
+    folds: BTreeMap<PartitionId, LogTransactions>,
     pub ledgers: Ledgers,
     /// The writes that markers have ended, each with its place and whether it is committed. `report_outcomes` drains them.
     marked: Vec<((Written, PartitionId, i64), bool)>,
@@ -80,7 +80,7 @@ fn writes_in(
 
 impl Judge {
     /// Returns the transactions in this partition's committed batches.
-    pub fn fold(&self, id: PartitionId) -> Option<&CommittedLog> {
+    pub fn fold(&self, id: PartitionId) -> Option<&LogTransactions> {
         self.folds.get(&id)
     }
 

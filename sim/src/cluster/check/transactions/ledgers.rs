@@ -10,7 +10,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::shard::Shard;
 use seedlog_core::transaction::{self, TransactionState, TransactionValue, Transactions};
 
-use super::partition::CommittedLog;
+use super::partition::LogTransactions;
 use crate::cluster::check::commits::Commits;
 use crate::cluster::check::groups::group_records;
 use crate::cluster::check::versions::Versions;
@@ -37,7 +37,7 @@ pub fn is_unfinished(value: &TransactionValue) -> bool {
 fn replay<'a>(
     groups: &mut Groups,
     batches: impl Iterator<Item = (&'a i64, &'a (BatchHeader, Bytes))>,
-    fold: &CommittedLog,
+    fold: &LogTransactions,
 ) -> Verdict {
     for (base, (header, body)) in batches.filter(|(_, (header, _))| !header.is_control()) {
         let records: Vec<group::Record> = group_records(header, body)?;
@@ -98,7 +98,7 @@ impl Ledgers {
         shard: &Shard,
         id: PartitionId,
         commits: &Commits,
-        fold: &CommittedLog,
+        fold: &LogTransactions,
     ) -> Result<bool, Violation> {
         if let Some(live) = shard.durable_transactions(id) {
             let replayed = self.transactions.entry(id).or_default();

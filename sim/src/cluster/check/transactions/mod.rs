@@ -10,4 +10,4 @@ mod partition;
 
 pub use judge::Judge;
 pub use ledgers::is_unfinished;
-pub use partition::CommittedLog;
+pub use partition::LogTransactions;

@@ -18,7 +18,7 @@ pub struct End {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct CommittedLog {
+pub struct LogTransactions {
     /// The offset after the last batch.
     pub end: i64,
     /// The base offsets of the batches of each open transaction, by producer id.
@@ -31,7 +31,7 @@ pub struct CommittedLog {
     aborted: BTreeMap<i64, AbortedTransaction>,
 }
 
-impl CommittedLog {
+impl LogTransactions {
     /// Applies the next batch. `marker` is `Some(is_commit)` for a marker. Returns the ended batches' base offsets.
     pub fn take(&mut self, header: &BatchHeader, marker: Option<bool>) -> Vec<i64> {
         let offset = header.base_offset;
@@ -117,8 +117,8 @@ mod tests {
     use super::*;
 
     /// Producer 1 writes at 0 and 4 and aborts at 6. Producer 2 writes at 2 and commits at 7. Producer 1 writes at 8.
-    fn fold() -> CommittedLog {
-        let mut fold = CommittedLog::default();
+    fn fold() -> LogTransactions {
+        let mut fold = LogTransactions::default();
         let markers = [(1, Some(false)), (2, Some(true))];
         for (producer, marker) in [
             (1, None),

@@ -123,7 +123,7 @@ impl GroupMember {
     fn next_action(&self, cx: &mut Context) -> Option<Action> {
         let member = self.process.as_ref().map(|it| &it.member);
         if cx.history.phase == Phase::Chaos {
-            let deeds = [
+            let actions = [
                 Action::Dies,
                 Action::Restarts,
                 Action::Freezes,
@@ -133,7 +133,7 @@ impl GroupMember {
                 Action::Resubscribes,
             ];
             let is_stable = member.is_some_and(|it| it.state == MemberState::Stable);
-            return deeds
+            return actions
                 .get(cx.draw.below(90) as usize)
                 .copied()
                 .filter(|it| is_stable || *it == Action::Dies);
@@ -145,7 +145,7 @@ impl GroupMember {
         let drills = &mut cx.history.drills;
         let drill = drills.drill.as_mut().filter(|it| it.group == self.group)?;
         let action = drill.orders.remove(&self.slot)?;
-        drill.deeds.insert(self.slot, action);
+        drill.actions.insert(self.slot, action);
         drills.changed_us = cx.findings.now_us;
         let absent = &mut self.members(cx).absent;
         if matches!(action, Action::Leaves | Action::Dies) {
@@ -184,7 +184,7 @@ impl GroupMember {
                 member.config.regex = None;
                 member.resubscribe();
                 if member.is_classic() {
-                    member.take_assignment();
+                    member.revoke_and_rejoin();
                 }
             }
             Action::Joins => {}
@@ -208,7 +208,7 @@ impl GroupMember {
         let member = &mut process.member;
         let spent_us = cx.findings.now_us - drills.changed_us;
         let drill = drills.drill.as_ref().filter(|it| it.group == self.group);
-        let is_ordered = drill.is_some_and(|it| it.deeds.contains_key(&self.slot));
+        let is_ordered = drill.is_some_and(|it| it.actions.contains_key(&self.slot));
         match process.action.filter(|_| is_ordered) {
             Some(Action::Lingers) => {
                 let reserve_ms = match drill.and_then(|it| it.due_fault) {
@@ -290,7 +290,7 @@ impl GroupMember {
             && cx.history.drills.drill.as_ref().is_some_and(|it| {
                 it.group != self.group
                     || matches!(
-                        it.deeds.get(&self.slot),
+                        it.actions.get(&self.slot),
                         None | Some(Action::Joins | Action::Resubscribes | Action::Lingers)
                     )
             });
@@ -357,7 +357,7 @@ impl Script for GroupMember {
         };
         let mut process = self.process.take().unwrap_or_else(|| self.start(cx));
         if !self.delays_rebalance(&mut process, cx) {
-            process.member.take_assignment();
+            process.member.revoke_and_rejoin();
         }
         let member = &mut process.member;
         let request = member.request(cx).or_else(|| self.work(member, cx));

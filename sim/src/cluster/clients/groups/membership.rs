@@ -133,7 +133,7 @@ impl Membership {
         self.must_rejoin || !self.revoking.is_empty()
     }
 
-    pub fn take_assignment(&mut self) {
+    pub fn revoke_and_rejoin(&mut self) {
         if !self.must_rebalance() {
             return;
         }

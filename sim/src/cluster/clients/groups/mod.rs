@@ -6,9 +6,9 @@ pub mod membership;
 pub mod operator;
 
 use seedlog_core::api::*;
+use seedlog_net::consumer::topic_ref;
 
 use super::context::Context;
-use super::probes;
 
 /// The members' topics. The third exists only once a drill has created it, so its subscribers may own nothing.
 pub const FEEDS: [&str; 3] = ["topic-feed0", "topic-feed1", "topic-feed2"];
@@ -24,7 +24,7 @@ fn commit(group: &str, partitions: &[(&str, i32)], cx: &mut Context) -> OffsetCo
             metadata: Some(offset.to_string()),
         };
         TopicCommit {
-            topic: probes::named(rows[0].0),
+            topic: topic_ref(rows[0].0),
             partitions: rows.iter().map(row).collect(),
         }
     });
@@ -38,7 +38,7 @@ fn commit(group: &str, partitions: &[(&str, i32)], cx: &mut Context) -> OffsetCo
 /// Returns an OffsetFetch for the first three partitions of these topics, or sometimes for all offsets.
 fn fetch_offsets(group: &str, topics: &[&str], cx: &mut Context) -> Request {
     let topics = topics.iter().map(|it| TopicIndexes {
-        topic: probes::named(it),
+        topic: topic_ref(it),
         partitions: vec![0, 1, 2],
     });
     let query = GroupOffsetQuery {

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
+use seedlog_net::consumer::topic_ref;
 
 use super::{commit, fetch_offsets, FEEDS};
 use crate::choices::Choices;
 use crate::cluster::clients::context::{Call, Context, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::probes;
 use crate::cluster::history::drills::{Action, Drill, MEMBER_GROUPS, SLOTS};
 use crate::cluster::history::Phase;
 use crate::cluster::report::findings::{require, Verdict, Violation};
@@ -60,7 +60,7 @@ fn grow(cx: &mut Context) -> Option<Request> {
 /// Picks an action for one or two members. At least one member stays in the group.
 fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, Action> {
     use Action::*;
-    let deeds = [
+    let actions = [
         Leaves,
         Leaves,
         Dies,
@@ -79,7 +79,7 @@ fn draw_orders(absent: &BTreeSet<usize>, draw: &mut Choices) -> BTreeMap<usize, 
             let action = if absent.contains(&(it % SLOTS)) {
                 Joins
             } else {
-                draw.pick(&deeds[if staying == 1 { 3 } else { 0 }..])
+                draw.pick(&actions[if staying == 1 { 3 } else { 0 }..])
             };
             staying -= usize::from(matches!(action, Leaves | Dies));
             (it % SLOTS, action)
@@ -101,7 +101,7 @@ impl GroupOperator {
         let request = match cx.draw.below(24) {
             0 if cx.draw.chance(1, 3) => grow(cx)?,
             1 => Request::DeleteTopics(DeleteTopicsRequest {
-                topics: vec![probes::named(OWN_TOPIC).into()],
+                topics: vec![topic_ref(OWN_TOPIC).into()],
                 timeout_ms: 1_000,
                 ..Default::default()
             }),
@@ -153,8 +153,8 @@ impl GroupOperator {
             .fold(sound_us.max(history.phase_since_us), u64::max)
             + SETTLES_US;
         let since_us = drills.changed_us.max(settled_us);
-        let deeds = Vec::from_iter(drills.drill.iter().flat_map(|it| it.deeds.values()));
-        let within_us = match deeds[..] {
+        let actions = Vec::from_iter(drills.drill.iter().flat_map(|it| it.actions.values()));
+        let within_us = match actions[..] {
             [Action::Leaves] if settled_us < drills.changed_us => HANDOVER_US,
             [Action::Dies] if settled_us < drills.changed_us => {
                 SHORT_SESSION_MS * 1_000 + HANDOVER_US
@@ -168,7 +168,7 @@ impl GroupOperator {
             }
         }
         // A dead process's id stays a member for a session timeout, even if all partitions have owners.
-        let has_died = deeds
+        let has_died = actions
             .iter()
             .any(|it| matches!(it, Action::Dies | Action::Restarts));
         Ok(now_us > since_us + if has_died { SETTLES_US } else { 0 })

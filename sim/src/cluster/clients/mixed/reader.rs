@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
+use seedlog_net::consumer::topic_ref;
 
 use super::{by_topic, is_lasting, some_led_by};
 use crate::cluster::clients::context::{Call, Context, Route, Routes, Script};
 use crate::cluster::clients::errors::first_error;
-use crate::cluster::clients::{probes, PATIENT_US};
+use crate::cluster::clients::PATIENT_US;
 use crate::cluster::history::{batches_of, Phase};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::scenario::workload::{
@@ -118,7 +119,7 @@ impl MixedReader {
             0..=6 => list_offsets(routes, cx),
             7 | 8 => epoch_end(routes[0], cx),
             10 => Request::Metadata(MetadataRequest {
-                topics: Some(vec![probes::named("absent").into()]),
+                topics: Some(vec![topic_ref("absent").into()]),
                 allow_auto_topic_creation: false,
                 ..Default::default()
             }),

@@ -185,7 +185,7 @@ impl Copier {
             _ => {
                 let before = (self.member.identity(), self.member.owned.clone());
                 self.member.on_response(response, cx)?;
-                self.member.take_assignment();
+                self.member.revoke_and_rejoin();
                 if before != (self.member.identity(), self.member.owned.clone()) {
                     self.positions.clear();
                 }

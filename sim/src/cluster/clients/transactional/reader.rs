@@ -10,6 +10,7 @@ use seedlog_net::consumer::Isolation;
 use seedlog_net::records::Record;
 
 use crate::cluster::clients::context::{unexpected_response, Call, Context, Route, Routes, Script};
+use crate::cluster::history::metadata::partition_id;
 use crate::cluster::history::{Phase, Promise};
 use crate::cluster::report::findings::{require, Violation};
 use crate::cluster::report::words::InWords;
@@ -229,11 +230,8 @@ impl Script for Reader {
 
     fn on_metadata(&mut self, response: &MetadataResponse) {
         let partitions = response.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|it| {
-                let topic = topic.id;
-                let index = it.index as u32;
-                (PartitionId { topic, index }, it.replicas.clone())
-            })
+            let partitions = topic.partitions.iter();
+            partitions.map(|it| (partition_id(topic.id, it.index), it.replicas.clone()))
         });
         self.replicas = partitions.collect();
     }

@@ -293,12 +293,12 @@ impl World {
         });
     }
 
-    /// Records that a response reaches `client`. Without `result`, the client abandons this connection's requests.
+    /// Records that a response reaches `client`. Without `response`, the client abandons this connection's requests.
     pub fn observe_response(
         &mut self,
         client: usize,
         conn: ConnId,
-        result: Option<&(CallId, Response)>,
+        response: Option<&(CallId, Response)>,
     ) {
         let Some(timeline) = &mut self.timeline else {
             return;
@@ -308,12 +308,12 @@ impl World {
             .range(..=(conn, CallId(u64::MAX)))
             .next_back();
         let last = last.map_or(CallId(0), |it| it.0 .1);
-        let call = (conn, result.map_or(last, |it| it.0));
+        let call = (conn, response.map_or(last, |it| it.0));
         let Some((node, request)) = timeline.calls.remove(&call) else {
             return;
         };
         let names = &self.monitor.names;
-        let event = match result {
+        let event = match response {
             Some((_, response)) => Event {
                 at_us: self.now_us - CALL_US,
                 lane: Lane::Node(node),

@@ -68,7 +68,8 @@ pub fn read(text: &str) -> Result<Plan, TextError> {
         plan.faults.extend(faults);
     }
     if plan.loses_directories() {
-        let why = "unclean does not go with a lost folder, which may hold its topic's only copy";
+        let why =
+            "unclean does not go with a lost data directory, which may hold its topic's only copy";
         refuse_above_zero(text, "unclean", why)?;
     }
     if plan.balancer > 0 {

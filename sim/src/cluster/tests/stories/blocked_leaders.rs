@@ -11,7 +11,7 @@ fn two_replicas_that_reach_only_each_other_resign_for_the_other_three() {
         let mut world = without_clients(&plan, bug);
         world.verbs(&["wait", "create n0 n1 n2 n3 n4", "need-three n0"], 1_000);
         world.disturb(1 << 50);
-        world.links.troubles.push(LinkFault {
+        world.links.faults.push(LinkFault {
             kind: Kind::CutBulk,
             near: 0b11,
             far: 0b11100,
@@ -36,7 +36,7 @@ fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps()
             world.verb(line, 1_000);
         }
         world.disturb(1 << 50);
-        world.links.troubles.push(LinkFault {
+        world.links.faults.push(LinkFault {
             kind: Kind::CutBulk,
             near: 0b10,
             far: 0b1100,

@@ -4,9 +4,9 @@ use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::planted::Bug;
+use seedlog_net::consumer::topic_ref;
 
 use super::{plan_of, reassignment, send_to, without_clients, TOPIC};
-use crate::cluster::clients::probes;
 use crate::cluster::world::World;
 
 fn move_group(world: &mut World, replicas: &[NodeId]) {
@@ -23,7 +23,7 @@ fn commit(offset: i64) -> Request {
         ..Default::default()
     }];
     let topics = vec![TopicCommit {
-        topic: probes::named(TOPIC),
+        topic: topic_ref(TOPIC),
         partitions,
     }];
     Request::OffsetCommit(OffsetCommitRequest {

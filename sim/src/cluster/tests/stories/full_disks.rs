@@ -42,7 +42,7 @@ fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
         };
         world.verbs(&["wait"], 6_000);
         let (id, leader, epoch) = state(&world);
-        assert!(world.wound(leader.0 as usize, (id, 0, 0), false));
+        assert!(world.damage_batch(leader.0 as usize, (id, 0, 0), false));
         world.verbs(&["wait"], 20_000);
         let after = state(&world);
         (after.1 != leader, after.2 - epoch)
@@ -73,7 +73,7 @@ fn a_damaged_leader_that_can_write_does_not_resign_for_a_full_disk() {
             (id, it.leader_epoch)
         };
         let (id, epoch) = state(&world);
-        assert!(world.wound(0, (id, 0, 0), false));
+        assert!(world.damage_batch(0, (id, 0, 0), false));
         world.verbs(&["wait"], 20_000);
         state(&world).1 - epoch
     };

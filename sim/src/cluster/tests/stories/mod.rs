@@ -19,6 +19,7 @@ use seedlog_core::api::*;
 use seedlog_core::ids::{ConnId, NodeId};
 use seedlog_core::metadata::METADATA;
 use seedlog_core::partition::Replica;
+use seedlog_net::consumer::topic_ref;
 use seedlog_net::records;
 
 use crate::choices::Choices;
@@ -83,7 +84,7 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
             ..Default::default()
         }),
         "fetch" | "fetch-after-one" => {
-            let mut request = probes::fetch(probes::named(TOPIC), 1, 0);
+            let mut request = probes::fetch(topic_ref(TOPIC), 1, 0);
             request.topics[0].partitions[0].last_fetched_epoch =
                 if verb == "fetch" { -1 } else { 1 };
             Request::Fetch(request)
@@ -427,7 +428,7 @@ fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
         run("produce-much n0", 60, 50);
         run("cut-bulk n2", is_cut, 0);
         run("retain-briefly n0", 1, 25_000);
-        world.links.troubles.clear();
+        world.links.faults.clear();
         assert_eq!(world.verb("wait", 8_000), [""; 0]);
         let mut replicas = world.nodes[2].replicas();
         replicas.any(|it| it.log().id() != METADATA && it.log().start() >= 30)
@@ -456,11 +457,11 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
         }
         world
             .links
-            .troubles
+            .faults
             .retain(|it| it.kind == Kind::HoldMetadata);
         responses.extend((0..40).flat_map(|_| world.verb("produce-much n1", 50)));
         let (id, _) = world.monitor.partitions().next().expect("it was made");
-        assert!(world.wound(2, (id, 0, 0), false), "{responses:?}");
+        assert!(world.damage_batch(2, (id, 0, 0), false), "{responses:?}");
         responses.extend(
             ["cut-bulk n1", "heal"]
                 .map(|line| world.verb(line, 5_000))
