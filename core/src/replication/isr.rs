@@ -2,7 +2,8 @@
 //! KIP-903).
 //!
 //! A leader proposes one change at a time, and repeats it until the partition epoch changes. A joining replica counts
-//! for commits from the proposal on, and a leaving one until the metadata has removed it.
+//! for commits from the proposal on, and a leaving one until the metadata has removed it. So only a join binds the
+//! leader. It withdraws any other proposal whose reason has passed, such as the removal of a follower that caught up.
 //!
 //! A follower that syncs more slowly than the others would never reach a moving high watermark. So it already counts
 //! when it is less than one sweep behind, which holds the high watermark until it can be proposed. A throttled follower
@@ -219,7 +220,8 @@ impl InSync {
             waits
         });
         let epoch = state.partition_epoch;
-        watch.proposal.take_if(|it| it.partition_epoch != epoch);
+        let sent = watch.proposal;
+        watch.proposal = sent.filter(|it| it.partition_epoch == epoch && it.incarnation != 0);
         let newest = (self.sweeps, own(log.end()));
         let mut marks = watch.awaited.into_iter().chain([newest]);
         watch.awaited = marks.find(|(_, it)| !replica.counted().is_empty() && lacks(*it).is_some());
@@ -234,25 +236,29 @@ impl InSync {
             if let Some(it) = watch.proposal.as_mut().filter(returns) {
                 it.successor = me;
             }
-            self.to_send.extend(watch.proposal);
         }
-        self.keep(turn, id, resignation(turn, replica, state, progress), watch);
+        let resignation = resignation(turn, replica, state, progress);
+        self.keep(turn, id, resignation, sent, watch);
         counts.filter(|_| !planted!(turn, ProposedReplicaNotCounted))
     }
 
-    /// Stores the `Watch` if it waits for something. A leader that has blocked commits for the lag time resigns.
+    /// Stores the `Watch` if it waits for something, and sends a proposal that differs from `sent`. A leader that
+    /// has blocked commits for the lag time resigns.
     fn keep(
         &mut self,
         turn: &Turn,
         id: PartitionId,
         resignation: Option<IsrChange>,
+        sent: Option<IsrChange>,
         mut watch: Watch,
     ) {
         let since = watch.blocking_since.unwrap_or(self.sweeps);
         watch.blocking_since = resignation.map(|_| since);
         if watch.proposal.is_none() && self.has_lag_passed(turn, since) {
             watch.proposal = resignation;
-            self.to_send.extend(resignation);
+        }
+        if watch.proposal != sent {
+            self.to_send.extend(watch.proposal);
         }
         if resignation.is_some()
             || watch.proposal.is_some()
@@ -308,22 +314,22 @@ fn resignation(
     state: &PartitionState,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<IsrChange> {
-    let mut change = IsrChange {
+    let change = |node, successor| IsrChange {
         id: replica.log().id(),
         partition_epoch: state.partition_epoch,
-        node: state.leader,
-        ..IsrChange::default()
+        node,
+        incarnation: 0,
+        successor,
     };
-    if !blocks_commits(turn, replica, state) {
-        change.node = NodeId::NONE;
-        change.successor = successor_for_catch_up(replica, state, progress)?;
+    if blocks_commits(turn, replica, state) {
+        return Some(change(state.leader, NodeId::NONE));
     }
-    Some(change)
+    successor_for_catch_up(replica, state, progress).map(|it| change(NodeId::NONE, it))
 }
 
-/// The next ISR member, if a follower that commits need cannot fetch past the leader's damage.
+/// The next ISR member, if the ISR is too small and a follower outside it cannot fetch past the leader's damage.
 ///
-/// A repair would not help: it waits until the last segment's extents are committed, which takes that follower. The
+/// A repair would not help: it waits until the last segment's extents are committed, which needs that follower. The
 /// other ISR members may be damaged too, but in other places, so they lead in turn.
 fn successor_for_catch_up(
     replica: &Replica,

@@ -56,3 +56,16 @@ fn requests_for_a_partition_below_min_isr_leave_the_pool_to_others() {
     );
     assert!(has_room(&world));
 }
+
+#[test]
+fn a_follower_that_catches_up_before_its_removal_reaches_the_controller_stays() {
+    let mut world = without_clients(&plan_of("brokers 3"), 0);
+    world.verbs(&["wait", "create n0 n1 n2", "long-session n0"], 1_000);
+    let epoch = |world: &World| Some(world.monitor.partitions().next()?.1.partition_epoch);
+    let before = epoch(&world).expect("it was made");
+    world.verbs(&["cut-bulk n2", "produce n0", "cut-control n0"], 3_500);
+    world.links.faults.retain(|it| it.kind != Kind::CutBulk);
+    assert_eq!(world.verb("wait", 2_000), ["acknowledged at 0"]);
+    world.verbs(&["heal"], 3_000);
+    assert_eq!(epoch(&world), Some(before));
+}
