@@ -77,8 +77,23 @@ impl NodeId {
 }
 
 /// 128-bit identity: topic ids, cluster id, directory id. All zeros means "none" (Kafka's ZERO_UUID).
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Uuid(pub [u8; 16]);
+
+/// Orders by bytes. The derived order would call `memcmp`.
+impl Ord for Uuid {
+    #[inline]
+    fn cmp(&self, other: &Uuid) -> Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for Uuid {
+    #[inline]
+    fn partial_cmp(&self, other: &Uuid) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl Uuid {
     /// Kafka's ZERO_UUID: no id.

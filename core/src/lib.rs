@@ -31,6 +31,7 @@ pub mod config;
 pub mod contract;
 #[doc(hidden)]
 pub mod decoders;
+mod dense;
 pub mod disk;
 pub mod error_code;
 pub mod format;

@@ -59,17 +59,20 @@ impl Pool {
     }
 
     /// The free bytes. An oversized large request counts only with the large requests' share.
+    #[inline]
     pub fn available(&self) -> u64 {
         let large = self.large.min(self.max - self.kept_back);
         self.max.saturating_sub(self.held - self.large + large)
     }
 
     /// Whether any byte is free.
+    #[inline]
     pub fn has_space(&self) -> bool {
         self.available() > 0
     }
 
     /// The free bytes outside the reserve. In a request pool, those that large requests may take.
+    #[inline]
     pub fn spare(&self) -> u64 {
         match self.large_from {
             Some(_) => (self.max - self.kept_back)
@@ -80,6 +83,7 @@ impl Pool {
     }
 
     /// Whether at most a sixteenth is spare. Connections that hold some of it and stall are then closed.
+    #[inline]
     pub fn is_nearly_full(&self) -> bool {
         self.spare() <= self.max / 16
     }

@@ -52,3 +52,14 @@ impl Now {
         self.wall_ms.min(earlier.wall_ms.saturating_add(passed_ms))
     }
 }
+
+/// The earliest of these deadlines. Every turn asks for it, and `flatten().min()` takes several times as long.
+#[inline(always)]
+pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
+    deadlines
+        .iter()
+        .fold(None, |first, next| match (first, *next) {
+            (Some(first), Some(next)) => Some(next.min(first)),
+            (first, next) => first.or(next),
+        })
+}

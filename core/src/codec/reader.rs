@@ -157,13 +157,13 @@ impl Reader {
         let Some(len) = self.length(false)? else {
             return Ok(None);
         };
-        let bytes = self.raw(len)?;
+        if len * 2 >= self.frame {
+            return self.raw(len).map(Some);
+        }
         // A small slice of a large frame would keep the whole frame in memory.
-        Ok(Some(if len * 2 < self.frame {
-            Bytes::copy_from_slice(&bytes)
-        } else {
-            bytes
-        }))
+        let copy = Bytes::copy_from_slice(self.bytes.get(..len).ok_or(SHORT)?);
+        self.bytes.advance(len);
+        Ok(Some(copy))
     }
 
     /// Reads a nullable array. The minimum size of the element type `of` bounds the count.

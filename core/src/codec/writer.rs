@@ -1,6 +1,6 @@
 //! Encodes primitive values. Small fields go into one buffer, and record batches stay separate pieces to avoid a copy.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::form::Form;
 
@@ -8,6 +8,8 @@ use super::form::Form;
 const WIDE_MAX: usize = i32::MAX as usize;
 /// A piece of fewer bytes is copied into the buffer instead of being sent separately.
 const PIECE_MIN: usize = 512;
+/// The buffer's first capacity, which holds the response to a small Produce.
+const FIRST_BYTES: usize = 128;
 
 /// Returns the longest prefix of `text` that has at most `max` bytes and ends at a character boundary.
 pub(crate) fn truncated(text: &str, max: usize) -> &str {
@@ -19,8 +21,9 @@ pub(crate) fn truncated(text: &str, max: usize) -> &str {
 /// Encodes a message as a list of buffers, called pieces, which are sent in order.
 #[derive(Clone, Debug)]
 pub struct Writer {
-    done: Vec<Bytes>,
-    buffer: BytesMut,
+    buffer: Vec<u8>,
+    /// The pieces that are not copied, each with the length that `buffer` had before it.
+    shared: Vec<(usize, Bytes)>,
     version: i16,
     form: Form,
 }
@@ -29,8 +32,8 @@ impl Writer {
     /// Creates a writer for this version.
     pub fn new(version: i16, form: Form) -> Writer {
         Writer {
-            done: Vec::new(),
-            buffer: BytesMut::new(),
+            buffer: Vec::with_capacity(FIRST_BYTES),
+            shared: Vec::new(),
             version,
             form,
         }
@@ -48,17 +51,28 @@ impl Writer {
     }
 
     /// Returns the pieces of the message, in order.
-    pub fn finish(mut self) -> Vec<Bytes> {
-        if !self.buffer.is_empty() {
-            self.done.push(self.buffer.freeze());
+    pub fn finish(self) -> Vec<Bytes> {
+        // One more piece fits, for the header of a frame.
+        let mut pieces = Vec::with_capacity(2 * self.shared.len() + 2);
+        let mut rest = Bytes::from(self.buffer);
+        let mut taken = 0;
+        for (end, piece) in self.shared {
+            if taken < end {
+                pieces.push(rest.split_to(end - taken));
+                taken = end;
+            }
+            pieces.push(piece);
         }
-        self.done
+        if !rest.is_empty() {
+            pieces.push(rest);
+        }
+        pieces
     }
 
     /// Returns the message as one buffer.
     pub fn into_bytes(self) -> Bytes {
-        if self.done.is_empty() {
-            self.buffer.freeze()
+        if self.shared.is_empty() {
+            self.buffer.into()
         } else {
             self.finish().concat().into()
         }
@@ -72,10 +86,10 @@ impl Writer {
 
     fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
-            self.buffer.put_u8((value as u8 & 0x7f) | 0x80);
+            self.buffer.push((value as u8 & 0x7f) | 0x80);
             value >>= 7;
         }
-        self.raw(&[value as u8]);
+        self.buffer.push(value as u8);
     }
 
     /// Writes a length, or null. The callers truncate a value whose length would not fit.
@@ -83,8 +97,8 @@ impl Writer {
         let length = length.map_or(-1, |length| length as i64);
         match self.form {
             Form::Flexible => self.varint((length + 1) as u64),
-            Form::Classic if of_text => self.buffer.put_i16(length as i16),
-            Form::Classic | Form::Stored => self.buffer.put_i32(length as i32),
+            Form::Classic if of_text => self.raw(&(length as i16).to_be_bytes()),
+            Form::Classic | Form::Stored => self.raw(&(length as i32).to_be_bytes()),
         }
     }
 
@@ -119,13 +133,9 @@ impl Writer {
 
     /// Appends these bytes as a separate piece, without copying them.
     pub(crate) fn shared(&mut self, piece: Bytes) {
-        if piece.is_empty() {
-            return;
+        if !piece.is_empty() {
+            self.shared.push((self.buffer.len(), piece));
         }
-        if !self.buffer.is_empty() {
-            self.done.push(self.buffer.split().freeze());
-        }
-        self.done.push(piece);
     }
 
     /// Writes the length of an array whose elements the caller writes next.

@@ -3,7 +3,7 @@
 //! No frame swaps segments. A new segment comes with its sparse index, whose size has no bound, and nothing unbounded
 //! may need space in the ring. A swap is recorded by a manifest instead.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 
 use super::batch_index::BatchEntry;
 use crate::batch::{crc_over_records, BatchHeader, HEADER_LEN};
@@ -115,14 +115,14 @@ pub fn identity_checksum(
 /// Encodes a frame header and these parts of the body. `more` bytes of the body follow in another piece.
 fn framed(kind: u8, partition: PartitionId, generation: u32, body: &[&[u8]], more: usize) -> Bytes {
     let len: usize = body.iter().map(|part| part.len()).sum();
-    let mut out = BytesMut::with_capacity(FRAME_HEADER_LEN + len);
+    let mut out = Vec::with_capacity(FRAME_HEADER_LEN + len);
     out.put_slice(&[kind, VERSION]);
     out.put_slice(&partition.topic.0);
     out.put_u32(partition.index);
     out.put_u32(generation);
     out.put_u32((len + more) as u32);
     body.iter().for_each(|part| out.put_slice(part));
-    out.freeze()
+    out.into()
 }
 
 /// The frame of a batch in two pieces: a small one that ends with the batch header, and the records, which are not

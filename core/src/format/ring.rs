@@ -109,7 +109,9 @@ pub struct BlockHeader {
 impl BlockHeader {
     /// Encodes the header, with its checksum last.
     pub fn encode(&self) -> [u8; BLOCK_HEADER] {
-        let mut out = BytesMut::with_capacity(BLOCK_HEADER);
+        let mut bytes = [0; BLOCK_HEADER];
+        let (fields, crc) = bytes.split_at_mut(BLOCK_HEADER - 4);
+        let mut out = &mut fields[..];
         out.put_u32(BLOCK_MAGIC);
         out.put_u64(self.ring);
         out.put_u64(self.seq);
@@ -126,11 +128,7 @@ impl BlockHeader {
             out.put_u64(extent.len);
             out.put_u32(extent.crc);
         }
-        out.put_bytes(0, BLOCK_HEADER - 4 - out.len());
-        let crc = crc32c::crc32c(&out);
-        out.put_u32(crc);
-        let mut bytes = [0; BLOCK_HEADER];
-        bytes.copy_from_slice(&out);
+        crc.copy_from_slice(&crc32c::crc32c(fields).to_be_bytes());
         bytes
     }
 
@@ -373,7 +371,8 @@ impl Ring {
 
     /// When this block was written, if it is still live (wall time, ms).
     pub fn written_ms(&self, seq: u64) -> Option<i64> {
-        let at = self.live.partition_point(|block| block.seq < seq);
+        // Live blocks have consecutive sequence numbers.
+        let at = seq.checked_sub(self.live.front()?.seq)? as usize;
         let block = self.live.get(at).filter(|block| block.seq == seq);
         block.map(|block| block.written_ms)
     }

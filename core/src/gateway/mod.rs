@@ -13,7 +13,7 @@ mod quotas;
 mod recent;
 mod request;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use connection::state::{is_produce, Connection};
@@ -25,10 +25,11 @@ use recent::RecentSet;
 use request::in_flight::InFlight;
 
 use crate::config::ClientListener;
+use crate::dense::DenseMap;
 use crate::ids::ConnId;
 use crate::limits::Limits;
 use crate::pools::Pools;
-use crate::time::Instant;
+use crate::time::{earliest, Instant};
 use crate::timers::Timers;
 use crate::turn::Turn;
 
@@ -37,10 +38,10 @@ use crate::turn::Turn;
 pub(crate) struct Gateway {
     /// The memory that clients hold.
     pools: Pools,
-    conns: BTreeMap<ConnId, Connection>,
+    conns: DenseMap<ConnId, Connection>,
     work: WorkList,
     timeouts: Timeouts,
-    in_flight: BTreeMap<u64, InFlight>,
+    in_flight: DenseMap<u64, InFlight>,
     request_deadlines: Timers<u64>,
     next_token: u64,
     purgatory: Purgatory,
@@ -107,10 +108,10 @@ impl Gateway {
     pub fn new(limits: &Limits, listeners: Vec<ClientListener>) -> Gateway {
         Gateway {
             pools: Pools::new(limits),
-            conns: BTreeMap::new(),
+            conns: DenseMap::default(),
             work: WorkList::default(),
             timeouts: Timeouts::default(),
-            in_flight: BTreeMap::new(),
+            in_flight: DenseMap::default(),
             request_deadlines: Timers::default(),
             next_token: 0,
             purgatory: Purgatory::default(),
@@ -172,7 +173,7 @@ impl Gateway {
             self.shedding.again_at,
             self.pauses.next(),
         ];
-        all.into_iter().flatten().min()
+        earliest(all)
     }
 
     /// The bytes in each pool.

@@ -125,6 +125,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.events.pop_front()
     }
 
+    /// Whether there is an event, a request to decide, or a timer that is due at `timers_at`.
+    #[inline]
+    pub(crate) fn has_work(&self, timers_at: Option<Instant>) -> bool {
+        self.has_events()
+            || self.held.is_some()
+            || !self.undecided.is_empty()
+            || timers_at.is_some_and(|now| self.wakes.is_due(now))
+    }
+
     /// Whether an event waits to be taken.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
@@ -227,6 +236,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Ends the requests that wait for a commit in a partition that `is_stuck`. A waiting request keeps its memory, so
     /// retries would otherwise fill the pool that all other requests need.
     pub(crate) fn end_waits(&mut self, is_stuck: impl Fn(PartitionId) -> bool) {
+        if self.waiters.is_empty() {
+            return;
+        }
         for id in Vec::from_iter(self.waiters.partitions().filter(|it| is_stuck(*it))) {
             let ended = self.waiters.withdraw(id, |_| true).into_iter();
             self.events

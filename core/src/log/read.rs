@@ -342,7 +342,9 @@ impl Prefix<'_> {
         let end = planted!(self.log, FetchAboveHighWatermark => i64::MAX, else end);
         let mut takes = self.log.below(end).takes(max_bytes, whole);
         let batches = self.log.tail.range(from..).take_while(|it| takes(&it.row));
-        batches.flat_map(|it| it.pieces.clone()).collect()
+        let mut pieces = Vec::new();
+        batches.for_each(|it| pieces.extend_from_slice(&it.pieces));
+        pieces
     }
 
     fn plan(&self, page: Page, offset: i64, max_bytes: usize, whole: bool) -> ReadPlan {

@@ -77,11 +77,15 @@ impl Tail {
 
     /// The number of batches that end at or before `offset`.
     pub fn count_up_to(&self, offset: i64) -> usize {
-        let ends_before = |it: &TailBatch| it.row.next <= offset;
+        self.count_while(|it| it.row.next <= offset)
+    }
+
+    /// The number of batches for which `is_earlier` holds. They must precede all others.
+    pub fn count_while(&self, is_earlier: impl Fn(&TailBatch) -> bool + Copy) -> usize {
         // Most offsets are at the end, where a binary search would visit batches that have left the CPU's cache.
-        match self.batches.iter().rev().take(3).position(ends_before) {
+        match self.batches.iter().rev().take(3).position(is_earlier) {
             Some(later) => self.batches.len() - later,
-            None => self.batches.partition_point(ends_before),
+            None => self.batches.partition_point(is_earlier),
         }
     }
 

@@ -15,7 +15,7 @@ pub struct Committed(pub i64);
 impl Log {
     /// The end of the last batch that is at least partly committed. No truncation goes below it.
     pub fn committed_end(&self) -> i64 {
-        let kept = self.tail.partition_point(|it| it.row.base < self.committed);
+        let kept = self.tail.count_while(|it| it.row.base < self.committed);
         self.tail.get(kept).map_or(self.log_end, |it| it.row.base)
     }
 

@@ -215,10 +215,10 @@ impl Replica {
     /// Maps epoch 0 to the log's first epoch, because Kafka's partitions start in epoch 0 and ours later. Some Go
     /// clients commit every offset with epoch 0, and a Java consumer would rewind if that epoch ended at offset 0.
     fn meant_epoch(&self, requested: i32) -> i32 {
-        match self.log.epochs().first() {
-            Some((first, _)) if requested == 0 => *first,
-            _ => requested,
+        if requested != 0 {
+            return requested;
         }
+        self.log.epochs().first().map_or(0, |(first, _)| *first)
     }
 
     /// The deletions that retention wants now. A quarantined replica keeps everything, because its configs are unknown.

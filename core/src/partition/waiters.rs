@@ -2,8 +2,9 @@
 //!
 //! An offset identifies a record only within one leadership, so each response waits for a leader epoch and an offset.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
+use crate::dense::DenseMap;
 use crate::ids::PartitionId;
 
 /// How far a partition is committed.
@@ -35,15 +36,13 @@ pub enum Outcome {
 /// The parked responses, ordered by partition, leader epoch, offset and arrival.
 #[derive(Clone, Debug)]
 pub struct Waiters<T> {
-    waiting: BTreeMap<PartitionId, BTreeMap<(i32, i64, u64), T>>,
-    parked: u64,
+    waiting: DenseMap<PartitionId, VecDeque<(Watermark, T)>>,
 }
 
 impl<T> Default for Waiters<T> {
     fn default() -> Self {
         Waiters {
-            waiting: BTreeMap::new(),
-            parked: 0,
+            waiting: DenseMap::default(),
         }
     }
 }
@@ -51,23 +50,22 @@ impl<T> Default for Waiters<T> {
 impl<T> Waiters<T> {
     /// Parks `what` until the partition is committed up to `until`, or that leader epoch ends.
     pub fn park(&mut self, id: PartitionId, until: Watermark, what: T) {
-        self.parked += 1;
-        self.waiting
-            .entry(id)
-            .or_default()
-            .insert((until.epoch, until.offset, self.parked), what);
+        let waiting = self.waiting.get_or_default(id);
+        // Only a duplicate batch or a ledger's read goes before the end.
+        let at =
+            waiting.partition_point(|(it, _)| (it.epoch, it.offset) <= (until.epoch, until.offset));
+        waiting.insert(at, (until, what));
     }
 
     /// Removes and returns the partition's next waiter, if its wait is over at the watermark `now`.
     pub fn release(&mut self, id: PartitionId, now: Watermark) -> Option<(T, Outcome)> {
         let waiting = self.waiting.get_mut(&id)?;
-        let first = waiting.first_entry()?;
-        let outcome = match *first.key() {
-            (epoch, ..) if epoch != now.epoch => Outcome::Maybe,
-            (_, offset, _) if offset <= now.offset => Outcome::Definite,
+        let outcome = match waiting.front()? {
+            (until, _) if until.epoch != now.epoch => Outcome::Maybe,
+            (until, _) if until.offset <= now.offset => Outcome::Definite,
             _ => return None,
         };
-        let what = first.remove();
+        let (_, what) = waiting.pop_front()?;
         if waiting.is_empty() {
             self.waiting.remove(&id);
         }
@@ -77,11 +75,11 @@ impl<T> Waiters<T> {
     /// Removes and returns the partition's waiters that `is_over` selects.
     pub(crate) fn withdraw(&mut self, id: PartitionId, is_over: impl Fn(&T) -> bool) -> Vec<T> {
         let waiting = self.waiting.remove(&id).into_iter().flatten();
-        let (over, left): (BTreeMap<_, _>, _) = waiting.partition(|(_, it)| is_over(it));
+        let (over, left): (VecDeque<_>, _) = waiting.partition(|(_, it)| is_over(it));
         if !left.is_empty() {
             self.waiting.insert(id, left);
         }
-        over.into_values().collect()
+        over.into_iter().map(|(_, it)| it).collect()
     }
 
     /// Returns the partitions that have waiters.
@@ -89,8 +87,12 @@ impl<T> Waiters<T> {
         self.waiting.keys().copied()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Returns the number of waiters.
     pub fn count(&self) -> usize {
-        self.waiting.values().map(BTreeMap::len).sum()
+        self.waiting.values().map(VecDeque::len).sum()
     }
 }

@@ -185,6 +185,9 @@ impl CopyServer {
 
     /// Starts the next disk reads, and sends the responses that are complete.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
+        if self.requests.is_empty() {
+            return;
+        }
         self.requests.retain(|_, request| {
             let copy = request
                 .read

@@ -6,6 +6,7 @@ use super::position::position_of;
 use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::ShardEvent;
+use crate::dense::{DenseMap, PartitionSet};
 use crate::ids::PartitionId;
 use crate::image::ThrottleKeys;
 use crate::log::Log;
@@ -67,8 +68,8 @@ struct Session {
     awaits_batches: bool,
     partitions: BTreeSet<PartitionId>,
     /// The partitions whose position is to be sent. `unsent_progress` has those whose progress may have changed.
-    unsent_positions: BTreeSet<PartitionId>,
-    unsent_progress: BTreeSet<PartitionId>,
+    unsent_positions: PartitionSet,
+    unsent_progress: PartitionSet,
     /// The fetched batches that are not yet appended. They come from at most one response.
     responses: VecDeque<FetchedBatches>,
     response_at: Instant,
@@ -82,10 +83,12 @@ struct Session {
 impl Session {
     fn new(turn: &Turn, numbers: &mut u64, partitions: BTreeSet<PartitionId>) -> Session {
         *numbers += 1;
+        let mut unsent_positions = PartitionSet::default();
+        unsent_positions.extend(partitions.iter().copied());
         Session {
             number: *numbers,
             heard_at: turn.now.mono,
-            unsent_positions: partitions.clone(),
+            unsent_positions,
             partitions,
             ..Session::default()
         }
@@ -102,13 +105,22 @@ impl Session {
         *self = Session::new(turn, numbers, std::mem::take(&mut self.partitions));
     }
 
+    fn wants_batches(&self) -> bool {
+        !self.awaits_batches && self.responses.is_empty()
+    }
+
+    /// Whether the session has nothing to send but keepalives.
+    fn is_idle(&self) -> bool {
+        !self.wants_batches() && self.unsent_positions.is_empty() && self.unsent_progress.is_empty()
+    }
+
     /// Whether the next positions wait for the sync of the last response, so that one datagram carries them with their
     /// progress. They do not wait behind a second journal block, and they delay no other progress.
-    fn awaits_sync(&self, storage: &Storage, followed: &BTreeMap<PartitionId, Followed>) -> bool {
-        let log = |id: &PartitionId| storage.replica(*id).map(Replica::log);
+    fn awaits_sync(&self, storage: &Storage, followed: &DenseMap<PartitionId, Followed>) -> bool {
+        let log = |id| storage.replica(id).map(Replica::log);
         let is_unsynced = |id| log(id).is_some_and(|it| it.durable_end() < it.end());
         let is_reported = |id| {
-            let reported = followed.get(id).map(|it| it.reported);
+            let reported = followed.get(&id).map(|it| it.reported);
             reported == log(id).map(|it| progress_of(storage, it))
         };
         self.has_small_response
@@ -124,11 +136,16 @@ impl Session {
         pull: &mut Pull,
         storage: &Storage,
         leader: Address,
-        followed: &mut BTreeMap<PartitionId, Followed>,
+        followed: &mut DenseMap<PartitionId, Followed>,
         counts: bool,
     ) {
-        let unsent_positions = std::mem::take(&mut self.unsent_positions);
-        for &id in unsent_positions.union(&std::mem::take(&mut self.unsent_progress)) {
+        let positions = self.unsent_positions.take();
+        self.unsent_progress.extend(positions.iter().copied());
+        pull.positions = Vec::with_capacity(positions.len());
+        pull.progress = Vec::with_capacity(positions.len());
+        let mut positions = positions.into_iter().peekable();
+        for id in self.unsent_progress.take() {
+            let sends_position = positions.next_if_eq(&id).is_some();
             let followed = followed.get_mut(&id).filter(|it| it.leader == leader);
             let (Some(followed), Some(log)) = (followed, storage.replica(id).map(Replica::log))
             else {
@@ -143,7 +160,6 @@ impl Session {
             if !counts {
                 progress.end = 0;
             }
-            let sends_position = unsent_positions.contains(&id);
             pull.positions
                 .extend(sends_position.then(|| position_of(log, followed.epoch)));
             pull.progress.extend(
@@ -184,14 +200,16 @@ enum Retry {
 /// All followers of one shard, and their sessions.
 #[derive(Clone, Debug, Default)]
 pub struct Fetcher {
-    partitions: BTreeMap<PartitionId, Followed>,
+    partitions: DenseMap<PartitionId, Followed>,
     sessions: BTreeMap<Address, Session>,
+    /// False if no session holds batches or high watermarks, so that a turn need not visit each for them.
+    may_have_responses: bool,
     numbers: u64,
     retries: Timers<Retry>,
     /// The partitions whose new log start waits for journal space.
-    pending_starts: BTreeSet<PartitionId>,
+    pending_starts: PartitionSet,
     /// The partitions that have learned their leader's log start from a response, which may itself wait for space.
-    restarted: BTreeSet<PartitionId>,
+    restarted: PartitionSet,
     throttle: Throttle,
     /// A consumer has recently read a replica that this shard follows, and may do so until then.
     has_consumers_until: Instant,
@@ -269,12 +287,17 @@ impl Fetcher {
         let responses = continuations.map(|it| FetchedBatches::new(it, is_alone));
         session.responses.extend(responses);
         session.watermarks.extend(pulled.watermarks);
+        self.may_have_responses = true;
     }
 
     /// Takes the high watermarks that leaders have sent, as updates of their replicas.
     pub fn take_watermarks(&mut self) -> Vec<(PartitionId, ReplicaUpdate)> {
         let mut updates = Vec::new();
+        if !self.may_have_responses {
+            return updates;
+        }
         for (leader, session) in &mut self.sessions {
+            updates.reserve(session.watermarks.len());
             for reported in std::mem::take(&mut session.watermarks) {
                 let epoch = reported.leader_epoch;
                 let offset = reported.offset;
@@ -296,6 +319,9 @@ impl Fetcher {
 
     /// The next response to apply to a log. The caller then calls [`Fetcher::response_applied`].
     pub fn next_response(&mut self) -> Option<FetchedBatches> {
+        if !self.may_have_responses {
+            return None;
+        }
         let mut ready = self.sessions.iter_mut().filter(|(_, it)| !it.lacks_space);
         ready.find_map(|(leader, session)| {
             std::iter::from_fn(|| session.responses.pop_front()).find(|response| {
@@ -340,15 +366,20 @@ impl Fetcher {
         }
     }
 
-    /// Runs the retries that are due. Returns the partitions that need a poll.
-    pub fn due(&mut self, turn: &Turn) -> BTreeSet<PartitionId> {
-        self.sessions
-            .values_mut()
-            .for_each(|it| it.lacks_space = false);
+    /// Runs the retries that are due. Adds the partitions that need a poll.
+    pub fn add_due(&mut self, turn: &Turn, due: &mut PartitionSet) {
+        if self.may_have_responses {
+            self.may_have_responses = false;
+            for session in self.sessions.values_mut() {
+                session.lacks_space = false;
+                self.may_have_responses |=
+                    !session.responses.is_empty() || !session.watermarks.is_empty();
+            }
+        }
         for id in self.throttle.release(turn, ThrottleKeys::FOLLOWER) {
             self.retries.set(turn.now.mono, Retry::Position(id));
         }
-        let mut due = std::mem::take(&mut self.restarted);
+        due.append(&mut self.restarted);
         while let Some(retry) = self.retries.pop_due(turn.now.mono) {
             match retry {
                 Retry::Position(id) => {
@@ -359,7 +390,6 @@ impl Fetcher {
                 Retry::Starts => due.append(&mut self.pending_starts),
             }
         }
-        due
     }
 
     fn session_of(&mut self, id: PartitionId) -> Option<&mut Session> {
@@ -404,19 +434,23 @@ impl Fetcher {
         let now = turn.now.mono;
         let may_delay_watermarks =
             self.has_consumers_until <= now && turn.image.level() >= DELAYED_WATERMARKS_SINCE;
+        let mut has_unused = false;
         for (leader, session) in &mut self.sessions {
+            has_unused |= session.partitions.is_empty();
             // Silence ends no session, because a response may take any time on a slow link. The response to a keepalive
             // reveals a loss.
             if planted!(turn, SlowSessionRestart) && session.heard_at.plus_millis(60_000) <= now {
                 session.restart(turn, &mut self.numbers);
             }
-            if now < session.keepalive_at() && session.awaits_sync(storage, &self.partitions) {
+            if now < session.keepalive_at()
+                && (session.is_idle() || session.awaits_sync(storage, &self.partitions))
+            {
                 continue;
             }
             let mut pull = Pull {
                 session: session.number,
                 sequence: session.sent,
-                wants_batches: !session.awaits_batches && session.responses.is_empty(),
+                wants_batches: session.wants_batches(),
                 may_delay_watermarks: session.has_small_response && may_delay_watermarks,
                 ..Pull::default()
             };
@@ -432,7 +466,9 @@ impl Fetcher {
                 turn.send(me, *leader, PeerMessage::Pull(pull));
             }
         }
-        self.sessions.retain(|_, it| !it.partitions.is_empty());
+        if has_unused {
+            self.sessions.retain(|_, it| !it.partitions.is_empty());
+        }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -442,6 +478,9 @@ impl Fetcher {
 
     /// The number of responses and log starts that wait for journal space.
     pub fn unfinished(&self) -> usize {
+        if !self.may_have_responses {
+            return self.pending_starts.len();
+        }
         let responses = self.sessions.values().map(|it| it.responses.len());
         self.pending_starts.len() + responses.sum::<usize>()
     }

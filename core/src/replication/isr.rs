@@ -17,6 +17,7 @@ use super::server::Server;
 use super::throttle::is_throttled;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
+use crate::dense::{DenseMap, PartitionSet};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId, PartitionId};
 use crate::image::timeouts::REPLICA_LAG;
@@ -86,7 +87,7 @@ impl Watch {
 /// The partitions of a shard that wait for their replicas or for the controller.
 #[derive(Clone, Debug, Default)]
 pub struct InSync {
-    watched: BTreeMap<PartitionId, Watch>,
+    watched: DenseMap<PartitionId, Watch>,
     /// The partitions that have a replica on each fenced broker. They need a poll when it is unfenced: that does not
     /// change an idle partition, and the same incarnation sends no new progress.
     fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
@@ -96,6 +97,14 @@ pub struct InSync {
     sweep_at: Option<Instant>,
     to_send: Vec<IsrChange>,
     responses: Vec<(PartId, PartitionResult)>,
+}
+
+/// The replicas that are not in the ISR.
+#[inline]
+fn outside_isr(state: &PartitionState) -> impl Iterator<Item = &NodeId> {
+    let is_full = state.isr.len() == state.replicas.len();
+    let replicas = if is_full { &[] } else { &state.replicas[..] };
+    replicas.iter().filter(|it| !state.isr.contains(it))
 }
 
 fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
@@ -115,7 +124,7 @@ impl InSync {
     ) -> Option<PartitionResult> {
         match start {
             Some(start) if !is_only && !planted!(turn, DeleteRecordsSkipsIsr) => {
-                let watch = self.watched.entry(id).or_default();
+                let watch = self.watched.get_or_default(id);
                 watch.deletes.push((request, start));
             }
             _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
@@ -123,31 +132,26 @@ impl InSync {
         None
     }
 
-    /// Runs a sweep if one is due, and returns the partitions that it polls.
-    pub fn due(&mut self, turn: &Turn) -> Vec<PartitionId> {
-        if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_none() {
-            return Vec::new();
+    /// Runs a sweep if one is due. Adds the partitions that it polls, and those of brokers that are unfenced.
+    pub fn add_due(&mut self, turn: &Turn, due: &mut PartitionSet) {
+        if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_some() {
+            self.sweeps += 1;
+            self.to_send
+                .extend(self.watched.values().filter_map(|it| it.proposal));
+            due.extend(self.watched.keys().copied());
         }
-        self.sweeps += 1;
-        self.to_send
-            .extend(self.watched.values().filter_map(|it| it.proposal));
-        self.watched.keys().copied().collect()
-    }
-
-    /// Returns the partitions that need a poll because a broker is unfenced.
-    pub fn unfenced(&mut self, turn: &Turn) -> Vec<PartitionId> {
-        let back = self
-            .fenced
-            .iter_mut()
-            .filter(|(node, _)| turn.image.unfenced(**node).is_some());
-        back.flat_map(|(_, ids)| std::mem::take(ids)).collect()
+        for (node, ids) in &mut self.fenced {
+            if !ids.is_empty() && turn.image.unfenced(*node).is_some() {
+                due.extend(std::mem::take(ids));
+            }
+        }
     }
 
     fn await_fenced(&mut self, turn: &Turn, id: PartitionId, state: Option<&PartitionState>) {
         let Some(state) = state else {
             return self.fenced.values_mut().for_each(|ids| _ = ids.remove(&id));
         };
-        for node in state.replicas.iter().filter(|it| !state.isr.contains(it)) {
+        for node in outside_isr(state) {
             if turn.image.unfenced(*node).is_none() {
                 self.fenced.entry(*node).or_default().insert(id);
             }
@@ -170,6 +174,17 @@ impl InSync {
         }
     }
 
+    /// Drops the state of a partition that this shard does not lead, and fails its DeleteRecords.
+    fn forget(&mut self, id: PartitionId) {
+        self.resigned.remove(&id);
+        if let Some(watch) = self.watched.remove(&id) {
+            for (request, _) in watch.deletes {
+                let result = deleted(id, Err(ErrorCode::NotLeaderOrFollower));
+                self.responses.push((request, result));
+            }
+        }
+    }
+
     /// Reviews the ISR of a changed partition. Returns a follower that now counts for commits.
     pub fn poll(
         &mut self,
@@ -181,16 +196,12 @@ impl InSync {
     ) -> Option<NodeId> {
         let state = turn.image.partition(id);
         self.await_fenced(turn, id, state);
-        let mut watch = self.watch(storage, id);
         let led = replica.filter(|it| it.leader_epoch() >= 0);
         let (Some(replica), Some(state)) = (led, state) else {
-            for (request, _) in watch.deletes {
-                let result = deleted(id, Err(ErrorCode::NotLeaderOrFollower));
-                self.responses.push((request, result));
-            }
-            self.resigned.remove(&id);
+            self.forget(id);
             return None;
         };
+        let mut watch = self.watch(storage, id);
         self.resigned
             .extend(may_have_resigned(turn, id, state).map(|it| (id, it)));
         let log = replica.log();
@@ -199,8 +210,8 @@ impl InSync {
         let own = |end| Progress { end, ..durable };
         // The rules below read each follower's progress several times.
         let followers = state.isr.iter().filter(|it| **it != me);
-        let in_sync =
-            Vec::from_iter(followers.map(|it| (*it, server.progress(turn, replica, *it))));
+        let mut in_sync = Vec::with_capacity(state.isr.len());
+        in_sync.extend(followers.map(|it| (*it, server.progress(turn, replica, *it))));
         let progress = |node| match in_sync.iter().find(|(it, _)| *it == node) {
             Some((_, progress)) => *progress,
             None if node == me => Some(own(log.counted_end())),
@@ -342,8 +353,7 @@ fn successor_for_catch_up(
             .iter()
             .any(|it| (it.from..it.to).contains(&offset))
     };
-    let outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
-    let mut ends = outside.filter_map(|it| Some(progress(*it)?.end));
+    let mut ends = outside_isr(state).filter_map(|it| Some(progress(*it)?.end));
     let is_blocked = replica.is_under_min_isr() && log.is_pinned() && ends.any(is_faulty);
     if !is_blocked || planted!(log, DamagedLeaderBlocksCatchUp) {
         return None;
@@ -437,8 +447,7 @@ fn joining_replica(
     needed: i64,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<(NodeId, u64)> {
-    let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
-    outside.find_map(|node| {
+    outside_isr(state).find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
         progress(*node).filter(|it| !is_left_out(turn, state, *it))?;
         Some((*node, turn.image.unfenced(*node)?.incarnation))

@@ -24,6 +24,8 @@ mod server;
 pub mod small_logs;
 mod throttle;
 
+use std::vec::Drain;
+
 use copies::{CopyFetcher, CopyServer};
 use fetcher::Fetcher;
 use isr::InSync;
@@ -36,7 +38,7 @@ use crate::ids::{NodeId, OpId, PartId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
-use crate::time::Instant;
+use crate::time::{earliest, Instant};
 use crate::turn::Turn;
 
 /// This broker's role in replicating the metadata log. The roles in topics' partitions come from the metadata image.
@@ -62,6 +64,8 @@ pub(crate) struct Replication {
     copy_fetcher: CopyFetcher,
     copy_server: CopyServer,
     is_stopped: bool,
+    /// The buffer of [`Replication::poll`].
+    updates: Vec<ReplicaUpdate>,
 }
 
 impl Replication {
@@ -208,12 +212,13 @@ impl Replication {
             let leader = storage.replica(*id).and(self.leader_of(turn, *id));
             self.fetcher.follow(turn, *id, leader);
         }
-        changed.extend(self.fetcher.due(turn));
-        changed.extend(self.server.take_received(turn));
-        changed.extend(self.in_sync.due(turn));
-        changed.extend(self.in_sync.unfenced(turn));
-        changed.sort();
-        changed.dedup();
+        let due = self.server.due(turn);
+        self.fetcher.add_due(turn, due);
+        self.in_sync.add_due(turn, due);
+        if !due.is_empty() {
+            due.extend(changed.drain(..));
+            *changed = due.take();
+        }
         self.fetcher.take_watermarks()
     }
 
@@ -228,15 +233,24 @@ impl Replication {
     }
 
     /// Returns this replica's updates in order: a proposed ISR member must count before the high watermark passes it.
-    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
+    pub fn poll(
+        &mut self,
+        turn: &Turn,
+        storage: &Storage,
+        id: PartitionId,
+    ) -> Drain<'_, ReplicaUpdate> {
         let replica = storage.replica(id);
-        let mut updates = replica.map_or(Vec::new(), |it| self.server.poll(turn, it));
-        if id != METADATA {
-            let proposed = self.in_sync.poll(turn, storage, &self.server, id, replica);
-            updates.splice(..0, proposed.map(ReplicaUpdate::Proposed));
+        if let Some(replica) = replica {
+            self.server.poll(turn, replica, &mut self.updates);
         }
-        updates.extend(self.fetcher.poll(turn, storage, id, replica));
-        updates
+        if id != METADATA {
+            if let Some(node) = self.in_sync.poll(turn, storage, &self.server, id, replica) {
+                self.updates.insert(0, ReplicaUpdate::Proposed(node));
+            }
+        }
+        self.updates
+            .extend(self.fetcher.poll(turn, storage, id, replica));
+        self.updates.drain(..)
     }
 
     /// Sends the turn's datagrams to other brokers. Returns the results of the DeleteRecords that have ended.
@@ -263,7 +277,7 @@ impl Replication {
             self.in_sync.next_deadline(),
             self.copy_fetcher.next_deadline(),
         ];
-        deadlines.into_iter().flatten().min()
+        earliest(deadlines)
     }
 
     /// The number of responses, log starts and partitions that still need work.

@@ -10,6 +10,7 @@ use super::position::{compare_position, is_match};
 use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::ShardEvent;
+use crate::dense::{DenseMap, PartitionSet};
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{NodeId, OpId, OpOwner, PartitionId};
 use crate::image::ThrottleKeys;
@@ -109,7 +110,7 @@ struct Session {
     sent_at: Instant,
     heard_at: Instant,
     wants_batches: bool,
-    partitions: BTreeMap<PartitionId, FollowerState>,
+    partitions: DenseMap<PartitionId, FollowerState>,
     /// The partitions that wait for a response, in order. Those in `cold` are known to need a disk read.
     ready: VecDeque<PartitionId>,
     cold: VecDeque<PartitionId>,
@@ -192,7 +193,7 @@ struct PendingRead {
 pub struct Server {
     sessions: BTreeMap<Address, Session>,
     reads: BTreeMap<OpId, PendingRead>,
-    to_poll: Vec<PartitionId>,
+    to_poll: PartitionSet,
     throttle: Throttle,
     is_handing_over: bool,
 }
@@ -254,7 +255,7 @@ impl Server {
         session.wants_batches |= pull.wants_batches;
         session.may_delay_watermarks = pull.may_delay_watermarks;
         for position in pull.positions {
-            let state = session.partitions.entry(position.id).or_default();
+            let state = session.partitions.get_or_default(position.id);
             if state.position.leader_epoch != position.leader_epoch
                 && !planted!(turn, MatchOutlivesEpoch)
             {
@@ -270,26 +271,22 @@ impl Server {
             if let Some(state) = session.partitions.get_mut(&progress.id) {
                 state.progress = progress;
             }
-            self.to_poll.push(progress.id);
+            self.to_poll.insert(progress.id);
         }
     }
 
-    /// Takes the partitions with new progress of a follower, and those that the throttle releases.
-    pub fn take_received(&mut self, turn: &Turn) -> Vec<PartitionId> {
+    /// The partitions with new progress of a follower, and those that the throttle releases. The caller takes them.
+    pub fn due(&mut self, turn: &Turn) -> &mut PartitionSet {
         self.to_poll
             .extend(self.throttle.release(turn, ThrottleKeys::LEADER));
-        std::mem::take(&mut self.to_poll)
+        &mut self.to_poll
     }
 
     /// The durable progress of a follower's registered incarnation, in a topic's partition that this shard leads.
     pub fn progress(&self, turn: &Turn, replica: &Replica, node: NodeId) -> Option<Progress> {
         let id = replica.log().id();
-        let former = self
-            .sessions
-            .keys()
-            .take_while(|_| planted!(turn, ProgressOutlivesIncarnation))
-            .find(|it| it.node == node);
-        let follower = former.copied().or(registered(turn, node, id))?;
+        let former = || self.sessions.keys().copied().find(|it| it.node == node);
+        let follower = planted!(turn, ProgressOutlivesIncarnation => former(), else registered(turn, node, id))?;
         let state = self.sessions.get(&follower)?.partitions.get(&id)?;
         state.log(Some(replica)).and(state.verified())
     }
@@ -315,17 +312,17 @@ impl Server {
         }
     }
 
-    /// Queues responses and high watermarks for a changed partition. Returns the updates from its followers' progress.
-    pub fn poll(&mut self, turn: &Turn, replica: &Replica) -> Vec<ReplicaUpdate> {
+    /// Queues responses and high watermarks for a changed partition. Adds the updates from its followers' progress.
+    pub fn poll(&mut self, turn: &Turn, replica: &Replica, updates: &mut Vec<ReplicaUpdate>) {
         let id = replica.log().id();
         // An idle partition is not polled again, so a follower that matches now must count for `cleaned` now.
         if replica.log().config().compacts && !planted!(turn, ReconnectedFollowerHoldsTombstones) {
             self.match_followers(replica);
         }
         let cleaned = self.cleaned_by_all(turn, replica);
-        let mut updates = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
+        updates.extend(cleaned.map(ReplicaUpdate::CleanedByAll));
         if replica.leader_epoch() < 0 {
-            return updates;
+            return;
         }
         for (follower, session) in &mut self.sessions {
             let Some(state) = session.partitions.get_mut(&id) else {
@@ -372,22 +369,23 @@ impl Server {
             session.has_urgent_watermark |= is_urgent(replica, follower.node, reported, watermark);
             let mut counted = replica.counted().iter();
             // An earlier incarnation may have reported on a directory that is gone.
-            let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
+            let counts =
+                || id == METADATA || registered(turn, follower.node, id) == Some(*follower);
             let offset = progress.end.min(log.end());
-            if counts && counted.any(|&(node, end)| node == follower.node && end < offset) {
+            if counted.any(|&(node, end)| node == follower.node && end < offset) && counts() {
                 let durable = Watermark { epoch, offset };
                 updates.push(ReplicaUpdate::Watermark(follower.node, durable));
             }
         }
-        updates
     }
 
     /// Sends each follower its new batches and high watermarks.
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         let now = turn.now.mono;
-        self.sessions
-            .retain(|_, it| now < it.heard_at.plus_millis(SESSION_TIMEOUT_MS));
-        for (follower, session) in self.sessions.iter_mut() {
+        let is_alive = |it: &Session| now < it.heard_at.plus_millis(SESSION_TIMEOUT_MS);
+        let mut alive = 0;
+        for (follower, session) in self.sessions.iter_mut().filter(|(_, it)| is_alive(it)) {
+            alive += 1;
             while session.wants_batches
                 && !session.is_broken
                 && session.response_bytes < response_bytes(turn)
@@ -411,12 +409,18 @@ impl Server {
                 let read = session.serve(turn, *follower, storage.replica(id), id, cold.is_some());
                 self.reads.extend(read);
             }
+            let has_batches = session.wants_batches && !session.responses.is_empty();
+            let must_send = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at
+                || session.must_send_watermarks(self.is_handing_over);
+            if !has_batches && !must_send {
+                continue;
+            }
             let mut pulled = Pulled {
                 session: session.number,
                 sequence: session.sent,
                 ..Pulled::default()
             };
-            if session.wants_batches && !session.responses.is_empty() {
+            if has_batches {
                 self.throttle
                     .charge(turn, follower.node, &session.responses);
                 pulled.continuations = std::mem::take(&mut session.responses);
@@ -425,14 +429,15 @@ impl Server {
                 }
                 (session.wants_batches, session.response_bytes) = (false, 0);
             }
-            let must_send = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at
-                || session.must_send_watermarks(self.is_handing_over);
-            if !session.is_broken && (must_send || !pulled.continuations.is_empty()) {
+            if !session.is_broken {
                 pulled.watermarks = std::mem::take(&mut session.watermarks);
                 session.has_urgent_watermark = false;
                 (session.sent, session.sent_at) = (session.sent + 1, now);
                 turn.send(me, *follower, PeerMessage::Pulled(pulled));
             }
+        }
+        if alive < self.sessions.len() {
+            self.sessions.retain(|_, it| is_alive(it));
         }
     }
 

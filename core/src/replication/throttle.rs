@@ -6,9 +6,8 @@
 //! A response is charged after it is built, and throttled partitions wait until the debt is paid. No timer is needed,
 //! because every session causes a turn each [`KEEPALIVE_MS`](super::fetcher::KEEPALIVE_MS).
 
-use std::collections::BTreeSet;
-
 use crate::contract::peer::Continuation;
+use crate::dense::PartitionSet;
 use crate::ids::{NodeId, PartitionId};
 use crate::image::balancing::{self, REBALANCE_RATE, REBALANCE_RATE_DEFAULT};
 use crate::image::ThrottleKeys;
@@ -60,12 +59,12 @@ pub struct Throttle {
     /// When all charged bytes are paid for. `rest` is the debt below one millisecond, in bytes * 1,000.
     paid_at: Instant,
     rest: u64,
-    held: BTreeSet<PartitionId>,
+    held: PartitionSet,
 }
 
 impl Throttle {
     /// Reads the rates at the start of a turn. Returns the held partitions that may try again.
-    pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> BTreeSet<PartitionId> {
+    pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> Vec<PartitionId> {
         let image = turn.image;
         let config = turn.config;
         // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.
@@ -79,9 +78,9 @@ impl Throttle {
             }
         }
         if (is_new || !self.is_in_debt(turn)) && !planted!(turn, ThrottleNeverReleases) {
-            std::mem::take(&mut self.held)
+            self.held.take()
         } else {
-            BTreeSet::new()
+            Vec::new()
         }
     }
 

@@ -2,11 +2,11 @@
 //!
 //! One request can name 49,000 partitions, and other connections must not wait for all of them.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use super::pending::Batch;
 use crate::contract::PartitionRequest;
+use crate::dense::DenseMap;
 use crate::ids::{ConnId, PartId, PartitionId};
 
 /// A connection's turn ends after so many bytes.
@@ -47,7 +47,7 @@ impl Weighted for Batch {
 /// The waiting items, by connection.
 #[derive(Clone, Debug)]
 pub struct FairQueue<T> {
-    waiting: BTreeMap<ConnId, VecDeque<T>>,
+    waiting: DenseMap<ConnId, VecDeque<T>>,
     /// The connections with waiting items, the next one first.
     order: VecDeque<ConnId>,
     /// Bytes that the first connection has taken in its turn.
@@ -57,7 +57,7 @@ pub struct FairQueue<T> {
 impl<T> Default for FairQueue<T> {
     fn default() -> FairQueue<T> {
         FairQueue {
-            waiting: BTreeMap::new(),
+            waiting: DenseMap::default(),
             order: VecDeque::new(),
             begun: 0,
         }
@@ -69,9 +69,9 @@ impl<T: Weighted> FairQueue<T> {
         let mut all = all.into_iter().peekable();
         if all.peek().is_some() {
             let order = &mut self.order;
-            let waiting = self.waiting.entry(conn).or_insert_with(|| {
+            let waiting = self.waiting.get_or_insert_with(conn, || {
                 order.push_back(conn);
-                VecDeque::new()
+                VecDeque::with_capacity(all.size_hint().0)
             });
             waiting.extend(all);
         }
@@ -101,13 +101,11 @@ impl<T: Weighted> FairQueue<T> {
 
     pub fn pop(&mut self) -> Option<T> {
         let conn = *self.order.front()?;
-        let Entry::Occupied(mut waiting) = self.waiting.entry(conn) else {
-            return None;
-        };
-        let next = waiting.get_mut().pop_front();
+        let waiting = self.waiting.get_mut(&conn)?;
+        let next = waiting.pop_front();
         self.begun += next.as_ref().map_or(0, T::bytes);
-        if waiting.get().is_empty() {
-            waiting.remove();
+        if waiting.is_empty() {
+            self.waiting.remove(&conn);
             self.order.pop_front();
             self.begun = 0;
         } else if self.begun >= QUANTUM_BYTES {

@@ -36,6 +36,7 @@ use crate::batch::{ABORTING_MARKER_LEN, NAMED_MAX};
 use crate::contract::{
     PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
 };
+use crate::dense::DenseMap;
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
@@ -44,9 +45,9 @@ use crate::turn::Turn;
 /// The requests for the partitions of one shard.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
-    pending: BTreeMap<u64, PendingRequest>,
+    pending: DenseMap<u64, PendingRequest>,
     /// The number of each caller's request. A caller has one at a time.
-    by_caller: BTreeMap<Caller, u64>,
+    by_caller: DenseMap<Caller, u64>,
     next: u64,
     /// In arrival order, which keeps each sender's order because a sender's metadata never goes back. The gateways'
     /// pools bound their number.
@@ -137,6 +138,7 @@ impl Requests {
             part.record_errors.truncate(most.max(1));
             part.record_errors.shrink_to_fit();
         }
+        pending.parts.reserve_exact(pending.remaining);
         pending.parts.push((at.slot, part));
         pending.remaining -= 1;
         if pending.remaining > 0 {

@@ -93,6 +93,7 @@ impl Shard {
         // The timers of coordinators fire only after all inputs of the turn.
         let mut started = 0;
         let timers = parts > 0 && !self.stopping.is_requested();
+        let timers_at = timers.then_some(now.mono);
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
             let part = (parts > 0).then(|| self.requests.next_part()).flatten();
@@ -118,8 +119,9 @@ impl Shard {
                 self.requests
                     .continue_lookup(turn!(self, now, out), lookup, replica);
             } else if started < REQUESTS_AT_ONCE
-                && (self.run_groups(now, timers, out)
-                    || self.run_transactions(now, timers, out)
+                && ((self.groups.has_work(timers_at) && self.run_groups(now, timers, out))
+                    || (self.transactions.has_work(timers_at)
+                        && self.run_transactions(now, timers, out))
                     || self.start_next_request(now, out))
             {
                 started += 1;

@@ -3,7 +3,7 @@
 use super::dispatch::PARTS_IN_TURN;
 use super::{turn, Shard};
 use crate::contract::{Effects, Halt};
-use crate::time::{Instant, Now};
+use crate::time::{earliest, Instant, Now};
 
 impl Shard {
     /// Ends a turn: fires due timers, runs the queued work, and writes the journal block.
@@ -95,7 +95,7 @@ impl Shard {
             member.and_then(|it| it.next_deadline()),
             self.replication.next_deadline(),
         ];
-        all.into_iter().flatten().min()
+        earliest(all)
     }
 
     /// Responds to parked requests. Tells all shards once this one owes no response.

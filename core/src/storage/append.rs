@@ -63,9 +63,10 @@ impl Storage {
     ) -> Option<AppendOutcome> {
         let has_space = self.has_space_for(records.len(), false);
         let is_unwritable = self.is_too_much_to_carry(turn, id, records.len());
-        let commit_error = self.replicas.get(&id).and_then(cannot_commit);
-        let leads_others = self.replicas.get(&id).is_some_and(Replica::leads_others);
-        let log = self.replicas.log_mut(&id)?;
+        let replica = self.replicas.get_mut(&id)?;
+        let commit_error = cannot_commit(replica);
+        let leads_others = replica.leads_others();
+        let log = replica.log_mut();
         let validated = validated.unwrap_or_else(|| log.validate(records, turn.now.wall_ms));
         let validated =
             match validated.and_then(|it| check_size(turn, log, records.len()).and(Ok(it))) {

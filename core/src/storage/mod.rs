@@ -67,7 +67,7 @@ use crate::ids::{OpId, PartitionId};
 use crate::log::Log;
 use crate::partition::Replica;
 use crate::seed::Stream;
-use crate::time::{Instant, Now};
+use crate::time::{earliest, Instant, Now};
 use crate::turn::Turn;
 
 /// How many replicas [`Storage::check_sample`] checks at once.
@@ -268,7 +268,7 @@ impl Storage {
             self.write_behind.deadline(),
             self.scrubber.deadline(),
         ];
-        deadlines.into_iter().flatten().min()
+        earliest(deadlines)
     }
 
     /// Whether no write is in flight or owed, and the journal attests all that was written.

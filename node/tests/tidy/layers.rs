@@ -7,7 +7,7 @@ use crate::imports;
 use crate::repository::{assert_none, code, node_crates, root, samples, sources, words, File};
 
 /// The top modules of core, from the bottom up. A module may import only those before it.
-const CORE: &str = "planted ids principal time timers seed error_code disk codec secret sasl batch work api limits pools \
+const CORE: &str = "planted ids dense principal time timers seed error_code disk codec secret sasl batch work api limits pools \
     config image authorizer balance format contract log turn partition ledger metadata group transaction access storage replication \
     broker quorum requests gateway shard decoders search legacy";
 

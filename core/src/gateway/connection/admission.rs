@@ -67,7 +67,12 @@ impl Gateway {
         ] {
             let large = class == ResponseClass::Large;
             if next.is_none() && !(large && self.work.began_large) {
-                let capacity = self.capacity_for(class);
+                let is_empty = self.work.waiting(class).is_empty();
+                let capacity = if is_empty {
+                    Capacity::default()
+                } else {
+                    self.capacity_for(class)
+                };
                 let waiting = self.work.waiting(class).pop(capacity);
                 next = waiting.map(|conn| (conn, large));
             }
@@ -81,6 +86,9 @@ impl Gateway {
     /// Whether a connection can start a request without further input.
     pub fn has_runnable(&self) -> bool {
         let work = &self.work;
+        if work.is_empty() {
+            return false;
+        }
         let waiting = [
             (&work.fetches, ResponseClass::Fetch),
             (&work.replies, ResponseClass::Small),

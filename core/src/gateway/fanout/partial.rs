@@ -178,7 +178,9 @@ impl PartialResponse {
             .into_iter()
             .map(|(topic, count)| {
                 let slots = slots.by_ref().take(count);
-                T::new(topic, slots.filter_map(|(_, part)| pick(part?)).collect())
+                let mut partitions = Vec::with_capacity(count);
+                partitions.extend(slots.filter_map(|(_, part)| pick(part?)));
+                T::new(topic, partitions)
             })
             .collect()
     }
@@ -190,6 +192,9 @@ impl PartialResponse {
             _ => None,
         });
         topics.retain(|it| !it.partitions.is_empty());
+        topics
+            .iter_mut()
+            .for_each(|it| it.partitions.shrink_to_fit());
         let dirs = vec![LogDir {
             topics,
             ..LogDir::default()

@@ -6,27 +6,14 @@ use crate::api::*;
 use crate::batch::Marker;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
-use crate::ids::PartitionId;
-use crate::image::{is_internal, Image};
+use crate::ids::{PartitionId, Uuid};
+use crate::image::{is_internal, Image, Topic};
+use crate::metadata::shard_of;
 
-fn resolve(
-    image: &Image,
-    topic: &TopicRef,
-    by_id: bool,
-    index: i32,
-) -> Result<PartitionId, ErrorCode> {
-    let (id, known) = image.resolve(topic, by_id)?;
+fn partition_of(id: Uuid, topic: &Topic, index: i32) -> Result<PartitionId, ErrorCode> {
     match u32::try_from(index) {
-        Ok(index) if index < known.partitions() => Ok(PartitionId { topic: id, index }),
+        Ok(index) if index < topic.partitions() => Ok(PartitionId { topic: id, index }),
         _ => Err(ErrorCode::UnknownTopicOrPartition),
-    }
-}
-
-/// The name of a topic that the request gives by name or by id.
-fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
-    match image.topics().get(&topic.id) {
-        Some(known) => known.name(),
-        None => &topic.name,
     }
 }
 
@@ -109,18 +96,22 @@ fn aborts(request: WriteTxnMarkersRequest) -> Topics {
 pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
     let mut partial = PartialResponse::new(&request);
-    let mut routed = Parts::new();
     let Some((api, topics)) = partition_requests(request) else {
-        return (partial, routed);
+        return (partial, Parts::new());
     };
     partial.api = api;
     if api == PartitionApi::Fetch {
         partial.error = options.whole.unwrap_or(ErrorCode::None);
     }
     let Deduplicated { topics, twice } = deduplicated(api, topics);
+    let slots = topics.iter().map(|(_, parts)| parts.len()).sum();
+    let mut routed = Parts::with_capacity(slots);
+    partial.slots = Vec::with_capacity(slots);
+    partial.topics = Vec::with_capacity(topics.len());
     for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
         let count = parts.len();
-        let internal = is_internal(name_of(image, &topic));
+        let known = image.resolve(&topic, options.by_id);
+        let internal = known.is_ok_and(|(_, it)| is_internal(it.name()));
         for (nth, (index, part)) in parts.into_iter().enumerate() {
             let slot = partial.slots.len() as u32;
             partial.slots.push((index, None));
@@ -134,21 +125,41 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
             };
             let resolved = match refusal {
                 Some(error) => Err(error),
-                None => resolve(image, &topic, options.by_id, index),
+                None => known.and_then(|(id, it)| partition_of(id, it, index)),
             };
             match resolved.and_then(|id| options.refused(&part, internal).map_or(Ok(id), Err)) {
                 Ok(id) => routed.push((slot, id, part)),
                 Err(error) => partial.put(slot, part.failed(index, error, None)),
             }
         }
-        if topic.id.is_zero() {
-            topic.id = image.names().get(&topic.name).copied().unwrap_or_default();
-        } else if let Some(known) = image.topics().get(&topic.id) {
-            topic.name = known.name().to_string();
+        match known {
+            Ok((id, _)) if topic.id.is_zero() => topic.id = id,
+            Ok((_, known)) => topic.name = known.name().to_string(),
+            Err(_) => {}
         }
         partial.topics.push((topic, count));
     }
+    // A parked fetch keeps its parts.
+    routed.shrink_to_fit();
     (partial, routed)
+}
+
+/// Groups the parts by the shard that hosts them, in the order of the shards.
+pub fn by_shard(parts: Parts, shards: u16) -> Vec<(u16, Parts)> {
+    if let [(_, id, _)] = parts[..] {
+        return vec![(shard_of(id, shards), parts)];
+    }
+    let mut counts = vec![0; shards.max(1).into()];
+    for (_, id, _) in &parts {
+        counts[usize::from(shard_of(*id, shards))] += 1;
+    }
+    let mut groups = Vec::from_iter((0..).zip(counts.into_iter().map(Parts::with_capacity)));
+    for part @ (_, id, _) in parts {
+        let (_, group) = &mut groups[usize::from(shard_of(id, shards))];
+        group.push(part);
+    }
+    groups.retain(|(_, parts)| !parts.is_empty());
+    groups
 }
 
 #[cfg(test)]

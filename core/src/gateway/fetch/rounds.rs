@@ -4,10 +4,8 @@
 //! concurrently, so the gateway cuts the excess at a batch boundary. The reservation covers all that the shards may
 //! read: up to twice the response if there are several, and at least one batch from each.
 
-use std::collections::BTreeMap;
-
 use super::sessions::InSession;
-use super::state::{wanted_bytes, FetchState};
+use super::state::{share_of, wanted_bytes, FetchState, ShardShare};
 use crate::api::*;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
@@ -39,6 +37,22 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
             }
         }
     }
+}
+
+/// The shares of the shards that host these parts.
+fn shares(turn: &Turn, parts: &Parts) -> Vec<ShardShare> {
+    let mut shares = Vec::new();
+    for of_topic in parts.chunk_by(|(_, one, _), (_, next, _)| one.topic == next.topic) {
+        let (_, first, _) = of_topic[0];
+        let topic = turn.image.topics().get(&first.topic);
+        let bytes = topic.map_or(0, |it| it.effective().max_message_bytes.unsigned_abs());
+        let bytes = bytes.min(turn.config.batch_bytes_max());
+        for (_, id, _) in of_topic {
+            let share = share_of(&mut shares, shard_of(*id, turn.config.shards));
+            share.largest_batch = bytes.max(share.largest_batch);
+        }
+    }
+    shares
 }
 
 impl Gateway {
@@ -78,7 +92,7 @@ impl Gateway {
             serve_as_follower(turn, &mut parts);
         }
         let last = wait == 0 || parts.is_empty() || self.is_leaving(in_flight.conn);
-        let batches = self.largest_batches(turn, &parts);
+        let shards = shares(turn, &parts);
         let fetch = FetchState {
             partial,
             parts,
@@ -86,9 +100,7 @@ impl Gateway {
             max_bytes,
             granted: 0,
             reserved: 0,
-            least: batches.values().sum(),
-            shards: batches.len().max(1) as u64,
-            have: BTreeMap::new(),
+            shards,
             woken: false,
             last,
             gone: false,
@@ -100,21 +112,6 @@ impl Gateway {
             ..in_flight
         });
         self.start_fetch_round(turn, token);
-    }
-
-    /// For each shard, the size of the largest batch that its partitions may hold.
-    fn largest_batches(&self, turn: &mut Turn, parts: &Parts) -> BTreeMap<u16, u64> {
-        let mut largest = BTreeMap::new();
-        let most = turn.config.batch_bytes_max();
-        for (_, id, _) in parts {
-            let topic = turn.image.topics().get(&id.topic);
-            let bytes = topic.map_or(0, |it| it.effective().max_message_bytes.unsigned_abs());
-            let bytes = bytes.min(most);
-            let shard = largest.entry(shard_of(*id, turn.config.shards));
-            let before: &mut u64 = shard.or_default();
-            *before = bytes.max(*before);
-        }
-        largest
     }
 
     /// Reserves memory for a round of the fetch, and sends the parts to their shards.
@@ -145,19 +142,20 @@ impl Gateway {
         // A shard reads up to twice its share, because others may have less. For a large response that would waste too
         // much.
         let exact = granted >= LARGE_RESPONSE && fetch.min_bytes <= granted / 16;
-        let shares = if exact || fetch.shards == 1 { 1 } else { 2 };
+        let shards = fetch.shards.len().max(1) as u64;
+        let shares = if exact || shards == 1 { 1 } else { 2 };
         let most = granted.saturating_mul(shares);
-        let reserved = fetch.least.max(wanted.min(most) as u64);
+        let least: u64 = fetch.shards.iter().map(|it| it.largest_batch).sum();
+        let reserved = least.max(wanted.min(most) as u64);
         self.pools.fetches.take(reserved);
         let before = std::mem::replace(&mut fetch.reserved, reserved);
         if !planted!(turn, WokenFetchKeepsReservation) {
             self.pools.fetches.give(before);
         }
         let parts = fetch.parts.clone();
-        // This round replaces the counts.
-        let have = std::mem::take(&mut fetch.have);
-        let missing = (fetch.wanted_least() as u64).saturating_sub(have.values().sum());
-        let more = (!fetch.last).then(|| missing.div_ceil(fetch.shards).max(1));
+        let last_round = fetch.shards.clone();
+        let missing = (fetch.wanted_least() as u64).saturating_sub(fetch.available());
+        let more = (!fetch.last).then(|| missing.div_ceil(shards).max(1));
         let partitions = parts.len();
         let budget = |shard: u16, parts: &Parts| {
             let share = (most / partitions).saturating_mul(parts.len());
@@ -166,7 +164,8 @@ impl Gateway {
             } else {
                 granted.min(share)
             };
-            let enough = more.map(|more| more + have.get(&shard).copied().unwrap_or(0));
+            let own = last_round.iter().find(|it| it.shard == shard);
+            let enough = more.map(|more| more + own.map_or(0, |it| it.available));
             (bytes, enough)
         };
         self.send_parts(turn, token, parts, budget);
@@ -184,8 +183,8 @@ impl Gateway {
         if fetch.gone {
             return self.drop_request(turn, token);
         }
-        fetch.have = fetch.partial.bytes_by_shard(&fetch.parts, shards);
-        let bytes = fetch.have.values().sum::<u64>() as usize;
+        fetch.count_available(shards);
+        let bytes = fetch.available() as usize;
         let granted = planted!(turn, FetchExceedsMaxBytes => usize::MAX, else fetch.granted);
         fetch.partial.limit_bytes(&fetch.parts, granted);
         let least =

@@ -80,7 +80,7 @@ impl Session {
             .iter()
             .flat_map(|(topic, cached)| cached.values().map(move |it| (it.turn, topic, it.fetch)));
         let mut each = Vec::from_iter(each);
-        each.sort_by_key(|(turn, ..)| *turn);
+        each.sort_unstable_by_key(|(turn, ..)| *turn);
         let runs = each.chunk_by(|(_, one, _), (_, next, _)| one == next);
         let topics = runs.map(|run| {
             let (_, topic, _) = run[0];

@@ -1,7 +1,5 @@
 //! The state of an in-flight fetch, and the cutting of the shards' results to the client's limits.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use crate::api::PartitionFetched;
@@ -11,32 +9,68 @@ use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
 use crate::metadata::shard_of;
 
+/// One shard's share of a fetch.
+#[derive(Clone, Copy, Debug)]
+pub struct ShardShare {
+    pub shard: u16,
+    /// The size of the largest batch that its partitions may hold. It returns one batch whatever the limit.
+    pub largest_batch: u64,
+    /// The bytes that it had in the last round.
+    pub available: u64,
+}
+
+/// The share of this shard, which is added if it is new.
+pub fn share_of(shares: &mut Vec<ShardShare>, shard: u16) -> &mut ShardShare {
+    let at = shares.partition_point(|it| it.shard < shard);
+    if shares.get(at).is_none_or(|it| it.shard != shard) {
+        let new = ShardShare {
+            shard,
+            largest_batch: 0,
+            available: 0,
+        };
+        shares.insert(at, new);
+    }
+    &mut shares[at]
+}
+
 /// An in-flight fetch.
 #[derive(Clone, Debug)]
 pub struct FetchState {
-    pub partial: PartialResponse,
-    pub parts: Parts,
-    pub min_bytes: usize,
+    pub(in crate::gateway) partial: PartialResponse,
+    pub(in crate::gateway) parts: Parts,
+    pub(in crate::gateway) min_bytes: usize,
     /// The client's limit.
-    pub max_bytes: usize,
+    pub(in crate::gateway) max_bytes: usize,
     /// The bytes that this round may return, and the bytes that it has reserved in the pool.
-    pub granted: usize,
-    pub reserved: u64,
-    /// The size of one batch from each shard, which it returns whatever the limit.
-    pub least: u64,
-    /// The number of shards that the fetch reads from.
-    pub shards: u64,
-    /// The bytes that each shard had in the last round.
-    pub have: BTreeMap<u16, u64>,
+    pub(in crate::gateway) granted: usize,
+    pub(in crate::gateway) reserved: u64,
+    /// The shards that the fetch reads from, in ascending order.
+    pub(in crate::gateway) shards: Vec<ShardShare>,
     /// A shard woke the fetch during the current round.
-    pub woken: bool,
+    pub(in crate::gateway) woken: bool,
     /// The wait is over, so this round responds with what there is.
-    pub last: bool,
+    pub(in crate::gateway) last: bool,
     /// The client hung up.
-    pub gone: bool,
+    pub(in crate::gateway) gone: bool,
 }
 
 impl FetchState {
+    /// The bytes that all shards had in the last round.
+    pub fn available(&self) -> u64 {
+        self.shards.iter().map(|it| it.available).sum()
+    }
+
+    /// Records the bytes that each shard had in the round that has ended.
+    pub fn count_available(&mut self, shards: u16) {
+        self.shards.iter_mut().for_each(|it| it.available = 0);
+        for (slot, id, _) in &self.parts {
+            if let Some(bytes @ 1..) = self.partial.slot(*slot).map(PartitionResult::counted_bytes)
+            {
+                share_of(&mut self.shards, shard_of(*id, shards)).available += bytes;
+            }
+        }
+    }
+
     /// The bytes that the fetch waits for. With a grant below the client's limit, half the grant is enough, since a
     /// read ends at a batch boundary.
     pub fn wanted_least(&self) -> usize {
@@ -58,17 +92,6 @@ pub fn wanted_bytes(parts: &Parts) -> usize {
 }
 
 impl PartialResponse {
-    /// Bytes that were fetched from each shard.
-    pub fn bytes_by_shard(&self, parts: &Parts, shards: u16) -> BTreeMap<u16, u64> {
-        let mut sums = BTreeMap::new();
-        for (slot, id, _) in parts {
-            let part = self.slot(*slot);
-            *sums.entry(shard_of(*id, shards)).or_default() +=
-                part.map_or(0, PartitionResult::counted_bytes);
-        }
-        sums
-    }
-
     /// Cuts the results to `max_bytes` and to each partition's limit, in request order. The first batch always stays.
     pub fn limit_bytes(&mut self, parts: &Parts, max_bytes: usize) {
         let mut total = 0;

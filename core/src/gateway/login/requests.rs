@@ -208,13 +208,12 @@ impl Gateway {
         if !first && !records.iter().any(deletes) {
             return;
         }
-        let all = self.conns.iter_mut();
+        let all = self.conns.iter();
         let deleted = all.filter(|(_, it)| it.login.is_deleted(turn.image.security()));
-        let deleted = Vec::from_iter(deleted.map(|(conn, connection)| {
-            connection.login.fail();
-            *conn
-        }));
-        for conn in deleted {
+        for conn in Vec::from_iter(deleted.map(|(conn, _)| *conn)) {
+            if let Some(connection) = self.conns.get_mut(&conn) {
+                connection.login.fail();
+            }
             self.close(turn, conn, CloseReason::UserDeleted);
         }
     }

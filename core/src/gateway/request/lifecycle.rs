@@ -1,8 +1,6 @@
 //! Routes a request to the shards, the controller or a coordinator, and ends it with a response, a timeout or a
 //! cancellation. Fetches have their own rules in `gateway/fetch/`.
 
-use std::collections::BTreeMap;
-
 use super::in_flight::{Awaited, InFlight};
 use crate::access::Permitted;
 use crate::api::*;
@@ -10,12 +8,12 @@ use crate::batch::producer_id_of;
 use crate::contract::{CloseReason, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
-use crate::gateway::fanout::split::split;
+use crate::gateway::fanout::split::{by_shard, split};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::Gateway;
 use crate::ids::ShardId;
 use crate::image::SECURITY_SINCE;
-use crate::metadata::{security, shard_of};
+use crate::metadata::security;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -176,32 +174,23 @@ impl Gateway {
 
     /// Removes an in-flight request, and releases its reservations but not the request's own bytes.
     pub fn end_request(&mut self, turn: &mut Turn, token: u64) -> Option<InFlight> {
-        self.drop_deadline(token);
         self.unpark(token);
         let mut in_flight = self.in_flight.remove(&token)?;
+        self.request_deadlines
+            .shift(in_flight.deadline.take(), None, token);
         self.release_response(std::mem::take(&mut in_flight.response_reserved));
         if let Some(connection) = self.conns.get_mut(&in_flight.conn) {
             connection.open.remove(&token);
         }
         if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
             self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
-            let shards = self.shards_of(turn, &fetch.parts);
             if !planted!(turn, FinishedFetchStaysRegistered) {
-                for shard in shards.into_iter().map(ShardId) {
+                for shard in fetch.shards.iter().map(|it| ShardId(it.shard)) {
                     turn.send_to_shard(shard, ShardMessage::Cancel { token });
                 }
             }
         }
         Some(in_flight)
-    }
-
-    fn shards_of(&self, turn: &mut Turn, parts: &Parts) -> Vec<u16> {
-        let shards = parts.iter();
-        let shards = shards.map(|(_, id, _)| shard_of(*id, turn.config.shards));
-        let mut shards: Vec<u16> = shards.collect();
-        shards.sort();
-        shards.dedup();
-        shards
     }
 
     pub fn reply(&mut self, turn: &mut Turn, token: u64, response: Response) {
@@ -367,11 +356,7 @@ impl Gateway {
         parts: Parts,
         budget: impl Fn(u16, &Parts) -> (usize, Option<u64>),
     ) {
-        let mut by_shard: BTreeMap<u16, Parts> = BTreeMap::new();
-        for part @ (_, id, _) in parts {
-            let parts = by_shard.entry(shard_of(id, turn.config.shards));
-            parts.or_default().push(part);
-        }
+        let by_shard = by_shard(parts, turn.config.shards);
         let mut is_read_committed = false;
         let mut transaction = None;
         if let Some(in_flight) = self.in_flight.get_mut(&token) {

@@ -75,7 +75,7 @@ impl Gateway {
             &self.pools.produces,
             &self.pools.frames,
         ];
-        if !pools.iter().any(|pool| pool.is_nearly_full()) {
+        if self.purgatory.blocking.is_empty() || !pools.iter().any(|pool| pool.is_nearly_full()) {
             return;
         }
         let blocking = self.purgatory.blocking.iter().copied();

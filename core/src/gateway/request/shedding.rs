@@ -5,6 +5,8 @@
 //! a request that has waited long for a heavy job gets REQUEST_TIMED_OUT. Light jobs cost in proportion to their bytes,
 //! and are not shed. A batch that waits for a partition below its min ISR gets the same error.
 
+use std::ops::Bound;
+
 use super::in_flight::Awaited;
 use crate::contract::ShardMessage;
 use crate::gateway::Gateway;
@@ -25,7 +27,8 @@ impl Gateway {
                 continue;
             }
             let mut late = Vec::new();
-            for (token, in_flight) in self.in_flight.range(self.shedding.before[nth]..) {
+            let from = Bound::Included(self.shedding.before[nth]);
+            for (token, in_flight) in self.in_flight.iter_from(from) {
                 let at = in_flight
                     .begun
                     .plus_millis(turn.config.limits.pressed_stall_ms);

@@ -8,8 +8,9 @@
 //!
 //! While an open transaction holds a partition's last stable offset, only a marker wakes its read_committed fetches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use crate::dense::DenseMap;
 use crate::ids::{Caller, PartitionId};
 use crate::requests::isolation::Isolation;
 
@@ -39,8 +40,8 @@ struct Watched {
 /// Fetches that wait for partitions of this shard.
 #[derive(Clone, Debug, Default)]
 pub struct FetchWaiters {
-    of_partition: BTreeMap<PartitionId, Watched>,
-    of_fetch: BTreeMap<Caller, Waiter>,
+    of_partition: DenseMap<PartitionId, Watched>,
+    of_fetch: DenseMap<Caller, Waiter>,
 }
 
 impl FetchWaiters {
@@ -134,7 +135,7 @@ impl FetchWaiters {
         // Earlier appends are part of `hidden`, and would count twice when the high watermark moves.
         let appended = appended_to(&self.of_partition, &partitions);
         for id in &partitions {
-            let watched = self.of_partition.entry(*id).or_default();
+            let watched = self.of_partition.get_or_default(*id);
             watched.fetches.insert(fetch);
         }
         let missing = i64::try_from(enough).unwrap_or(i64::MAX);
@@ -152,13 +153,12 @@ impl FetchWaiters {
     /// Fetches that wait for this partition.
     pub fn of(&self, id: PartitionId) -> Vec<Caller> {
         let watched = self.of_partition.get(&id);
-        let fetches = watched.into_iter().flat_map(|watched| &watched.fetches);
-        fetches.copied().collect()
+        watched.map_or(Vec::new(), |it| it.fetches.iter().copied().collect())
     }
 }
 
 /// Bytes appended to these partitions that their waiting fetches have not counted yet.
-fn appended_to(of: &BTreeMap<PartitionId, Watched>, partitions: &[PartitionId]) -> u64 {
+fn appended_to(of: &DenseMap<PartitionId, Watched>, partitions: &[PartitionId]) -> u64 {
     let watched = partitions.iter().filter_map(|id| of.get(id));
     watched.map(|watched| watched.appended).sum()
 }

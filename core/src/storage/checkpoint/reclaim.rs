@@ -23,7 +23,7 @@ impl Storage {
         if needs_space || turn.has_metadata() || self.reshard.is_active() {
             self.stage_owed_manifests(turn);
         }
-        if self.write_behind.may_join_round(turn) {
+        if self.write_behind.any_failing() && self.write_behind.may_join_round(turn) {
             self.retry_failing(turn);
         }
         let crowded =

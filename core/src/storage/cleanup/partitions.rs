@@ -198,6 +198,9 @@ impl Removals {
 
     /// Takes the partitions that can be hosted again now.
     pub fn take_returning(&mut self) -> Vec<PartitionId> {
+        if self.returning.is_empty() {
+            return Vec::new();
+        }
         let free = Vec::from_iter(
             self.returning
                 .iter()

@@ -2,10 +2,9 @@
 //! one block is in flight. Each block attests the durability of the one before it, and an idle shard writes an empty
 //! block to attest its last.
 
-use std::collections::BTreeMap;
-
 use super::{Change, Frames};
 use crate::contract::{DiskAction, ShardEvent};
+use crate::dense::PartitionSet;
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::Position;
@@ -50,7 +49,10 @@ impl Storage {
             let sync = self.must_sync(turn, &frames.changes) || must_announce;
             return self.put_block(turn, frames, sync);
         }
-        match self.journal.empty_block(needed).filter(|_| must_announce) {
+        match must_announce
+            .then(|| self.journal.empty_block(needed))
+            .flatten()
+        {
             Some(empty) => {
                 if self.lifecycle.is_stopping() {
                     self.journal.unsynced_acks = false;
@@ -142,16 +144,16 @@ impl Storage {
             self.batches_durable(id, end);
         }
         // A partition's last batch in the block covers its earlier ones, which saves one event per batch.
-        let mut last = BTreeMap::new();
-        for (nth, (id, change)) in block.changes.iter().enumerate() {
-            if let Change::Batches(_) = change {
-                last.insert(*id, nth);
-            }
+        let mut changes = block.changes;
+        if changes.len() > 1 {
+            let mut seen = PartitionSet::default();
+            changes.reverse();
+            changes
+                .retain(|(id, change)| !matches!(change, Change::Batches(_)) || seen.insert(*id));
+            changes.reverse();
         }
-        for (nth, (id, change)) in block.changes.into_iter().enumerate() {
-            if !matches!(change, Change::Batches(_)) || last.get(&id) == Some(&nth) {
-                self.release(turn, id, change, block.seq);
-            }
+        for (id, change) in changes {
+            self.release(turn, id, change, block.seq);
         }
     }
 

@@ -26,7 +26,7 @@ use crate::format::ring::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE}
 use crate::ids::PartitionId;
 use crate::log::Position;
 use crate::storage::replicas::Requester;
-use crate::time::Instant;
+use crate::time::{earliest, Instant};
 
 /// A block holds at most this many bytes of frames, and at most a sixteenth of the ring, which bounds the time of a
 /// sync. It always takes at least one frame.
@@ -231,7 +231,7 @@ impl Journal {
             .flush_at
             .filter(|_| is_free && self.ring.find_space(1).is_some());
         let growth = Some(self.growth.paused_until).filter(|until| until.0 > 0);
-        [attest, flush, growth].into_iter().flatten().min()
+        earliest([attest, flush, growth])
     }
 
     /// Whether every frame is synced and attested, and no write-through is in flight.
@@ -362,11 +362,11 @@ impl Journal {
 
     /// Takes up to `most` staged changes for the next block, as far as they fit.
     fn take_frames(&mut self, most: usize) -> Option<Frames> {
+        if most == 0 || !self.has_staged() {
+            return None;
+        }
         let pages = self.pages_to_take(LAST_PAGES);
-        let page = self
-            .ring
-            .find_space(pages)
-            .filter(|_| pages > 0 && most > 0 && self.has_staged())?;
+        let page = self.ring.find_space(pages).filter(|_| pages > 0)?;
         Some(self.take_staged(page, (pages * PAGE) as usize - BLOCK_HEADER, most))
     }
 
@@ -386,7 +386,7 @@ impl Journal {
     fn take_staged(&mut self, page: u64, limit: usize, most: usize) -> Frames {
         let mut count = 0;
         let mut size = 0;
-        let mut changes = Vec::new();
+        let mut changes = Vec::with_capacity(self.changes.len().min(most));
         while let Some(&Staged {
             id,
             change,

@@ -49,9 +49,11 @@ impl Storage {
     /// Starts the write-throughs that are due. The ring does not bound tails that are written through, so this stops
     /// when all tails reach half of the journal's maximum size.
     pub(in crate::storage) fn write_through(&mut self, turn: &mut Turn) {
+        if self.journal.through.due.is_empty() {
+            return;
+        }
         let due = std::mem::take(&mut self.journal.through.due);
-        let is_wanted =
-            !due.is_empty() && self.may_have_extents(turn) && !self.lifecycle.is_stopping();
+        let is_wanted = self.may_have_extents(turn) && !self.lifecycle.is_stopping();
         if !is_wanted
             || self.write_behind.is_disk_full()
             || !self.may_hold_frames()

@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::ids::PartitionId;
 use crate::log::{ColdRead, Log, OffsetRange, SegmentVerifier};
 use crate::storage::replicas::Replicas;
-use crate::time::Instant;
+use crate::time::{earliest, Instant};
 
 /// The pause between two suspicions, and between two sweeps. The latter doubles, up to 32 times this, while sweeps
 /// repair nothing.
@@ -133,17 +133,12 @@ impl Scrubber {
         let found = found.or_else(|| self.next_mark(config, now, logs));
         let found = found.or_else(|| self.next_of_round(config, now, logs));
         self.task = found.map(|(id, it)| (id, Task::Check(it)));
-        let marked = logs.faulty_from(PartitionId::default());
         let times = [
             suspected.and(Some(self.suspicions_at)),
-            marked.and(Some(self.sweep_at)),
+            logs.any_faulty().then_some(self.sweep_at),
             Some(self.round_at),
         ];
-        self.due = times
-            .into_iter()
-            .flatten()
-            .min()
-            .filter(|_| self.task.is_none());
+        self.due = earliest(times).filter(|_| self.task.is_none());
     }
 
     /// The next faulty range to read again, at most to the end of its segment.
@@ -153,8 +148,9 @@ impl Scrubber {
         now: Instant,
         logs: &mut Replicas,
     ) -> Option<(PartitionId, Check)> {
-        logs.faulty_from(PartitionId::default())
-            .filter(|_| self.sweep_at <= now)?;
+        if !logs.any_faulty() || now < self.sweep_at {
+            return None;
+        }
         while let Some(id) = logs.faulty_from(self.sweep_id) {
             let log = logs.log(&id)?;
             let resumed = if id == self.sweep_id {

@@ -87,6 +87,9 @@ impl Storage {
                 self.backlog.touch(id);
             }
         }
+        if !self.replicas.any_faulty() && self.scrubber.faulty.is_empty() {
+            return;
+        }
         let faulty = self.replicas.faulty();
         let before = std::mem::take(&mut self.scrubber.faulty);
         turn.out.notes.extend(

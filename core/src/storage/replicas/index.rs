@@ -53,20 +53,26 @@ impl Counted {
 
     /// The partition with the highest count, if the sum exceeds `max`.
     pub fn most_beyond(&self, max: usize) -> Option<PartitionId> {
-        let most = self.by_count.last().filter(|_| self.sum > max);
+        let most = (self.sum > max).then(|| self.by_count.last())?;
         most.map(|(_, id)| *id)
     }
 }
 
 /// Moves a partition from one key of a set to another. `None` means that it is not in the set.
+#[inline]
 pub fn shift<K: Ord>(
     set: &mut BTreeSet<(K, PartitionId)>,
     id: PartitionId,
     [from, to]: [Option<K>; 2],
 ) {
+    // Few changes of a replica move it, so only the comparison is inlined.
+    #[cold]
+    fn replace<T: Ord>(set: &mut BTreeSet<T>, old: Option<T>, new: Option<T>) {
+        old.map(|it| set.remove(&it));
+        set.extend(new);
+    }
     if from != to {
-        from.map(|key| set.remove(&(key, id)));
-        set.extend(to.map(|key| (key, id)));
+        replace(set, from.map(|key| (key, id)), to.map(|key| (key, id)));
     }
 }
 

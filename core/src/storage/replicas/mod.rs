@@ -9,12 +9,13 @@ mod planted;
 
 pub use index::ByBlock;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use index::{shift, Index, Summary};
 
 use crate::contract::ShardEvent;
+use crate::dense::DenseMap;
 use crate::format::batch_index::BatchEntry;
 use crate::ids::PartitionId;
 use crate::log::Log;
@@ -52,7 +53,7 @@ pub enum Released {
 /// The replicas of one shard.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
-    slots: BTreeMap<PartitionId, Box<Slot>>,
+    slots: DenseMap<PartitionId, Box<Slot>>,
     /// Replicas whose summary in the index may be out of date.
     touched: Vec<PartitionId>,
     index: Index,
@@ -147,6 +148,7 @@ impl Replicas {
         self.released.push_back(event);
     }
 
+    #[inline]
     pub fn next_released(&mut self) -> Option<Released> {
         self.released.pop_front()
     }
@@ -163,7 +165,7 @@ impl Replicas {
 
     pub fn logs_from(&self, from: Bound<PartitionId>) -> impl Iterator<Item = &Log> {
         self.slots
-            .range((from, Bound::Unbounded))
+            .iter_from(from)
             .map(|(_, slot)| slot.replica.log())
     }
 
@@ -188,7 +190,8 @@ impl Replicas {
         from: PartitionId,
         to: PartitionId,
     ) -> impl Iterator<Item = PartitionId> + '_ {
-        self.slots.range(from..=to).map(|(id, _)| *id)
+        let later = self.slots.iter_from(Bound::Included(from));
+        later.map(|(id, _)| *id).take_while(move |id| *id <= to)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -229,6 +232,10 @@ impl Replicas {
     /// A partition in which a read has failed.
     pub fn first_suspected(&mut self) -> Option<PartitionId> {
         self.index().suspected.first().copied()
+    }
+
+    pub fn any_faulty(&mut self) -> bool {
+        !self.index().faulty.is_empty()
     }
 
     /// Partitions that have a faulty range.
@@ -314,8 +321,16 @@ impl Replicas {
         }
     }
 
-    /// Brings the index up to date, and makes every touched replica due for retention.
+    #[inline]
     fn index(&mut self) -> &Index {
+        if !self.touched.is_empty() {
+            self.update_index();
+        }
+        &self.index
+    }
+
+    /// Brings the index up to date, and makes every touched replica due for retention.
+    fn update_index(&mut self) {
         while let Some(id) = self.touched.pop() {
             let Some(slot) = self.slots.get_mut(&id) else {
                 continue;
@@ -331,24 +346,24 @@ impl Replicas {
                 );
             }
         }
-        &self.index
     }
 
     /// Checks `count` replicas from `from` on. Returns the last one checked, or `None` at the end of the table.
     pub fn check_from(&self, from: Bound<PartitionId>, count: usize) -> Option<PartitionId> {
-        let slots = self.slots.range((from, Bound::Unbounded)).take(count);
+        let slots = self.slots.iter_from(from).take(count);
         let checked = slots.inspect(|(id, slot)| {
             slot.replica.check();
             slot.check_summary(**id);
         });
         let (last, _) = checked.last()?;
-        (Some(last) != self.slots.keys().next_back()).then_some(*last)
+        let mut later = self.slots.iter_from(Bound::Excluded(*last));
+        later.next().map(|_| *last)
     }
 
     /// Panics if the index disagrees with the replicas.
     pub fn check(&self) {
         let mut again = Index::default();
-        for (id, slot) in &self.slots {
+        for (id, slot) in self.slots.iter() {
             slot.check_summary(*id);
             again.shift(*id, [&Summary::default(), &slot.summary]);
         }

@@ -11,6 +11,7 @@ pub(crate) use progress::ReplicaUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Config;
+use crate::dense::{DenseMap, PartitionSet};
 use crate::ids::PartitionId;
 use crate::limits::PRODUCERS_MAX;
 use crate::time::Instant;
@@ -22,9 +23,9 @@ const CARRIED_EVERY_MS: u64 = 100;
 /// The changes that the other brokers have not learned or fetched yet. The records of an only replica do not count.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog {
-    changed: BTreeSet<PartitionId>,
+    changed: PartitionSet,
     /// The uncommitted bytes of each partition that this broker leads and that can commit. `all_bytes` is their sum.
-    bytes: BTreeMap<PartitionId, u64>,
+    bytes: DenseMap<PartitionId, u64>,
     all_bytes: u64,
     /// When each tail was carried forward, since the last new frame was staged.
     carried: BTreeMap<PartitionId, Instant>,
@@ -40,13 +41,15 @@ impl Backlog {
 
     /// Counts bytes that this broker has appended as the leader.
     pub fn appended(&mut self, id: PartitionId, bytes: usize) {
-        *self.bytes.entry(id).or_default() += bytes as u64;
+        *self.bytes.get_or_default(id) += bytes as u64;
         self.all_bytes += bytes as u64;
     }
 
     /// Records that a new frame was staged.
     pub fn staged(&mut self) {
-        self.carried.clear();
+        if !self.carried.is_empty() {
+            self.carried.clear();
+        }
     }
 
     /// Uncommitted tails can keep the ring short of space, and without this pause they would be carried round it
@@ -78,7 +81,7 @@ impl Backlog {
 
     /// Takes the changed replicas, and recounts their uncommitted bytes.
     fn take_changed(&mut self, uncommitted: impl Fn(PartitionId) -> u64) -> Vec<PartitionId> {
-        let changed = Vec::from_iter(std::mem::take(&mut self.changed));
+        let changed = self.changed.take();
         for id in &changed {
             let bytes = uncommitted(*id);
             let before = if bytes > 0 {
