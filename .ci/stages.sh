@@ -66,7 +66,7 @@ symbols() {
   ended "$(nm "$SEEDLOG" | wc -l) symbols"
 }
 
-stage instructions all_but_pages "core's hot paths" 'held 4 ratios 1800 .ci/instructions/run'
+stage instructions all_but_pages "core's hot paths, and a replicated batch" 'held 8 "ratios and counts" 1800 .ci/instructions/run'
 # It measures memory and fairness, so it comes before the stages that run in the background.
 stage hostile all_but_pages "no remote bytes stop or bend the broker" \
   'broker; HOSTILE_FOLDER=$(mktemp -d -p "$scratch") held 10 cases 600 .ci/hostile/run'
