@@ -17,10 +17,10 @@ class Load(NamedTuple):
 
 # The instructions for each batch, on x86-64.
 KEPT = {
-    Load(topics=1, partitions=6, producers=1, batches=500): 206_000,
-    Load(topics=1, partitions=1_000, producers=200, batches=4_000): 121_000,
-    Load(topics=1, partitions=10_000, producers=2_000, batches=20_000): 134_000,
-    Load(topics=333, partitions=3, producers=200, batches=2_000): 236_000,
+    Load(topics=1, partitions=6, producers=1, batches=500): 197_000,
+    Load(topics=1, partitions=1_000, producers=200, batches=4_000): 93_000,
+    Load(topics=1, partitions=10_000, producers=2_000, batches=20_000): 105_000,
+    Load(topics=333, partitions=3, producers=200, batches=2_000): 160_000,
 }
 # The counts depend a little on the compiler and the C library.
 TOLERANCE = 0.1

@@ -79,17 +79,19 @@ pub struct Limits {
     /// growth waits. Each costs about 300 bytes of memory beside its own, and a microsecond of a start.
     pub tail_batches: u64,
     /// The bytes in all tails. Write-behind starts at half of this. While it runs, large requests wait from this size
-    /// on, and all requests from twice as much. Small tails and unwritable ones do not count.
+    /// on, and all requests from twice as much. Small tails and unwritable ones do not count. A higher limit makes
+    /// bulk loads slower, because more batches are written twice.
     pub tail_bytes: u64,
     /// When so many bytes of one partition wait for the journal, they are written through to its segment, and the
-    /// journal takes only their headers. 0 turns that off.
+    /// journal takes only their headers. 0 turns that off. A lower threshold costs more syncs, which pays only on a
+    /// fast disk.
     pub through_bytes: u64,
     /// The bytes of groups, members and offsets, beyond which nothing is added. The default holds 2.5 million offsets.
     pub group_bytes: u64,
     /// The bytes of transactional ids and their partitions at the coordinators. Beyond this, the oldest ids without an
     /// open transaction expire early.
     pub transaction_bytes: u64,
-    /// The partitions in all fetch sessions, at about 100 bytes each. Beyond this, a new session must evict an unused
+    /// The partitions in all fetch sessions, at about 400 bytes each. Beyond this, a new session must evict an unused
     /// one. Kafka counts sessions instead, whatever their size.
     pub session_partitions: u64,
     /// `log.cleaner.dedupe.buffer.size`: the memory for the keys of a compaction, at 16 bytes each, allocated as

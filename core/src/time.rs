@@ -53,13 +53,11 @@ impl Now {
     }
 }
 
-/// The earliest of these deadlines. Every turn asks for it, and `flatten().min()` takes several times as long.
+/// The earliest of these deadlines or blocks. Every turn asks for it, and `flatten().min()` does not unroll.
 #[inline(always)]
-pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
-    deadlines
-        .iter()
-        .fold(None, |first, next| match (first, *next) {
-            (Some(first), Some(next)) => Some(next.min(first)),
-            (first, next) => first.or(next),
-        })
+pub(crate) fn earliest<T: Copy + Ord, const N: usize>(all: [Option<T>; N]) -> Option<T> {
+    all.iter().fold(None, |first, next| match (first, *next) {
+        (Some(first), Some(next)) => Some(next.min(first)),
+        (first, next) => first.or(next),
+    })
 }

@@ -88,7 +88,8 @@ fn fetch_error(index: i32, error: ErrorCode) -> PartitionFetched {
     }
 }
 
-/// The gateway has expanded an incremental fetch to its whole session. A replica id grants nothing.
+/// The gateway has expanded an incremental fetch to its whole session if rights may have changed. A replica id grants
+/// nothing.
 impl Guarded for FetchRequest {
     type Kept = Vec<TopicFetched>;
 

@@ -9,6 +9,7 @@ use super::BatchHeader;
 use crate::codec::Malformed;
 
 /// Writes a zigzag varint, the integer encoding of records.
+#[inline]
 pub fn put_varint(out: &mut BytesMut, value: i64) {
     let mut zigzag = ((value << 1) ^ (value >> 63)) as u64;
     while zigzag >= 0x80 {

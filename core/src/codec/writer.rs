@@ -69,10 +69,10 @@ impl Writer {
         pieces
     }
 
-    /// Returns the message as one buffer.
+    /// Returns the message as one buffer, without spare capacity.
     pub fn into_bytes(self) -> Bytes {
         if self.shared.is_empty() {
-            self.buffer.into()
+            self.buffer.into_boxed_slice().into()
         } else {
             self.finish().concat().into()
         }

@@ -21,8 +21,10 @@ pub use login::{
 };
 pub use report::{JournalReport, PeerReport, QuorumReport};
 pub use shard_message::{
-    PartitionRequest, PartitionResult, QuotaUse, ShardMessage, ShardRequest, ShardResponse,
+    InternalRequest, PartitionRequest, PartitionResult, QuotaUse, ShardMessage, ShardRequest,
+    ShardResponse,
 };
+pub(crate) use shard_message::{SessionRequest, ShardParts};
 pub use transactions::{TransactionClient, TransactionEvent, TransactionRef};
 
 use crate::api::{Request, Response};

@@ -184,6 +184,61 @@ pub enum ShardRequest {
     TransactionalProduce(TransactionRef, Vec<(u32, PartitionId, PartitionRequest)>),
     /// A request for the coordinator of this partition of `__transaction_state`.
     Transactions(PartitionId, Arc<Request>, TransactionClient),
+    /// A request that only the core can read. A driver delivers it like any other.
+    Internal(InternalRequest),
+}
+
+/// The content of a [`ShardRequest::Internal`].
+#[derive(Clone, Debug, PartialEq, Hash)]
+#[non_exhaustive]
+pub struct InternalRequest(pub(crate) SessionRequest);
+
+/// A request about the fetch session of the sender's connection.
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) enum SessionRequest {
+    /// The receiver remembers these partitions. It reads them, and the session's others that have changed.
+    Fetch(ShardParts),
+    /// The receiver forgets these partitions, and does not respond.
+    Forget(Vec<PartitionId>),
+}
+
+impl From<SessionRequest> for ShardRequest {
+    fn from(request: SessionRequest) -> ShardRequest {
+        ShardRequest::Internal(InternalRequest(request))
+    }
+}
+
+/// The fields of a [`ShardRequest::Partitions`] or a [`ShardRequest::ReadCommitted`].
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) struct ShardParts {
+    pub parts: Vec<(u32, PartitionId, PartitionRequest)>,
+    pub max_bytes: usize,
+    pub interest: Option<u64>,
+    pub is_read_committed: bool,
+}
+
+impl From<ShardParts> for ShardRequest {
+    fn from(request: ShardParts) -> ShardRequest {
+        let ShardParts {
+            parts,
+            max_bytes,
+            interest,
+            is_read_committed,
+        } = request;
+        if is_read_committed {
+            ShardRequest::ReadCommitted {
+                parts,
+                max_bytes,
+                interest,
+            }
+        } else {
+            ShardRequest::Partitions {
+                parts,
+                max_bytes,
+                interest,
+            }
+        }
+    }
 }
 
 /// An operation on one partition.

@@ -1,6 +1,6 @@
 //! Ordered tables for keys that lie close together: the partitions of a topic, connections, and requests.
 //!
-//! A batch is looked up about a hundred times on its way through three brokers. These tables group adjacent keys into
+//! Every component on a batch's way looks its partition up, on three brokers. These tables group adjacent keys into
 //! pages, and index a page directly. Only the few pages are in a B-tree, so any key takes bounded memory.
 
 mod key;

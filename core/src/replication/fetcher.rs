@@ -173,9 +173,13 @@ impl Session {
 /// Whether it pays to save datagrams after this response. After a large one, the next batches must overlap the sync, and
 /// the high watermark must free the journal. Every broker waits to apply the metadata, so that never counts as small.
 fn is_small(response: &[Continuation]) -> bool {
-    let batches = response.iter().flat_map(|it| &it.batches);
     response.iter().all(|it| it.position.id != METADATA)
-        && batches.map(|it| it.len()).sum::<usize>() <= SMALL_RESPONSE_BYTES
+        && batch_bytes(response) <= SMALL_RESPONSE_BYTES
+}
+
+fn batch_bytes(response: &[Continuation]) -> usize {
+    let batches = response.iter().flat_map(|it| &it.batches);
+    batches.map(|it| it.len()).sum()
 }
 
 /// The durable state of this log, as a follower reports it.
@@ -282,9 +286,9 @@ impl Fetcher {
                 self.restarted.insert(id);
             }
         }
-        let is_alone = pulled.continuations.len() == 1;
+        let all_bytes = batch_bytes(&pulled.continuations);
         let continuations = pulled.continuations.into_iter();
-        let responses = continuations.map(|it| FetchedBatches::new(it, is_alone));
+        let responses = continuations.map(|it| FetchedBatches::new(it, all_bytes));
         session.responses.extend(responses);
         session.watermarks.extend(pulled.watermarks);
         self.may_have_responses = true;

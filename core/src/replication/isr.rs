@@ -8,6 +8,9 @@
 //! A follower that syncs more slowly than the others would never reach a moving high watermark. So it already counts
 //! when it is less than one sweep behind, which holds the high watermark until it can be proposed. A throttled follower
 //! does not count early, because commits would wait for its throttle.
+//!
+//! While all replicas are healthy and in sync, only a follower's lag can change the ISR. Lag is counted in sweeps, so
+//! the review of such a partition waits for the next sweep, however many batches it takes meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,6 +45,10 @@ struct Watch {
     blocking_since: Option<u64>,
     /// Whether the leader's own disk takes writes.
     can_write: bool,
+    /// The partition has changed before the current sweep, and has not been reviewed since.
+    is_deferred: bool,
+    /// The sweep of the last review, unless that has left an ISR change under way.
+    reviewed_in: Option<u64>,
     /// The waiting DeleteRecords requests, each with its log start.
     deletes: Vec<(PartId, i64)>,
 }
@@ -88,6 +95,8 @@ impl Watch {
 #[derive(Clone, Debug, Default)]
 pub struct InSync {
     watched: DenseMap<PartitionId, Watch>,
+    /// The changed partitions whose review waits for the next sweep.
+    deferred: PartitionSet,
     /// The partitions that have a replica on each fenced broker. They need a poll when it is unfenced: that does not
     /// change an idle partition, and the same incarnation sends no new progress.
     fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
@@ -105,6 +114,16 @@ fn outside_isr(state: &PartitionState) -> impl Iterator<Item = &NodeId> {
     let is_full = state.isr.len() == state.replicas.len();
     let replicas = if is_full { &[] } else { &state.replicas[..] };
     replicas.iter().filter(|it| !state.isr.contains(it))
+}
+
+/// Whether every replica is in the ISR, and no other broker counts for commits.
+fn is_fully_replicated(replica: &Replica, state: &PartitionState) -> bool {
+    state.isr.len() == state.replicas.len()
+        && state.elr.is_empty()
+        && replica
+            .counted()
+            .iter()
+            .all(|(node, _)| state.isr.contains(node))
 }
 
 fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
@@ -136,6 +155,9 @@ impl InSync {
     pub fn add_due(&mut self, turn: &Turn, due: &mut PartitionSet) {
         if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_some() {
             self.sweeps += 1;
+            for id in self.deferred.take() {
+                self.watched.get_or_default(id).is_deferred = true;
+            }
             self.to_send
                 .extend(self.watched.values().filter_map(|it| it.proposal));
             due.extend(self.watched.keys().copied());
@@ -147,10 +169,7 @@ impl InSync {
         }
     }
 
-    fn await_fenced(&mut self, turn: &Turn, id: PartitionId, state: Option<&PartitionState>) {
-        let Some(state) = state else {
-            return self.fenced.values_mut().for_each(|ids| _ = ids.remove(&id));
-        };
+    fn await_fenced(&mut self, turn: &Turn, id: PartitionId, state: &PartitionState) {
         for node in outside_isr(state) {
             if turn.image.unfenced(*node).is_none() {
                 self.fenced.entry(*node).or_default().insert(id);
@@ -176,6 +195,7 @@ impl InSync {
 
     /// Drops the state of a partition that this shard does not lead, and fails its DeleteRecords.
     fn forget(&mut self, id: PartitionId) {
+        self.fenced.values_mut().for_each(|ids| _ = ids.remove(&id));
         self.resigned.remove(&id);
         if let Some(watch) = self.watched.remove(&id) {
             for (request, _) in watch.deletes {
@@ -185,7 +205,7 @@ impl InSync {
         }
     }
 
-    /// Reviews the ISR of a changed partition. Returns a follower that now counts for commits.
+    /// Reviews the ISR of a changed partition, now or at the next sweep. Returns a follower that now counts for commits.
     pub fn poll(
         &mut self,
         turn: &Turn,
@@ -193,14 +213,39 @@ impl InSync {
         server: &Server,
         id: PartitionId,
         replica: Option<&Replica>,
+        has_unhealthy_follower: bool,
     ) -> Option<NodeId> {
-        let state = turn.image.partition(id);
-        self.await_fenced(turn, id, state);
         let led = replica.filter(|it| it.leader_epoch() >= 0);
-        let (Some(replica), Some(state)) = (led, state) else {
+        let Some((replica, state)) = led.and_then(|it| Some((it, turn.image.partition(id)?)))
+        else {
             self.forget(id);
             return None;
         };
+        let is_healthy = !has_unhealthy_follower && !storage.is_log_unhealthy(replica.log());
+        let may_wait = |it: &Watch| it.reviewed_in == Some(self.sweeps) && it.deletes.is_empty();
+        // The sweep's poll would hide this bug in every partition whose replicas are healthy.
+        let may_wait = self.watched.get(&id).is_none_or(may_wait)
+            && !planted!(turn, ReconnectedFollowerHoldsTombstones);
+        if !(is_healthy && may_wait && is_fully_replicated(replica, state)) {
+            return self.review(turn, storage, server, replica, state);
+        }
+        if !replica.counted().is_empty() {
+            self.deferred.insert(id);
+            self.sweep_at.get_or_insert(turn.after_ms(SWEEP_MS));
+        }
+        None
+    }
+
+    fn review(
+        &mut self,
+        turn: &Turn,
+        storage: &Storage,
+        server: &Server,
+        replica: &Replica,
+        state: &PartitionState,
+    ) -> Option<NodeId> {
+        let id = replica.log().id();
+        self.await_fenced(turn, id, state);
         let mut watch = self.watch(storage, id);
         self.resigned
             .extend(may_have_resigned(turn, id, state).map(|it| (id, it)));
@@ -233,7 +278,8 @@ impl InSync {
         let epoch = state.partition_epoch;
         let sent = watch.proposal;
         watch.proposal = sent.filter(|it| it.partition_epoch == epoch && it.incarnation != 0);
-        let newest = (self.sweeps, own(log.end()));
+        let changed_in = self.sweeps - u64::from(std::mem::take(&mut watch.is_deferred));
+        let newest = (changed_in, own(log.end()));
         let mut marks = watch.awaited.into_iter().chain([newest]);
         watch.awaited = marks.find(|(_, it)| !replica.counted().is_empty() && lacks(*it).is_some());
         let mut counts = None;
@@ -271,12 +317,10 @@ impl InSync {
         if watch.proposal != sent {
             self.to_send.extend(watch.proposal);
         }
-        if resignation.is_some()
-            || watch.proposal.is_some()
-            || watch.awaited.is_some()
-            || watch.catch_up_target.is_some()
-            || !watch.deletes.is_empty()
-        {
+        let is_changing =
+            resignation.is_some() || watch.proposal.is_some() || watch.catch_up_target.is_some();
+        watch.reviewed_in = (!is_changing).then_some(self.sweeps);
+        if is_changing || watch.awaited.is_some() || !watch.deletes.is_empty() {
             self.watched.insert(id, watch);
             self.sweep_at.get_or_insert(turn.after_ms(SWEEP_MS));
         }
@@ -301,7 +345,7 @@ impl InSync {
     }
 
     pub fn unfinished(&self) -> usize {
-        self.watched.len()
+        self.watched.len() + self.deferred.len()
     }
 }
 

@@ -240,11 +240,12 @@ impl Replication {
         id: PartitionId,
     ) -> Drain<'_, ReplicaUpdate> {
         let replica = storage.replica(id);
-        if let Some(replica) = replica {
-            self.server.poll(turn, replica, &mut self.updates);
-        }
+        let has_unhealthy = replica.is_some_and(|it| self.server.poll(turn, it, &mut self.updates));
         if id != METADATA {
-            if let Some(node) = self.in_sync.poll(turn, storage, &self.server, id, replica) {
+            let in_sync = &mut self.in_sync;
+            if let Some(node) =
+                in_sync.poll(turn, storage, &self.server, id, replica, has_unhealthy)
+            {
                 self.updates.insert(0, ReplicaUpdate::Proposed(node));
             }
         }

@@ -68,6 +68,19 @@ impl FollowerState {
         !self.has_matched && self.position.last_epoch >= 0
     }
 
+    /// Queues the partition if its position needs a response now.
+    fn queue_if_behind(&mut self, log: &Log, ready: &mut VecDeque<PartitionId>) {
+        let is_behind = !self.has_matched || self.position.end < log.end();
+        if self.awaits_response && !self.is_queued && is_behind {
+            self.is_queued = true;
+            if self.may_truncate() {
+                ready.push_front(log.id());
+            } else {
+                ready.push_back(log.id());
+            }
+        }
+    }
+
     /// The follower's durable progress, as far as its log is known to match the leader's.
     fn verified(&self) -> Option<Progress> {
         let end = self.progress.end.min(self.position.end);
@@ -313,17 +326,24 @@ impl Server {
     }
 
     /// Queues responses and high watermarks for a changed partition. Adds the updates from its followers' progress.
-    pub fn poll(&mut self, turn: &Turn, replica: &Replica, updates: &mut Vec<ReplicaUpdate>) {
+    /// Returns whether a follower has reported that it is unhealthy.
+    pub fn poll(
+        &mut self,
+        turn: &Turn,
+        replica: &Replica,
+        updates: &mut Vec<ReplicaUpdate>,
+    ) -> bool {
         let id = replica.log().id();
-        // An idle partition is not polled again, so a follower that matches now must count for `cleaned` now.
+        // An idle partition may not be polled again, so a follower that matches now must count for `cleaned` now.
         if replica.log().config().compacts && !planted!(turn, ReconnectedFollowerHoldsTombstones) {
             self.match_followers(replica);
         }
         let cleaned = self.cleaned_by_all(turn, replica);
         updates.extend(cleaned.map(ReplicaUpdate::CleanedByAll));
         if replica.leader_epoch() < 0 {
-            return;
+            return false;
         }
+        let mut has_unhealthy = false;
         for (follower, session) in &mut self.sessions {
             let Some(state) = session.partitions.get_mut(&id) else {
                 continue;
@@ -332,15 +352,8 @@ impl Server {
                 continue;
             };
             state.match_position(log);
-            let is_behind = !state.has_matched || state.position.end < log.end();
-            if state.awaits_response && !state.is_queued && is_behind {
-                state.is_queued = true;
-                if state.may_truncate() {
-                    session.ready.push_front(id);
-                } else {
-                    session.ready.push_back(id);
-                }
-            }
+            has_unhealthy |= state.progress.is_unfit;
+            state.queue_if_behind(log, &mut session.ready);
             let Some(progress) = state
                 .verified()
                 .or(planted!(turn, CountUnverifiedProgress).then_some(state.progress))
@@ -377,6 +390,7 @@ impl Server {
                 updates.push(ReplicaUpdate::Watermark(follower.node, durable));
             }
         }
+        has_unhealthy
     }
 
     /// Sends each follower its new batches and high watermarks.

@@ -64,7 +64,11 @@ pub struct Throttle {
 
 impl Throttle {
     /// Reads the rates at the start of a turn. Returns the held partitions that may try again.
+    #[inline]
     pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> Vec<PartitionId> {
+        if self.held.is_empty() && self.offset == turn.image.offset() {
+            return Vec::new();
+        }
         let image = turn.image;
         let config = turn.config;
         // New metadata releases all partitions, because a replica that has joined the ISR must not delay commits.

@@ -1,7 +1,7 @@
 //! The isolation level of a Fetch or a ListOffsets.
 
 use crate::batch::HEADER_LEN;
-use crate::contract::PartitionRequest;
+use crate::contract::{PartitionRequest, ShardParts};
 use crate::ids::PartitionId;
 use crate::log::Prefix;
 use crate::partition::Replica;
@@ -15,6 +15,14 @@ pub enum Isolation {
 }
 
 impl Isolation {
+    pub(crate) fn of(request: &ShardParts) -> Isolation {
+        if request.is_read_committed {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
+        }
+    }
+
     /// The part of the log that a consumer of this level may see.
     pub fn visible(self, replica: &Replica) -> Prefix<'_> {
         match self {
@@ -29,6 +37,7 @@ impl Isolation {
         self,
         storage: &Storage,
         parts: &[(u32, PartitionId, PartitionRequest)],
+        mut unread: Vec<PartitionId>,
         enough: u64,
     ) -> Vec<PartitionId> {
         let has_batch = |(_, id, what): &(u32, PartitionId, PartitionRequest)| {
@@ -38,7 +47,8 @@ impl Isolation {
         if enough <= HEADER_LEN as u64 && parts.iter().any(has_batch) {
             Vec::new()
         } else {
-            parts.iter().map(|(_, id, _)| *id).collect()
+            unread.extend(parts.iter().map(|(_, id, _)| *id));
+            unread
         }
     }
 }

@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use disk_reads::DiskReads;
 use fair_queue::{bytes_of, FairQueue, QUANTUM_BYTES};
+use fetch::sessions::FetchSessions;
 use fetch::waiters::FetchWaiters;
 use pending::PendingRequest;
 use produce::blocked::BlockedBatches;
@@ -34,12 +35,14 @@ use query::lookups::{Lookups, SearchJob};
 
 use crate::batch::{ABORTING_MARKER_LEN, NAMED_MAX};
 use crate::contract::{
-    PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
+    InternalRequest, PartitionRequest, PartitionResult, SessionRequest, ShardMessage, ShardParts,
+    ShardRequest, ShardResponse,
 };
 use crate::dense::DenseMap;
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
+use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// The requests for the partitions of one shard.
@@ -64,6 +67,7 @@ pub(crate) struct Requests {
     /// The callers that have a controller request in `blocked_admin`.
     blocked_callers: BTreeSet<Caller>,
     fetch_waiters: FetchWaiters,
+    fetch_sessions: FetchSessions,
     /// The DeleteRecords parts that wait for a marker, with the offsets that they ask for.
     parked_deletes: BTreeMap<PartitionId, Vec<(PartId, i64)>>,
     next_work: u64,
@@ -151,13 +155,24 @@ impl Requests {
         if !planted!(turn, AnsweredRequestsLeak) {
             self.by_caller.remove(&pending.caller);
         }
-        let read = pending.interest.map(|enough| {
-            let bytes = pending.parts.iter().map(|(_, part)| part.counted_bytes());
-            (enough, bytes.sum())
+        self.respond(turn, pending.caller, pending.interest, pending.parts);
+    }
+
+    /// Sends a request's results. Wakes a fetch right after its round if it may already have enough.
+    fn respond(
+        &mut self,
+        turn: &mut Turn,
+        caller: Caller,
+        interest: Option<u64>,
+        results: Vec<(u32, PartitionResult)>,
+    ) {
+        let is_due = interest.is_some_and(|enough| {
+            let bytes = results.iter().map(|(_, part)| part.counted_bytes());
+            self.fetch_waiters.read(caller, enough, bytes.sum())
         });
-        turn.respond(pending.caller, ShardResponse::Partitions(pending.parts));
-        if let Some((enough, bytes)) = read {
-            self.has_read(turn, pending.caller, enough, bytes);
+        turn.respond(caller, ShardResponse::Partitions(results));
+        if is_due {
+            self.wake(turn, vec![caller]);
         }
     }
 
@@ -188,7 +203,11 @@ impl Requests {
     pub fn cancelled(&mut self, caller: Caller) {
         for awaiting_metadata in &mut self.awaiting_metadata {
             if let ShardRequest::Partitions { interest, .. }
-            | ShardRequest::ReadCommitted { interest, .. } = &mut awaiting_metadata.request
+            | ShardRequest::ReadCommitted { interest, .. }
+            | ShardRequest::Internal(InternalRequest(SessionRequest::Fetch(ShardParts {
+                interest,
+                ..
+            }))) = &mut awaiting_metadata.request
             {
                 interest.take_if(|_| awaiting_metadata.caller == caller);
             }
@@ -215,6 +234,7 @@ impl Requests {
         if !self.parked_deletes.is_empty() {
             self.resume_deletes(id);
         }
+        self.notify_sessions(id);
         if now.epoch < 0 {
             let waiting = self.fetch_waiters.of(id);
             self.wake(turn, waiting);
@@ -251,10 +271,54 @@ impl Requests {
             Watermark::NONE,
             ErrorCode::UnknownTopicOrPartition,
         );
+        self.notify_sessions(id);
         if !planted!(turn, RemovalDoesNotWakeFetch) {
             let waiting = self.fetch_waiters.of(id);
             self.wake(turn, waiting);
         }
+    }
+
+    pub fn fetch_sessions(&self) -> &FetchSessions {
+        &self.fetch_sessions
+    }
+
+    pub fn fetch_sessions_mut(&mut self) -> &mut FetchSessions {
+        &mut self.fetch_sessions
+    }
+
+    /// Makes the parked fetches of sessions wait for a partition that has been idle.
+    fn notify_sessions(&mut self, id: PartitionId) {
+        let watch = |fetch| self.fetch_waiters.watch(fetch, id);
+        self.fetch_sessions.changed(id, watch);
+    }
+
+    /// Starts a gateway's request. A fetch that may park also waits for the `unread` partitions of its session.
+    pub fn receive(
+        &mut self,
+        turn: &mut Turn,
+        storage: &Storage,
+        caller: Caller,
+        conn: ConnId,
+        request: ShardParts,
+        unread: Vec<PartitionId>,
+    ) {
+        let isolation = Isolation::of(&request);
+        let ShardParts {
+            parts,
+            max_bytes,
+            interest,
+            ..
+        } = request;
+        if let Some(enough) = interest {
+            let ids = isolation.watched(storage, &parts, unread, enough);
+            self.register_fetch(turn, caller, ids, enough, isolation, |id| {
+                storage.replica(id)
+            });
+        }
+        if parts.is_empty() {
+            return self.respond(turn, caller, interest, Vec::new());
+        }
+        self.begin(caller, conn, parts, max_bytes, interest, isolation);
     }
 
     /// Makes a fetch wait for `enough` bytes in these partitions.
@@ -291,16 +355,10 @@ impl Requests {
 
     /// Records that this broker has appended a marker, so that its commit wakes the fetches that wait for it.
     pub fn marker_appended(&mut self, id: PartitionId) {
+        self.notify_sessions(id);
         // This is the largest marker. Too high a count costs a fetch one round, and too low a count its whole wait.
         self.fetch_waiters
             .marker_appended(id, ABORTING_MARKER_LEN as u64);
-    }
-
-    /// Wakes a fetch right after its round if it may already have enough.
-    fn has_read(&mut self, turn: &mut Turn, fetch: Caller, enough: u64, bytes: u64) {
-        if self.fetch_waiters.read(fetch, enough, bytes) {
-            self.wake(turn, vec![fetch]);
-        }
     }
 
     fn wake(&mut self, turn: &mut Turn, fetches: Vec<Caller>) {
@@ -350,6 +408,8 @@ impl Requests {
             lookups,
             validator,
             reads,
+            // A session outlives its fetches.
+            fetch_sessions: _,
             next: _,
             next_work: _,
             grown: _,

@@ -137,7 +137,9 @@ impl Shard {
 
     /// Starts the next client request that is admitted. Returns false if there is none.
     fn start_next_request(&mut self, now: Now, out: &mut Effects) -> bool {
-        self.accepts_requests() && self.gateway.run_next_conn(turn!(self, now, out))
+        self.gateway.has_runnable()
+            && self.accepts_requests()
+            && self.gateway.run_next_conn(turn!(self, now, out))
     }
 
     pub(super) fn accepts_requests(&self) -> bool {

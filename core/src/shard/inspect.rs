@@ -135,6 +135,7 @@ impl Shard {
         if self.storage.is_ready() {
             self.storage.check();
             self.check_clients();
+            self.requests.fetch_sessions().check(&self.storage);
         }
     }
 
@@ -174,7 +175,12 @@ impl Shard {
             .member
             .as_ref()
             .map_or(0, |it| it.unfinished());
+        let has_ended = |shard, conn| shard == self.config.shard && self.gateway.is_gone(conn);
         let own = [
+            (
+                "partitions of ended fetch sessions",
+                self.requests.fetch_sessions().leaked(has_ended),
+            ),
             ("requests for the controller", forwarded),
             (
                 "partitions that wait for peers",

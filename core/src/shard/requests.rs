@@ -3,12 +3,15 @@
 use super::{turn, Shard};
 use crate::api::{Request, Response};
 use crate::batch::is_transactional;
-use crate::contract::{Effects, PartitionRequest, ShardRequest, ShardResponse};
+use crate::contract::{
+    Effects, InternalRequest, PartitionRequest, SessionRequest, ShardParts, ShardRequest,
+    ShardResponse,
+};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::principal::Identity;
 use crate::quorum::lease;
-use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Isolation, Requester, Requests};
+use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requester, Requests};
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::transaction::check_abort;
@@ -35,10 +38,7 @@ impl Shard {
                 request,
             });
         }
-        let isolation = match request {
-            ShardRequest::ReadCommitted { .. } => Isolation::ReadCommitted,
-            _ => Isolation::ReadUncommitted,
-        };
+        let is_read_committed = matches!(request, ShardRequest::ReadCommitted { .. });
         match request {
             ShardRequest::Admin(request) => {
                 self.receive_admin(now, caller, Identity::BROKER.into(), *request, out)
@@ -72,15 +72,41 @@ impl Shard {
                 max_bytes,
                 interest,
             } => {
-                if let Some(enough) = interest {
-                    let storage = &self.storage;
-                    let ids = isolation.watched(storage, &parts, enough);
-                    let replica = |id| storage.replica(id);
-                    self.requests
-                        .register_fetch(turn, caller, ids, enough, isolation, replica);
+                let parts = ShardParts {
+                    parts,
+                    max_bytes,
+                    interest,
+                    is_read_committed,
+                };
+                self.requests
+                    .receive(turn, &self.storage, caller, conn, parts, Vec::new());
+            }
+            ShardRequest::Internal(InternalRequest(request)) => {
+                self.receive_of_session(now, caller, conn, request, out)
+            }
+        }
+    }
+
+    fn receive_of_session(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        conn: ConnId,
+        request: SessionRequest,
+        out: &mut Effects,
+    ) {
+        let turn = turn!(self, now, out);
+        let storage = &self.storage;
+        let sessions = self.requests.fetch_sessions_mut();
+        match request {
+            SessionRequest::Forget(ids) => sessions.forget((caller.shard, conn), &ids),
+            SessionRequest::Fetch(mut parts) => {
+                let skipped = sessions.add_changed(turn, storage, caller, conn, &mut parts);
+                if skipped.has_follower {
+                    self.replication.consumer_fetched(now.mono);
                 }
                 self.requests
-                    .begin(caller, conn, parts, max_bytes, interest, isolation);
+                    .receive(turn, storage, caller, conn, parts, skipped.uncommitted);
             }
         }
     }

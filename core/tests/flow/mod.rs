@@ -3,6 +3,7 @@
 
 mod controller;
 mod fetch_rounds;
+mod fetch_sessions;
 mod jobs;
 mod journal_space;
 mod parked;

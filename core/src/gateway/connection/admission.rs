@@ -66,13 +66,9 @@ impl Gateway {
             ResponseClass::Large,
         ] {
             let large = class == ResponseClass::Large;
-            if next.is_none() && !(large && self.work.began_large) {
-                let is_empty = self.work.waiting(class).is_empty();
-                let capacity = if is_empty {
-                    Capacity::default()
-                } else {
-                    self.capacity_for(class)
-                };
+            let is_skipped = large && self.work.began_large;
+            if next.is_none() && !is_skipped && !self.work.waiting(class).is_empty() {
+                let capacity = self.capacity_for(class);
                 let waiting = self.work.waiting(class).pop(capacity);
                 next = waiting.map(|conn| (conn, large));
             }
@@ -84,6 +80,7 @@ impl Gateway {
     }
 
     /// Whether a connection can start a request without further input.
+    #[inline]
     pub fn has_runnable(&self) -> bool {
         let work = &self.work;
         if work.is_empty() {

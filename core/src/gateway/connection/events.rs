@@ -209,7 +209,7 @@ impl Gateway {
             return;
         };
         connection.gone = true;
-        self.sessions.close(conn);
+        self.sessions.close(turn, conn);
         self.pauses
             .shift(connection.paused_until.take(), None, conn);
         let receiving = connection.receiving;

@@ -40,7 +40,7 @@ pub enum Admission {
 }
 
 /// Whether there is memory for proven readers, and for other connections.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Capacity {
     pub proven: bool,
     pub others: bool,

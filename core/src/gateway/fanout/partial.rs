@@ -134,6 +134,12 @@ impl PartialResponse {
         }
     }
 
+    pub fn put_all(&mut self, results: Vec<(u32, PartitionResult)>) {
+        for (slot, result) in results {
+            self.put(slot, result);
+        }
+    }
+
     pub fn parts(&self) -> impl Iterator<Item = &PartitionResult> {
         self.slots.iter().filter_map(|(_, part)| part.as_ref())
     }

@@ -4,17 +4,18 @@
 //! concurrently, so the gateway cuts the excess at a batch boundary. The reservation covers all that the shards may
 //! read: up to twice the response if there are several, and at least one batch from each.
 
+use super::hosts::Hosts;
 use super::sessions::InSession;
-use super::state::{share_of, wanted_bytes, FetchState, ShardShare};
+use super::state::{wanted_bytes, FetchState};
 use crate::api::*;
-use crate::contract::PartitionRequest;
+use crate::contract::{PartitionRequest, SessionRequest, ShardParts, ShardRequest};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
-use crate::gateway::fanout::split::split;
+use crate::gateway::fanout::split::{by_shard, split};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::request::in_flight::{Awaited, InFlight};
 use crate::gateway::Gateway;
-use crate::metadata::shard_of;
+use crate::ids::ShardId;
 use crate::turn::Turn;
 
 /// A fetch takes at most a third of the spare fetch memory, so that many can share it.
@@ -39,35 +40,56 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
     }
 }
 
-/// The shares of the shards that host these parts.
-fn shares(turn: &Turn, parts: &Parts) -> Vec<ShardShare> {
-    let mut shares = Vec::new();
-    for of_topic in parts.chunk_by(|(_, one, _), (_, next, _)| one.topic == next.topic) {
-        let (_, first, _) = of_topic[0];
-        let topic = turn.image.topics().get(&first.topic);
-        let bytes = topic.map_or(0, |it| it.effective().max_message_bytes.unsigned_abs());
-        let bytes = bytes.min(turn.config.batch_bytes_max());
-        for (_, id, _) in of_topic {
-            let share = share_of(&mut shares, shard_of(*id, turn.config.shards));
-            share.largest_batch = bytes.max(share.largest_batch);
-        }
-    }
-    shares
+/// The request of this round for each shard. Together they read at most `most` bytes.
+fn shard_requests(turn: &Turn, fetch: &FetchState, most: usize) -> Vec<(ShardId, ShardRequest)> {
+    let hosts = fetch.hosts.all();
+    let partitions: usize = hosts.iter().map(|it| it.partitions).sum();
+    let missing = (fetch.wanted_least() as u64).saturating_sub(fetch.available());
+    let groups = by_shard(fetch.parts_to_send(), turn.config.shards);
+    let mut groups = groups.into_iter().peekable();
+    Vec::from_iter(hosts.iter().map(|host| {
+        let group = groups.next_if(|(shard, _)| *shard == host.shard);
+        let share = (most / partitions).saturating_mul(host.partitions);
+        let more = missing.div_ceil(hosts.len() as u64).max(1);
+        let parts = ShardParts {
+            parts: group.map_or(Vec::new(), |(_, parts)| parts),
+            max_bytes: if fetch.wanted <= fetch.granted {
+                fetch.granted
+            } else {
+                fetch.granted.min(share)
+            },
+            interest: (!fetch.last).then_some(host.available + more),
+            is_read_committed: fetch.partial.committed,
+        };
+        let request = match fetch.session_slots {
+            Some(_) => SessionRequest::Fetch(parts).into(),
+            None => parts.into(),
+        };
+        (ShardId(host.shard), request)
+    }))
 }
 
 impl Gateway {
-    /// Starts or continues the session of a fetch, and expands an incremental one to all partitions of its session.
+    /// Starts or continues the session of a fetch, and makes the request name the partitions that are due.
     pub fn enter_session(
         &mut self,
-        turn: &Turn,
+        turn: &mut Turn,
         in_flight: &mut InFlight,
         request: &mut FetchRequest,
     ) -> Result<(), ErrorCode> {
-        in_flight.session = self.sessions.begin(turn, in_flight.conn, request)?;
-        if in_flight.session == InSession::Incremental {
-            // An incremental fetch is charged for all partitions of its session.
+        let conn = in_flight.conn;
+        let Some(connection) = self.conns.get(&conn) else {
+            return Ok(());
+        };
+        let identity = connection.login.identity();
+        let how = self.sessions.begin(turn, conn, identity, request)?;
+        in_flight.session = how;
+        if let (InSession::Incremental, Some(session)) = (how, self.sessions.get(conn, how)) {
+            // Shards may add any partition of the session, so the fetch is charged for all of them.
+            let due: usize = request.topics.iter().map(|it| it.partitions.len()).sum();
+            let others = (session.partition_count() - due) as u64;
             self.pools.requests.give(in_flight.held);
-            in_flight.held += elements(&request.topics);
+            in_flight.held += elements(&request.topics) + others * ELEMENT_BYTES;
             self.pools.requests.take(in_flight.held);
         }
         Ok(())
@@ -91,16 +113,31 @@ impl Gateway {
         if takes_any_replica {
             serve_as_follower(turn, &mut parts);
         }
-        let last = wait == 0 || parts.is_empty() || self.is_leaving(in_flight.conn);
-        let shards = shares(turn, &parts);
+        let mut hosts = Hosts::default();
+        let mut session_slots = None;
+        let wanted = if let Some(session) = self.sessions.get(in_flight.conn, in_flight.session) {
+            session_slots = Some(session.route(turn, &partial, &parts));
+            hosts.clone_from(session.hosts());
+            session.wanted()
+        } else {
+            hosts.add(turn, parts.iter().map(|(_, id, _)| *id));
+            let each = parts.iter().map(|(.., part)| match part {
+                PartitionRequest::Fetch(fetch) => wanted_bytes(fetch),
+                _ => 0,
+            });
+            each.sum()
+        };
+        let last = wait == 0 || hosts.all().is_empty() || self.is_leaving(in_flight.conn);
         let fetch = FetchState {
             partial,
             parts,
+            session_slots,
+            wanted: usize::try_from(wanted).unwrap_or(usize::MAX),
             min_bytes,
             max_bytes,
             granted: 0,
             reserved: 0,
-            shards,
+            hosts,
             woken: false,
             last,
             gone: false,
@@ -121,6 +158,7 @@ impl Gateway {
         let small = turn.config.limits.small_answer_bytes;
         let Some(InFlight {
             awaits: Awaited::Fetch(fetch),
+            pending,
             ..
         }) = self.in_flight.get_mut(&token)
         else {
@@ -134,7 +172,6 @@ impl Gateway {
             all / SHARE_OF_SPARE
         };
         let share = share.max(small);
-        let wanted = wanted_bytes(&fetch.parts);
         fetch.granted = fetch
             .max_bytes
             .min(usize::try_from(share).unwrap_or(usize::MAX));
@@ -142,33 +179,23 @@ impl Gateway {
         // A shard reads up to twice its share, because others may have less. For a large response that would waste too
         // much.
         let exact = granted >= LARGE_RESPONSE && fetch.min_bytes <= granted / 16;
-        let shards = fetch.shards.len().max(1) as u64;
-        let shares = if exact || shards == 1 { 1 } else { 2 };
+        let hosts = fetch.hosts.all();
+        let shares = if exact || hosts.len() <= 1 { 1 } else { 2 };
         let most = granted.saturating_mul(shares);
-        let least: u64 = fetch.shards.iter().map(|it| it.largest_batch).sum();
-        let reserved = least.max(wanted.min(most) as u64);
+        let least: u64 = hosts.iter().map(|it| it.largest_batch).sum();
+        let reserved = least.max(fetch.wanted.min(most) as u64);
         self.pools.fetches.take(reserved);
         let before = std::mem::replace(&mut fetch.reserved, reserved);
         if !planted!(turn, WokenFetchKeepsReservation) {
             self.pools.fetches.give(before);
         }
-        let parts = fetch.parts.clone();
-        let last_round = fetch.shards.clone();
-        let missing = (fetch.wanted_least() as u64).saturating_sub(fetch.available());
-        let more = (!fetch.last).then(|| missing.div_ceil(shards).max(1));
-        let partitions = parts.len();
-        let budget = |shard: u16, parts: &Parts| {
-            let share = (most / partitions).saturating_mul(parts.len());
-            let bytes = if wanted <= granted {
-                granted
-            } else {
-                granted.min(share)
-            };
-            let own = last_round.iter().find(|it| it.shard == shard);
-            let enough = more.map(|more| more + own.map_or(0, |it| it.available));
-            (bytes, enough)
-        };
-        self.send_parts(turn, token, parts, budget);
+        *pending = hosts.len();
+        if hosts.is_empty() {
+            return self.fetch_joined(turn, token);
+        }
+        for (shard, request) in shard_requests(turn, fetch, most) {
+            self.send_request(turn, shard, token, request);
+        }
     }
 
     /// Ends a round: responds to the client, or parks the fetch.
@@ -176,14 +203,13 @@ impl Gateway {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
-        let shards = turn.config.shards;
         let Awaited::Fetch(fetch) = &mut in_flight.awaits else {
             return;
         };
         if fetch.gone {
             return self.drop_request(turn, token);
         }
-        fetch.count_available(shards);
+        fetch.count_available(turn);
         let bytes = fetch.available() as usize;
         let granted = planted!(turn, FetchExceedsMaxBytes => usize::MAX, else fetch.granted);
         fetch.partial.limit_bytes(&fetch.parts, granted);

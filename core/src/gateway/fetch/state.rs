@@ -2,50 +2,41 @@
 
 use bytes::Bytes;
 
-use crate::api::PartitionFetched;
+use super::hosts::Hosts;
+use crate::api::{PartitionFetch, PartitionFetched, TopicRef};
 use crate::batch::headers_in;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
-use crate::metadata::shard_of;
+use crate::ids::PartitionId;
+use crate::image::Image;
+use crate::turn::Turn;
 
-/// One shard's share of a fetch.
-#[derive(Clone, Copy, Debug)]
-pub struct ShardShare {
-    pub shard: u16,
-    /// The size of the largest batch that its partitions may hold. It returns one batch whatever the limit.
-    pub largest_batch: u64,
-    /// The bytes that it had in the last round.
-    pub available: u64,
-}
-
-/// The share of this shard, which is added if it is new.
-pub fn share_of(shares: &mut Vec<ShardShare>, shard: u16) -> &mut ShardShare {
-    let at = shares.partition_point(|it| it.shard < shard);
-    if shares.get(at).is_none_or(|it| it.shard != shard) {
-        let new = ShardShare {
-            shard,
-            largest_batch: 0,
-            available: 0,
-        };
-        shares.insert(at, new);
-    }
-    &mut shares[at]
+/// A partition of a session that has changed, and that the fetch has not requested.
+pub struct Changed<'a> {
+    /// The topic's name, if the client names topics so.
+    pub name: Option<&'a str>,
+    pub id: PartitionId,
+    pub fetch: PartitionFetch,
 }
 
 /// An in-flight fetch.
 #[derive(Clone, Debug)]
 pub struct FetchState {
     pub(in crate::gateway) partial: PartialResponse,
+    /// In the order in which they may fill the response.
     pub(in crate::gateway) parts: Parts,
+    /// In a session, the session's slot for each slot of the response.
+    pub(in crate::gateway) session_slots: Option<Vec<u32>>,
+    /// The sum of the partitions' limits.
+    pub(in crate::gateway) wanted: usize,
     pub(in crate::gateway) min_bytes: usize,
     /// The client's limit.
     pub(in crate::gateway) max_bytes: usize,
     /// The bytes that this round may return, and the bytes that it has reserved in the pool.
     pub(in crate::gateway) granted: usize,
     pub(in crate::gateway) reserved: u64,
-    /// The shards that the fetch reads from, in ascending order.
-    pub(in crate::gateway) shards: Vec<ShardShare>,
+    pub(in crate::gateway) hosts: Hosts,
     /// A shard woke the fetch during the current round.
     pub(in crate::gateway) woken: bool,
     /// The wait is over, so this round responds with what there is.
@@ -57,17 +48,54 @@ pub struct FetchState {
 impl FetchState {
     /// The bytes that all shards had in the last round.
     pub fn available(&self) -> u64 {
-        self.shards.iter().map(|it| it.available).sum()
+        self.hosts.all().iter().map(|it| it.available).sum()
     }
 
     /// Records the bytes that each shard had in the round that has ended.
-    pub fn count_available(&mut self, shards: u16) {
-        self.shards.iter_mut().for_each(|it| it.available = 0);
-        for (slot, id, _) in &self.parts {
-            if let Some(bytes @ 1..) = self.partial.slot(*slot).map(PartitionResult::counted_bytes)
-            {
-                share_of(&mut self.shards, shard_of(*id, shards)).available += bytes;
+    pub fn count_available(&mut self, turn: &Turn) {
+        let each = self.parts.iter().filter_map(|(slot, id, _)| {
+            let bytes = self.partial.slot(*slot)?.counted_bytes();
+            (bytes > 0).then_some((*id, bytes))
+        });
+        self.hosts.set_available(turn, each);
+    }
+
+    /// The parts, with the slots by which the shards know them.
+    pub fn parts_to_send(&self) -> Parts {
+        let mut parts = self.parts.clone();
+        if let Some(slots) = &self.session_slots {
+            parts
+                .iter_mut()
+                .for_each(|(at, ..)| *at = slots[*at as usize]);
+        }
+        parts
+    }
+
+    /// Stores a shard's results for a session. A partition that the shard has added stays a part of the fetch.
+    pub fn put_of_session<'a>(
+        &mut self,
+        image: &Image,
+        results: Vec<(u32, PartitionResult)>,
+        changed: impl Fn(u32) -> Option<Changed<'a>>,
+    ) {
+        let Some(slots) = &mut self.session_slots else {
+            return;
+        };
+        let known = self.parts.len();
+        for (slot, result) in results {
+            let parts = &self.parts[..known];
+            if let Ok(nth) = parts.binary_search_by_key(&slot, |(at, ..)| slots[*at as usize]) {
+                let (at, ..) = parts[nth];
+                self.partial.put(at, result);
+            } else if let Some(changed) = changed(slot) {
+                let part = PartitionRequest::Fetch(changed.fetch);
+                self.parts.push((slots.len() as u32, changed.id, part));
+                slots.push(slot);
+                self.partial.push(image, changed, result);
             }
+        }
+        if self.parts.len() > known {
+            self.parts.sort_by_key(|(at, ..)| slots[*at as usize]);
         }
     }
 
@@ -82,16 +110,36 @@ impl FetchState {
     }
 }
 
-/// The sum of the partitions' limits.
-pub fn wanted_bytes(parts: &Parts) -> usize {
-    let each = parts.iter().map(|(_, _, part)| match part {
-        PartitionRequest::Fetch(fetch) => usize::try_from(fetch.max_bytes).unwrap_or(0).max(1),
-        _ => 0,
-    });
-    each.fold(0, usize::saturating_add)
+/// The partition's limit.
+pub fn wanted_bytes(fetch: &PartitionFetch) -> u64 {
+    u64::try_from(fetch.max_bytes).unwrap_or(0).max(1)
 }
 
 impl PartialResponse {
+    /// Adds a slot with its result.
+    fn push(&mut self, image: &Image, changed: Changed, mut result: PartitionResult) {
+        let id = changed.id.topic;
+        let index = changed.fetch.index;
+        let name = changed
+            .name
+            .or_else(|| Some(image.topics().get(&id)?.name()));
+        // The records of a deleted topic cannot be authorized without its name.
+        if name.is_none() {
+            result = PartitionResult::Fetched(PartitionFetched::failed(
+                index,
+                ErrorCode::UnknownTopicId,
+            ));
+        }
+        match self.topics.last_mut() {
+            Some((last, count)) if last.id == id => *count += 1,
+            _ => {
+                let name = name.unwrap_or_default().into();
+                self.topics.push((TopicRef { name, id }, 1));
+            }
+        }
+        self.slots.push((index, Some(result)));
+    }
+
     /// Cuts the results to `max_bytes` and to each partition's limit, in request order. The first batch always stays.
     pub fn limit_bytes(&mut self, parts: &Parts, max_bytes: usize) {
         let mut total = 0;

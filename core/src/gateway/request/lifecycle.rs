@@ -5,7 +5,7 @@ use super::in_flight::{Awaited, InFlight};
 use crate::access::Permitted;
 use crate::api::*;
 use crate::batch::producer_id_of;
-use crate::contract::{CloseReason, ShardMessage, ShardRequest, ShardResponse};
+use crate::contract::{CloseReason, ShardMessage, ShardParts, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::{by_shard, split};
@@ -145,8 +145,7 @@ impl Gateway {
         let conn = in_flight.conn;
         let token =
             self.open_request(in_flight.of(Awaited::Partitions { partial, silent }, deadline));
-        let nothing = |_: u16, _: &Parts| (usize::MAX, None);
-        self.send_parts(turn, token, parts, nothing);
+        self.send_parts(turn, token, parts);
         if self.is_gone(conn) {
             self.cancel(turn, token);
         }
@@ -185,7 +184,7 @@ impl Gateway {
         if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
             self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
             if !planted!(turn, FinishedFetchStaysRegistered) {
-                for shard in fetch.shards.iter().map(|it| ShardId(it.shard)) {
+                for shard in fetch.hosts.all().iter().map(|it| ShardId(it.shard)) {
                     turn.send_to_shard(shard, ShardMessage::Cancel { token });
                 }
             }
@@ -347,45 +346,32 @@ impl Gateway {
         }
     }
 
-    /// Sends the parts to the shards of their partitions. For each shard, `budget` returns its byte limit, and the
-    /// bytes at which it wakes a waiting fetch.
-    pub fn send_parts(
-        &mut self,
-        turn: &mut Turn,
-        token: u64,
-        parts: Parts,
-        budget: impl Fn(u16, &Parts) -> (usize, Option<u64>),
-    ) {
+    /// Sends the parts to the shards of their partitions.
+    fn send_parts(&mut self, turn: &mut Turn, token: u64, parts: Parts) {
+        let Some(InFlight {
+            awaits: Awaited::Partitions { partial, .. },
+            pending,
+            ..
+        }) = self.in_flight.get_mut(&token)
+        else {
+            return;
+        };
         let by_shard = by_shard(parts, turn.config.shards);
-        let mut is_read_committed = false;
-        let mut transaction = None;
-        if let Some(in_flight) = self.in_flight.get_mut(&token) {
-            in_flight.pending = by_shard.len();
-            (is_read_committed, transaction) = match &mut in_flight.awaits {
-                Awaited::Partitions { partial, .. } => {
-                    (partial.committed, partial.transaction.take())
-                }
-                Awaited::Fetch(fetch) => (fetch.partial.committed, None),
-                _ => (false, None),
-            };
-        }
+        *pending = by_shard.len();
+        let is_read_committed = partial.committed;
+        let transaction = partial.transaction.take();
         if by_shard.is_empty() {
             return self.joined(turn, token);
         }
         for (shard, parts) in by_shard {
-            let (max_bytes, interest) = budget(shard, &parts);
             let part = match &transaction {
                 Some(it) => ShardRequest::TransactionalProduce(it.clone(), parts),
-                None if is_read_committed => ShardRequest::ReadCommitted {
+                None => ShardRequest::from(ShardParts {
                     parts,
-                    max_bytes,
-                    interest,
-                },
-                None => ShardRequest::Partitions {
-                    parts,
-                    max_bytes,
-                    interest,
-                },
+                    max_bytes: usize::MAX,
+                    interest: None,
+                    is_read_committed,
+                }),
             };
             self.send_request(turn, ShardId(shard), token, part);
         }
@@ -416,14 +402,18 @@ impl Gateway {
             }
             ShardResponse::LateEndTxn(index) => self.refuse_late_end(turn, token, index),
             ShardResponse::Partitions(parts) => {
-                let partial = match &mut in_flight.awaits {
-                    Awaited::Partitions { partial, .. } => Some(partial),
-                    Awaited::Fetch(fetch) => Some(&mut fetch.partial),
-                    _ => None,
-                };
-                if let Some(partial) = partial {
-                    let parts = parts.into_iter();
-                    parts.for_each(|(slot, part)| partial.put(slot, part));
+                match &mut in_flight.awaits {
+                    Awaited::Partitions { partial, .. } => partial.put_all(parts),
+                    Awaited::Fetch(fetch) if fetch.session_slots.is_none() => {
+                        fetch.partial.put_all(parts)
+                    }
+                    Awaited::Fetch(fetch) => {
+                        if let Some(session) = self.sessions.get(in_flight.conn, in_flight.session)
+                        {
+                            fetch.put_of_session(turn.image, parts, |slot| session.changed(slot));
+                        }
+                    }
+                    _ => {}
                 }
                 if in_flight.pending == 0 {
                     self.joined(turn, token);

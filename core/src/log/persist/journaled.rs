@@ -7,6 +7,7 @@ use crate::format::frame::{batch_pieces, Frame, JournalRecord};
 use crate::image::TopicConfig;
 use crate::log::{Log, OffsetRange, TailBatch};
 use crate::planted::Knobs;
+use crate::time::earliest;
 
 impl Log {
     /// The current generation and end.
@@ -207,10 +208,7 @@ impl Log {
             .persisted
             .uncheckpointed_seq
             .filter(|_| !planted!(self, JournalFreesUncheckpointedFrames));
-        [self.tail_seq(), unlisted, self.persisted.cut_seq]
-            .into_iter()
-            .flatten()
-            .min()
+        earliest([self.tail_seq(), unlisted, self.persisted.cut_seq])
     }
 
     /// The log's first block in this journal, or 0 until that block is durable.

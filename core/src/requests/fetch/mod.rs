@@ -3,4 +3,5 @@
 mod aborted;
 mod cold_reads;
 mod records;
+pub(super) mod sessions;
 pub(super) mod waiters;

@@ -132,6 +132,8 @@ impl FetchWaiters {
         hidden: u64,
         isolation: Isolation,
     ) {
+        // The previous round may have waited for other partitions.
+        self.forget(fetch);
         // Earlier appends are part of `hidden`, and would count twice when the high watermark moves.
         let appended = appended_to(&self.of_partition, &partitions);
         for id in &partitions {
@@ -148,6 +150,15 @@ impl FetchWaiters {
             moved: false,
         };
         self.of_fetch.insert(fetch, interest);
+    }
+
+    /// Makes a fetch, if it still waits, wait for one more partition, all of whose batches were visible until now.
+    pub fn watch(&mut self, fetch: Caller, id: PartitionId) {
+        if let Some(waiter) = self.of_fetch.get_mut(&fetch) {
+            if self.of_partition.get_or_default(id).fetches.insert(fetch) {
+                waiter.partitions.push(id);
+            }
+        }
     }
 
     /// Fetches that wait for this partition.

@@ -157,8 +157,7 @@ impl Requests {
             return self.time_out_uncommitted(turn, at, id);
         }
         if appended.fresh {
-            let bytes = batch.records.len() as u64;
-            self.fetch_waiters.appended(id, bytes);
+            self.appended(id, batch.records.len());
         }
         let part = PartitionResult::Produced(PartitionProduced {
             leader: None,
@@ -222,8 +221,9 @@ impl Requests {
         self.done(turn, at, result);
     }
 
-    /// Counts bytes that a ledger has appended towards the fetches that wait for them.
+    /// Counts appended bytes towards the fetches that wait for them.
     pub fn appended(&mut self, id: PartitionId, bytes: usize) {
+        self.notify_sessions(id);
         self.fetch_waiters.appended(id, bytes as u64);
     }
 

@@ -174,6 +174,8 @@ impl Storage {
                         .notes
                         .extend(retained.then_some(ShardEvent::Retained { segments }));
                 }
+                // Fetch sessions report the new log start.
+                self.replicas.change(id, |_| false);
                 if !planted!(turn, LogStartReleasesNothing) {
                     self.release_dropped(id);
                 }

@@ -28,7 +28,7 @@ pub type Requester = (u64, u32);
 /// An event that storage reports to the shard.
 #[derive(Clone, Debug)]
 pub enum Released {
-    /// A partition's high watermark or role may have changed.
+    /// A partition's high watermark, log start or role may have changed.
     Visible {
         /// The partition.
         id: PartitionId,

@@ -31,11 +31,13 @@ pub struct FetchedBatches {
 }
 
 impl FetchedBatches {
-    /// `is_sole` says that the datagram held no other partition's batches. Otherwise the batches are copied, because a
-    /// tail that is written behind late would keep the whole datagram in memory.
-    pub fn new(mut response: Continuation, is_sole: bool) -> FetchedBatches {
-        let mut bytes = match &std::mem::take(&mut response.batches)[..] {
-            [one] if is_sole && one.len() >= 16 << 10 => one.clone(),
+    /// `all_bytes` is the size of all batches in the datagram. A tail that is written behind late must not keep that
+    /// whole datagram in memory, so it gets a copy.
+    pub fn new(mut response: Continuation, all_bytes: usize) -> FetchedBatches {
+        let mut bytes = match &mut std::mem::take(&mut response.batches)[..] {
+            [one] if one.len() == all_bytes && one.len() >= 16 << 10 => std::mem::take(one),
+            // The codec has copied a field that is less than half of its frame.
+            [one] if one.len() * 2 < all_bytes => std::mem::take(one),
             pieces => pieces.concat().into(),
         };
         let batches = std::iter::from_fn(|| {

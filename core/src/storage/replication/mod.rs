@@ -80,16 +80,18 @@ impl Backlog {
     }
 
     /// Takes the changed replicas, and recounts their uncommitted bytes.
-    fn take_changed(&mut self, uncommitted: impl Fn(PartitionId) -> u64) -> Vec<PartitionId> {
+    fn take_changed(
+        &mut self,
+        uncommitted: impl Fn(PartitionId) -> Option<u64>,
+    ) -> Vec<PartitionId> {
         let changed = self.changed.take();
         for id in &changed {
             let bytes = uncommitted(*id);
-            let before = if bytes > 0 {
-                self.bytes.insert(*id, bytes)
-            } else {
-                self.bytes.remove(id)
+            let before = match bytes {
+                Some(bytes) => self.bytes.insert(*id, bytes),
+                None => self.bytes.remove(id),
             };
-            self.all_bytes = self.all_bytes + bytes - before.unwrap_or(0);
+            self.all_bytes = self.all_bytes + bytes.unwrap_or(0) - before.unwrap_or(0);
         }
         changed
     }

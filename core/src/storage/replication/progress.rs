@@ -35,13 +35,17 @@ impl Storage {
     }
 
     /// Takes the partitions that have changed.
+    #[inline]
     pub fn take_changed(&mut self) -> Vec<PartitionId> {
+        if !self.has_changed() {
+            return Vec::new();
+        }
         let replicas = &self.replicas;
         self.backlog.take_changed(|id| {
             let committing = replicas
                 .get(&id)
                 .filter(|it| it.leads_others() && !it.is_under_min_isr());
-            committing.map_or(0, |it| it.committed().hidden_bytes())
+            committing.map(|it| it.committed().hidden_bytes())
         })
     }
 
