@@ -10,6 +10,7 @@ use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::metrics::cluster::ClusterMetrics;
 use crate::metrics::security::SecurityMetrics;
@@ -34,6 +35,8 @@ pub struct Status {
     pub serves: AtomicBool,
     /// The broker is shutting down.
     pub stops: AtomicBool,
+    /// When the metadata last changed, or the shutdown began. Idle HTTP readers wait for it.
+    pub changed_at: watch::Sender<Option<Instant>>,
     /// The broker has a metrics port. Only then do its shards count.
     pub is_scraped: bool,
     /// The metrics of the cluster, as this node sees it.
@@ -55,6 +58,11 @@ pub struct Status {
 }
 
 impl Status {
+    /// Sets [`Status::changed_at`].
+    pub fn record_change(&self) {
+        self.changed_at.send_replace(Some(Instant::now()));
+    }
+
     /// Whether a shard cannot write its segments for lack of space, or will not be able to. Some file systems report a
     /// size of 0.
     pub fn is_disk_full(&self) -> bool {

@@ -24,7 +24,7 @@ use super::error::ApiError;
 
 /// The client id of all requests. Quotas can name it.
 const CLIENT_ID: &str = "seedlog-http";
-/// The wait for a response. It exceeds the time that a request allows its broker.
+/// The wait for a response, beyond a Fetch's own. It exceeds the time that a request allows its broker.
 const TIMEOUT: Duration = Duration::from_secs(7);
 /// The leaders of a topic are looked up again after this time, which is also how soon a request leaves a lost leader.
 const LEADERS_KEPT: Duration = Duration::from_millis(250);
@@ -120,12 +120,16 @@ impl Brokers {
             omits_records,
             ..Proxied::new(token, identity, codec.request(&request).1)
         };
+        let wait_ms = match &request {
+            Request::Fetch(it) => it.max_wait_ms.unsigned_abs(),
+            _ => 0,
+        };
         drop(request);
         let waiting = self
             .handle
             .proxied
             .wait(token, || self.send(Event::Proxy(node, proxied)));
-        let frame = timeout(TIMEOUT, waiting)
+        let frame = timeout(TIMEOUT + Duration::from_millis(wait_ms.into()), waiting)
             .await
             .or(Err(ErrorCode::RequestTimedOut))?;
         for piece in frame {

@@ -29,7 +29,7 @@ const FETCHES_MAX: usize = 16;
 /// The limits that all requests share.
 pub struct Limits {
     pub pool: Pool,
-    pub fetches: Semaphore,
+    pub fetches: Arc<Semaphore>,
     streams: Arc<Semaphore>,
 }
 
@@ -37,7 +37,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             pool: Pool::default(),
-            fetches: Semaphore::new(FETCHES_MAX),
+            fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
@@ -239,15 +239,6 @@ impl Call {
     pub async fn read_json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
         let body = self.read_optional_json().await?;
         body.ok_or_else(|| ApiError::invalid("this route needs a JSON object as its body"))
-    }
-
-    /// The bytes to store for a key in JSON.
-    pub fn json_key(&self, compact: Bytes) -> Bytes {
-        if self.has_verbatim_keys {
-            compact
-        } else {
-            json::with_fewest_escapes(compact)
-        }
     }
 
     /// Responds with 200 and JSON that is already encoded.

@@ -179,10 +179,20 @@ impl Scanner {
     }
 }
 
+/// Whether a text has no white space at all, and too few brackets to nest deeply. This needs no state, so it vectorises.
+fn is_plainly_compact(text: &[u8]) -> bool {
+    let mut brackets = 0;
+    text.chunks(128).all(|chunk| {
+        let opening = chunk.iter().map(|it| u8::from(matches!(it, b'{' | b'[')));
+        brackets += usize::from(opening.fold(0, u8::wrapping_add));
+        brackets <= DEPTH_MAX && chunk.iter().copied().fold(u8::MAX, u8::min) > b' '
+    })
+}
+
 /// Removes the white space between the tokens of valid JSON. Returns `None` if it is nested too deeply.
 pub fn compact(text: &str) -> Option<Cow<'_, [u8]>> {
     let text = text.as_bytes();
-    if !matches!(text.first(), Some(b'{' | b'[')) {
+    if !matches!(text.first(), Some(b'{' | b'[')) || is_plainly_compact(text) {
         return Some(text.into());
     }
     let (mut scanner, mut has_space, mut rest) = (Scanner::default(), false, text);
@@ -214,9 +224,18 @@ pub fn stored(body: &Bytes, text: &str) -> Result<Bytes, ApiError> {
     }
 }
 
+/// The bytes to store for a JSON key. `is_verbatim` is the listener's option `verbatim-keys`.
+pub fn key(json: Bytes, is_verbatim: bool) -> Bytes {
+    if is_verbatim {
+        json
+    } else {
+        with_fewest_escapes(json)
+    }
+}
+
 /// Rewrites the strings of valid JSON with only the escapes that JSON requires. Encoders differ in the others, and equal
 /// keys must reach one partition.
-pub fn with_fewest_escapes(json: Bytes) -> Bytes {
+fn with_fewest_escapes(json: Bytes) -> Bytes {
     if !json.contains(&b'\\') {
         return json;
     }

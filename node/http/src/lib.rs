@@ -32,3 +32,4 @@ pub mod server;
 mod socket;
 mod tail;
 mod topics;
+mod workers;

@@ -15,7 +15,7 @@ use seedlog_core::secret::Secret;
 use seedlog_handle::event::{Event, HttpLogin};
 use sha2::Sha256;
 use tokio::sync::{oneshot, OnceCell};
-use tokio::time::Instant;
+use tokio::time::{sleep_until, Instant};
 
 use super::brokers::Brokers;
 use super::error::ApiError;
@@ -139,11 +139,7 @@ impl Logins {
         ))
     }
 
-    async fn check(
-        &self,
-        origin: &Origin,
-        sasl: &(Mechanism, Bytes),
-    ) -> Result<Principal, ApiError> {
+    async fn check(&self, origin: &Origin, sasl: &(Mechanism, Bytes)) -> Verdict {
         let place = format!(
             "{} {:?} {}\n",
             origin.listener,
@@ -179,7 +175,7 @@ impl Logins {
         if verdict.is_err() {
             self.recent.borrow_mut().remove(&key);
         }
-        verdict.clone().map(|it| it.0)
+        verdict.clone()
     }
 }
 
@@ -203,8 +199,18 @@ impl Session {
     pub async fn identity(&self) -> Result<Identity, ApiError> {
         let mut identity = self.origin.identity.clone();
         if let Some(sasl) = &self.sasl {
-            identity.principal = self.logins.check(&self.origin, sasl).await?;
+            (identity.principal, _) = self.logins.check(&self.origin, sasl).await?;
         }
         Ok(identity)
+    }
+
+    /// Waits until [`Session::identity`] must be checked again.
+    pub async fn expired(&self) {
+        let Some(sasl) = &self.sasl else {
+            return std::future::pending().await;
+        };
+        if let Ok((_, until)) = self.logins.check(&self.origin, sasl).await {
+            sleep_until(until).await;
+        }
     }
 }

@@ -50,6 +50,14 @@ impl Page {
         }
     }
 
+    /// Moves the page out, and leaves one without records.
+    pub fn take(&mut self) -> Page {
+        Page {
+            out: std::mem::take(&mut self.out),
+            ..*self
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.out.is_empty()
     }

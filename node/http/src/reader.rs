@@ -1,11 +1,13 @@
 //! Reads committed records from the leaders of some partitions, and waits for more.
 //!
 //! A Fetch that returns records never waits, so few are under way and their memory is bounded. A reader that has caught
-//! up waits with a Fetch whose response leaves the records out.
+//! up waits with a Fetch whose response leaves the records out. It also reads again after a change of the metadata,
+//! which may have moved a leader, added a partition or revoked a right.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog_client::error::first_error;
@@ -17,17 +19,20 @@ use seedlog_core::image::QuotaKind;
 use seedlog_core::work::plain;
 use seedlog_net::consumer::Isolation::ReadCommitted;
 use seedlog_net::consumer::{self, topic_ref, Offsets, ReadError, ReadLimits, TopicPartition};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, Instant};
 
 use super::call::Limits;
 use super::client::{Client, BACKOFF};
 use super::error::{check, ApiError};
 use super::page::Page;
+use super::workers;
 
-/// The longest wait at a leader. A reader learns of a revoked right or a new assignment no later.
-const WAIT: Duration = Duration::from_secs(1);
+/// A reader reads again this long after a change of the metadata. By then the leaders usually have it too.
+pub const RECHECK: Duration = Duration::from_secs(1);
+/// The longest wait at a leader. A reader notices a lost response no later.
+const WAIT_MAX: Duration = Duration::from_secs(15);
 const READ_LIMITS: ReadLimits = ReadLimits {
     decompress: |attributes, records| plain(attributes, records, 8 << 20).ok(),
     // Headers grow many times over in JSON.
@@ -64,8 +69,8 @@ impl Obstacles {
 
 #[derive(Default)]
 struct Waits {
-    /// The leaders at which a Fetch waits. One that is left from an earlier wait still serves.
-    leaders: RefCell<BTreeSet<NodeId>>,
+    /// The positions at which a Fetch waits, by leader. A Fetch that is left from an earlier wait still serves.
+    leaders: RefCell<BTreeMap<NodeId, Share>>,
     ended: Notify,
 }
 
@@ -74,6 +79,8 @@ pub struct Reader {
     waits: Rc<Waits>,
     /// Counts the reads, so that each partition comes first in turn.
     turn: Cell<usize>,
+    opened_at: Instant,
+    read_at: Cell<Instant>,
 }
 
 fn rotate<T>(items: &mut [T], turn: usize) {
@@ -106,7 +113,26 @@ fn scramble(turn: usize) -> usize {
 }
 
 /// Adds a partition's records from `position` on to the page, and moves the position past them.
-fn decode(
+async fn decode(
+    partition: TopicPartition,
+    fetched: PartitionFetched,
+    position: &mut i64,
+    page: &mut Page,
+    permit: Arc<Option<OwnedSemaphorePermit>>,
+) -> Result<(), ApiError> {
+    let mut next = *position;
+    let mut filled = page.take();
+    let job = workers::run(fetched.bytes(), move || {
+        let result = add_records(&partition, &fetched, &mut next, &mut filled);
+        drop(permit);
+        (next, filled, result)
+    });
+    let result;
+    (*position, *page, result) = job.await;
+    result
+}
+
+fn add_records(
     partition: &TopicPartition,
     fetched: &PartitionFetched,
     position: &mut i64,
@@ -131,6 +157,8 @@ impl Reader {
             limits,
             waits: Rc::default(),
             turn: Cell::new(0),
+            opened_at: Instant::now(),
+            read_at: Cell::new(Instant::now()),
         }
     }
 
@@ -164,6 +192,7 @@ impl Reader {
             .brokers
             .check_quota(QuotaKind::Fetch, &client.identity.principal)?;
         let (mut obstacles, turn) = (Obstacles::default(), self.turn.replace(self.turn.get() + 1));
+        self.read_at.set(Instant::now());
         let mut shares = Vec::from_iter(
             Reader::by_leader(client, positions, &mut obstacles)
                 .await
@@ -171,7 +200,7 @@ impl Reader {
         );
         rotate(&mut shares, turn);
         // The permit also covers the page, which is outside the pool until it is complete.
-        let _permit = self.limits.fetches.acquire().await;
+        let permit = Arc::new(self.limits.fetches.clone().acquire_owned().await.ok());
         for share in shares {
             let Some((topic, of_topic)) = share.first_key_value().filter(|_| !page.is_full())
             else {
@@ -189,16 +218,16 @@ impl Reader {
                 }
             };
             check(response.error, "fetch")?;
-            for topic in &response.topics {
-                for part in &topic.partitions {
+            for topic in response.topics {
+                for part in topic.partitions {
                     let key = TopicPartition::new(&topic.topic.name, part.index);
                     if part.error != ErrorCode::None {
                         obstacles.add(part.error, &key);
                     } else if let Some(position) =
                         positions.get_mut(&key).filter(|_| !page.is_full())
                     {
-                        let failure = decode(&key, part, position, page).err();
-                        obstacles.lasting = failure.or(obstacles.lasting);
+                        let decoded = decode(key, part, position, page, permit.clone()).await;
+                        obstacles.lasting = decoded.err().or(obstacles.lasting);
                     }
                 }
             }
@@ -208,22 +237,46 @@ impl Reader {
 
     /// Waits until there may be records at these positions, for at most `most`.
     pub async fn wait(&self, client: &Client, positions: &Offsets, most: Duration) {
-        for (leader, share) in Reader::by_leader(client, positions, &mut Obstacles::default()).await
-        {
-            if !self.waits.leaders.borrow_mut().insert(leader) {
+        // A Fetch cannot be cancelled. A young reader waits briefly, so that readers that come and go leave few behind.
+        let most = most.min(self.opened_at.elapsed().clamp(RECHECK, WAIT_MAX));
+        let mut obstacles = Obstacles::default();
+        let shares = Reader::by_leader(client, positions, &mut obstacles).await;
+        let waits_for_all = obstacles.passing.is_none() && obstacles.lasting.is_none();
+        for (leader, share) in shares {
+            let mut leaders = self.waits.leaders.borrow_mut();
+            if leaders.insert(leader, share.clone()).as_ref() == Some(&share) {
                 continue;
             }
-            let (waits, brokers) = (self.waits.clone(), client.brokers.clone());
+            let waits = self.waits.clone();
+            let brokers = client.brokers.clone();
             spawn_local(async move {
-                let request = fetch_request(share, 1, most.min(WAIT), 0);
+                let request = fetch_request(share.clone(), 1, most, 0);
                 let response = brokers.wait_for_records(leader, request).await;
                 if !response.is_ok_and(|it| first_error(&it) == ErrorCode::None) {
                     sleep(BACKOFF).await;
                 }
-                waits.leaders.borrow_mut().remove(&leader);
+                waits
+                    .leaders
+                    .borrow_mut()
+                    .retain(|node, it| *node != leader || *it != share);
                 waits.ended.notify_one();
             });
         }
-        let _ = timeout(most.min(WAIT), self.waits.ended.notified()).await;
+        tokio::select! {
+            () = self.waits.ended.notified() => {}
+            () = self.metadata_changed(client) => {}
+            () = sleep(if waits_for_all { most } else { most.min(RECHECK) }) => {}
+        }
+    }
+
+    /// Waits until [`RECHECK`] has passed since a change that the last read may have missed.
+    async fn metadata_changed(&self, client: &Client) {
+        let mut changes = client.brokers.handle().status.changed_at.subscribe();
+        let is_recent =
+            |at: &Option<Instant>| at.is_some_and(|it| it + RECHECK > self.read_at.get());
+        let changed_at = changes.wait_for(is_recent).await.ok().and_then(|it| *it);
+        if let Some(at) = changed_at {
+            sleep_until(at + RECHECK).await;
+        }
     }
 }

@@ -28,9 +28,9 @@ use tokio::task::{spawn_local, LocalSet};
 use tokio::time::timeout;
 
 use super::error::ApiError;
-use super::reply;
 use super::routes::{Peer, Router};
 use super::socket::{Busy, Phase, Socket, HEAD_TIMEOUT};
+use super::{reply, workers};
 
 /// The descriptors of the thread's runtime. Its connections count under `max.connections`.
 pub const DESCRIPTORS: u64 = 4;
@@ -46,6 +46,8 @@ pub fn start(listeners: Vec<Listener>, handle: Arc<Handle>) -> io::Result<Unboun
     let (sender, connections) = unbounded_channel();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
+        .max_blocking_threads(workers::threads())
+        .thread_name("http-worker")
         .build()?;
     let mut seed = [0; 40];
     random::fill(&mut seed).map_err(io::Error::other)?;

@@ -270,9 +270,12 @@ impl Tail {
             } else if is_held_up {
                 sleep(RETRY).await;
             } else {
-                self.reader
-                    .wait(&self.client, &self.positions, KEEP_ALIVE)
-                    .await;
+                let left = KEEP_ALIVE.saturating_sub(sent_at.elapsed());
+                tokio::select! {
+                    () = self.reader.wait(&self.client, &self.positions, left) => {}
+                    () = self.session.expired() => {}
+                    () = sender.closed() => {}
+                }
             }
         }
         Ok(())

@@ -416,6 +416,7 @@ impl Shards {
                 }
                 () = signals.recv() => {
                     self.handle.status.stops.store(true, Relaxed);
+                    self.handle.status.record_change();
                     acceptor.close();
                     self.stop(stopping.is_some(), run);
                     stopping = Some(Instant::now() + stop_max);

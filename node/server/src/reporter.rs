@@ -189,6 +189,7 @@ impl Reporter {
         );
         self.status.outage.send_replace(outage);
         if let Some(image) = image {
+            self.status.record_change();
             lines.extend(self.metadata.follow(
                 image,
                 |it| seen.why_fenced(it),

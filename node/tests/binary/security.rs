@@ -66,15 +66,16 @@ impl Site {
         )
     }
 
-    /// Waits until the broker's metrics have this line.
-    pub fn scraped(&self, line: &str) {
+    pub fn metrics(&self) -> String {
         let log = self.logged(&["metrics are at"]);
         let (_, url) = log.split_once("metrics are at http://").expect("logged");
         let (address, _) = url.split_once('/').expect("a path");
-        until(
-            || crate::metrics::get(address, "/metrics"),
-            |page| page.lines().any(|it| it == line),
-        );
+        crate::metrics::get(address, "/metrics")
+    }
+
+    /// Waits until the broker's metrics have this line.
+    pub fn scraped(&self, line: &str) {
+        until(|| self.metrics(), |page| page.lines().any(|it| it == line));
     }
 }
 

@@ -24,7 +24,7 @@ use crate::error::ApiError;
 use crate::json::Object;
 use crate::memory::Charge;
 use crate::path::{InstancePath, Resource};
-use crate::reader::Reader;
+use crate::reader::{Reader, RECHECK};
 use crate::reply::{self, Reply};
 use crate::{guard, records};
 
@@ -329,7 +329,10 @@ impl Entry {
             instance.seek(after);
             let positions = instance.consumer.positions.clone();
             drop(instance);
-            self.reader.wait(client, &positions, left).await;
+            // A heartbeat or a seek may change the positions meanwhile.
+            self.reader
+                .wait(client, &positions, left.min(RECHECK))
+                .await;
             call.session.identity().await?;
         }
     }

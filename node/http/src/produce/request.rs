@@ -18,6 +18,7 @@ use crate::brokers::Leaders;
 use crate::call::Call;
 use crate::client::with_retries;
 use crate::error::{check, ApiError};
+use crate::memory::{Charge, Pool};
 use crate::reply::Reply;
 
 pub const RECORDS_MAX: usize = 10_000;
@@ -127,7 +128,8 @@ pub async fn leaders(call: &Call, topic: &str, drafts: &[Draft]) -> Result<Rc<Le
 
 /// Charges decoded records, which may take far more than their body. It must come before any wait.
 pub fn charge<'a>(
-    call: &mut Call,
+    pool: &Pool,
+    charge: &mut Charge,
     records: impl Iterator<Item = &'a Record>,
     key: Option<&str>,
 ) -> Result<(), ApiError> {
@@ -135,7 +137,7 @@ pub fn charge<'a>(
     let bytes = records
         .map(|it| beside + HEADER_BYTES * it.headers.len())
         .sum();
-    call.limits.pool.take(&mut call.charge, bytes)
+    pool.take(charge, bytes)
 }
 
 /// Where a request's records go.

@@ -16,6 +16,7 @@ use crate::error::ApiError;
 use crate::json::{self, List, Object};
 use crate::reply::{self, Reply};
 use crate::scalars::Integer;
+use crate::workers;
 
 const EXAMPLE: &str = r#"a body looks like {"records": [{"key": "ann", "value": {"page": "/"}}]}"#;
 
@@ -59,10 +60,20 @@ fn field(body: &Bytes, format: Format, raw: &RawValue) -> Result<Bytes, ApiError
     }
 }
 
-fn key(call: &Call, body: &Bytes, format: Format, raw: &RawValue) -> Result<Bytes, ApiError> {
-    let bytes = field(body, format, raw)?;
-    Ok(match format_of(raw, format) {
-        Format::Json => call.json_key(bytes),
+/// The options of a request that its body's parser needs.
+#[derive(Clone, Copy)]
+struct Options {
+    format: Format,
+    /// The partition that the path names.
+    partition: Option<i32>,
+    has_verbatim_keys: bool,
+    refuses_schema: bool,
+}
+
+fn key(body: &Bytes, options: Options, raw: &RawValue) -> Result<Bytes, ApiError> {
+    let bytes = field(body, options.format, raw)?;
+    Ok(match format_of(raw, options.format) {
+        Format::Json => json::key(bytes, options.has_verbatim_keys),
         Format::Text | Format::Binary => bytes,
     })
 }
@@ -77,16 +88,13 @@ fn body_format(call: &Call) -> Result<Format, ApiError> {
     )
 }
 
-fn parse(
-    call: &Call,
-    body: &Bytes,
-    format: Format,
-    partition: Option<i32>,
-) -> Result<Vec<Draft>, ApiError> {
+fn parse(body: &Bytes, options: Options) -> Result<Vec<Draft>, ApiError> {
+    let Options {
+        format, partition, ..
+    } = options;
     let parsed: Body = json::parse(body)
         .map_err(|it| ApiError::new(it.code, format!("{}; {EXAMPLE}", it.message)))?;
-    // The other content types name a format without a schema, and Confluent's proxy then ignores one.
-    if call.media_type() == reply::JSON {
+    if options.refuses_schema {
         request::refuse_schema(&[
             parsed.key_schema,
             parsed.key_schema_id,
@@ -105,10 +113,7 @@ fn parse(
         let record = Record {
             offset: 0,
             timestamp,
-            key: entry
-                .key
-                .map(|it| key(call, body, format, it))
-                .transpose()?,
+            key: entry.key.map(|it| key(body, options, it)).transpose()?,
             value: entry.value.map(|it| field(body, format, it)).transpose()?,
             headers: entry.headers.unwrap_or_default().decode()?,
         };
@@ -150,33 +155,53 @@ fn encode(deliveries: &[Delivery]) -> Vec<u8> {
     out.into_bytes()
 }
 
+/// Reads the body's records, and charges them.
+async fn read_records(
+    call: &mut Call,
+    options: Options,
+    key: Option<String>,
+) -> Result<Vec<Draft>, ApiError> {
+    let body = call.read_body().await?;
+    let pool = call.limits.pool.clone();
+    let mut charge = std::mem::take(&mut call.charge);
+    let job = workers::run(body.len(), move || {
+        let mut drafts = parse(&body, options)?;
+        let records = drafts.iter().map(|(_, record)| record);
+        request::charge(&pool, &mut charge, records, key.as_deref())?;
+        for (nth, (_, record)) in drafts.iter_mut().enumerate() {
+            request::add_idempotency_key(record, key.as_deref(), nth);
+        }
+        Ok::<_, ApiError>((drafts, charge))
+    });
+    let (drafts, charge) = job.await?;
+    call.charge = charge;
+    Ok(drafts)
+}
+
 pub async fn produce(
     producer: &Producer,
     mut call: Call,
     topic: &str,
     partition: Option<i32>,
 ) -> Result<Reply, ApiError> {
-    let (format, own) = (
-        body_format(&call)?,
-        request::own_producer(&call, partition.is_some())?,
-    );
+    let options = Options {
+        format: body_format(&call)?,
+        partition,
+        has_verbatim_keys: call.has_verbatim_keys,
+        // The other content types name a format without a schema, and Confluent's proxy then ignores one.
+        refuses_schema: call.media_type() == reply::JSON,
+    };
+    let own = request::own_producer(&call, partition.is_some())?;
     let key = request::idempotency_key(&call)?;
     request::check_quota(&call)?;
     producer.writers().check(&call.client, topic).await?;
-    let mut drafts = call
-        .read_body()
-        .await
-        .and_then(|body| parse(&call, &body, format, partition))?;
+    let drafts = read_records(&mut call, options, key).await?;
     if own.is_some() && drafts.iter().any(|(named, _)| *named != partition) {
         return Err(ApiError::invalid(
             "a record names another partition than the path, which Seedlog-Sequence counts in",
         ));
     }
     request::check_quota(&call)?;
-    request::charge(&mut call, drafts.iter().map(|it| &it.1), key.as_deref())?;
-    for (nth, (_, record)) in drafts.iter_mut().enumerate() {
-        request::add_idempotency_key(record, key.as_deref(), nth);
-    }
     let leaders = request::leaders(&call, topic, &drafts).await?;
     if let Some(index) = drafts
         .iter()

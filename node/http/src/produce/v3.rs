@@ -144,7 +144,7 @@ fn field(
 }
 
 fn parse(call: &Call, body: &Bytes, entry: Entry) -> Result<Parsed, ApiError> {
-    let (key, key_size) = field(body, entry.key, |it| call.json_key(it))?;
+    let (key, key_size) = field(body, entry.key, |it| json::key(it, call.has_verbatim_keys))?;
     let (value, value_size) = field(body, entry.value, |it| it)?;
     let timestamp = entry.timestamp.map(timestamp_ms).transpose();
     let record = Record {
@@ -197,11 +197,11 @@ impl Upload {
         entries: Vec<Result<Parsed, ApiError>>,
     ) -> Result<Vec<Result<Success, ApiError>>, ApiError> {
         let (call, topic) = (&mut self.call, &self.topic[..]);
-        call.limits
-            .pool
-            .take(&mut call.charge, entries.len() * RESULT_BYTES)?;
+        let pool = &call.limits.pool;
+        pool.take(&mut call.charge, entries.len() * RESULT_BYTES)?;
         request::charge(
-            call,
+            pool,
+            &mut call.charge,
             entries.iter().flatten().map(|it| &it.draft.1),
             self.idempotency_key.as_deref(),
         )?;

@@ -142,3 +142,22 @@ fn a_tail_that_cannot_open_now_is_told_to_come_again() {
         "{events}"
     );
 }
+
+/// A read and a wait in each second would make 30 requests before the first keep-alive.
+#[test]
+fn an_idle_tail_does_not_poll_and_still_finds_a_new_partition() {
+    let site = Site::new("http-tail-idle");
+    let (broker, webs) = brokers(&site, 1, "--metrics-port 0");
+    client(&broker, &words("topic create t"));
+    let mut tail = Tail::open(&webs[0], "/topics/t/events");
+    let mut lines = (&mut tail.reader).lines().map_while(Result::ok);
+    assert!(lines.any(|it| it == ":"));
+    let fetches = crate::metrics::value(&site.metrics(), r#"seedlog_requests_total{api="Fetch"}"#);
+    assert!(fetches < 24.0, "{fetches}");
+
+    client(&broker, &words("topic alter t --partitions 2"));
+    webs[0]
+        .post("/topics/t/partitions/1", values(&[json!(1)]))
+        .ok();
+    assert_eq!(tail.next().1["partition"], 1);
+}
