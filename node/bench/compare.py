@@ -1,4 +1,4 @@
-"""Runs Seedlog and Apache Kafka in turn under the same librdkafka client, and prints the table of docs/benchmarks.md.
+"""Runs Seedlog and Apache Kafka in turn under the same librdkafka client, and prints a table.
 
 Needs a C compiler and librdkafka's headers. Kafka needs Java 17, and Maven unless --kafka names its jars.
 Both brokers keep their data in a temporary directory under target/, so they use the disk of this checkout.
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from checkout import TARGET
-from subjects import Kind, Subject, build_client, find_kafka, run, started
+from subjects import Kind, Running, Subject, build_client, find_kafka, run, started
 
 RATE, CPU, MEMORY, P50, P99 = "MB/s", "CPU s/GB", "memory, MiB", "ack p50, ms", "ack p99, ms"
 
@@ -48,23 +48,26 @@ LOADS = [
 Results = dict[tuple[str, str], list[float]]
 
 
+def measure_load(running: Running, client: Path, load: Load, divisor: int = 1) -> dict[str, float]:
+    records, cpu_before = load.records // divisor, running.cpu_seconds()
+    output = run(client, load.mode, running.addresses, load.topic, load.partitions, load.size, records, *load.pace)
+    numbers, gigabytes = [float(word) for word in output.split()], records * load.size / 1e9
+    values = {CPU: (running.cpu_seconds() - cpu_before) / gigabytes, MEMORY: running.resident_mib()}
+    if load.mode == "latency":
+        values[P50], values[P99] = numbers
+    else:
+        values[RATE] = 1000 * gigabytes / numbers[0]
+    return {name: values[name] for name in load.measures}
+
+
 def measure(broker: Subject, tool: Path, client: Path, divisor: int, results: Results) -> None:
     """Puts every load on a fresh broker, with its records divided by `divisor`, and adds the values to `results`."""
     with started(broker, TARGET, replicas=1) as running:
-        address = running.addresses
         for topic, partitions in {load.topic: load.partitions for load in LOADS}.items():
             running.create_topic(tool, topic, partitions)
         for load in LOADS:
-            records, cpu_before = load.records // divisor, running.cpu_seconds()
-            output = run(client, load.mode, address, load.topic, load.partitions, load.size, records, *load.pace)
-            numbers, gigabytes = [float(word) for word in output.split()], records * load.size / 1e9
-            values = {CPU: (running.cpu_seconds() - cpu_before) / gigabytes, MEMORY: running.resident_mib()}
-            if load.mode == "latency":
-                values[P50], values[P99] = numbers
-            else:
-                values[RATE] = 1000 * gigabytes / numbers[0]
-            for name in load.measures:
-                results[load.title, name].append(values[name])
+            for name, value in measure_load(running, client, load, divisor).items():
+                results[load.title, name].append(value)
 
 
 def figure(value: float) -> str:
@@ -84,7 +87,7 @@ def print_table(first: str, second: str, results: dict[str, Results]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("broker", type=Path, help="the seedlog binary, built with --profile dist")
+    parser.add_argument("broker", type=Path, help="the seedlog binary")
     rival = parser.add_mutually_exclusive_group()
     rival.add_argument("--kafka", type=Path, metavar="DIR", help="a Kafka 4 installation, or the directory of its jars")
     rival.add_argument("--other", type=Path, metavar="BINARY", help="compare with another build instead of Kafka")

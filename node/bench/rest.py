@@ -39,6 +39,11 @@ def kafka_request(records: int) -> bytes:
 REQUESTS = {"kafka": kafka_request, "http": http_request}
 
 
+def build_replay(folder: Path) -> str:
+    subprocess.run(["cc", "-O2", HERE / "replay.c", "-o", folder / "replay"], check=True)
+    return str(folder / "replay")
+
+
 def measure(binary: str, tool: str, protocol: str, records: int, seconds: float) -> tuple[float, float]:
     """Records a second, and the cores that the broker has used."""
     with tempfile.TemporaryDirectory() as folder:
@@ -60,8 +65,7 @@ def main() -> None:
     args = parser.parse_args()
     rates: dict[tuple[int, str], list[float]] = {}
     with tempfile.TemporaryDirectory() as folder:
-        tool = os.path.join(folder, "replay")
-        subprocess.run(["cc", "-O2", HERE / "replay.c", "-o", tool], check=True)
+        tool = build_replay(Path(folder))
         for run in range(args.runs):
             for records in BATCHES:
                 for protocol in list(REQUESTS)[::-1 if run % 2 else 1]:

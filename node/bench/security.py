@@ -1,4 +1,4 @@
-"""Measures TLS beside Apache Kafka, quotas, and the cost of ACLs, and prints the tables of docs/benchmarks.md.
+"""Measures TLS beside Apache Kafka, quotas, and the cost of ACLs, and prints tables.
 
 Needs the openssl command, and what compare.py needs. It exits with 1 if a client is more than a tenth off its quota.
 """
@@ -258,7 +258,7 @@ def measure_acls(setup: Setup) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("broker", type=Path, help="the seedlog binary, built with --profile dist")
+    parser.add_argument("broker", type=Path, help="the seedlog binary")
     parser.add_argument("--kafka", type=Path, metavar="DIR", help="a Kafka 4 installation, or the folder of its jars")
     parser.add_argument("--only", choices=["tls", "quotas", "acls"], help="measure only this")
     parser.add_argument("--runs", type=int, default=3, help="runs for TLS and quotas (default: 3)")

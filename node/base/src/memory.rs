@@ -28,7 +28,7 @@ pub fn share_one_arena() {
 }
 
 /// Returns memory that has been free for a second (`MIMALLOC_PURGE_DELAY`). mimalloc checks only while it allocates, so
-/// an idle broker would keep the memory of its last load.
+/// an idle broker would keep the memory of its last load. A longer delay saves page faults, but keeps a third more.
 pub fn purge_if_due() {
     // SAFETY: any thread may call it at any time, and it touches only memory that is free.
     unsafe { mi_collect(false) }

@@ -11,6 +11,9 @@
 //! A read may overtake appends, because it needs none of their bytes. An unlink, rename or truncation never overtakes a
 //! read: the core knows files by name, and a replica that returns reuses the names. Write-through has its own threads
 //! so that it never waits behind a paced append or a large unlink, and so that concurrent syncs share a device flush.
+//!
+//! io_uring would save the journal's thread some CPU time, but a kernel thread then waits for the disk, and a sync takes
+//! longer. `RWF_DSYNC` is no faster than `fdatasync` on a device without FUA.
 
 use std::cell::{Cell, OnceCell};
 use std::io;

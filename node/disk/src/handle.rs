@@ -3,6 +3,7 @@
 //! A new page in the page cache costs up to 10 us on a virtual machine, as much as all other work on its bytes. So data
 //! that is unlikely to be read soon is written directly: journal blocks, which only recovery reads, and large appends
 //! to a segment that no consumer is reading. Consumers that keep up are served from the shard's memory.
+//! `DONTNEED` and `RWF_DONTCACHE` still copy into new pages, and take three times the CPU time of direct I/O.
 //!
 //! Either way, data is durable only after a sync. Only one thread uses a handle, so direct and buffered writes never
 //! overlap, which open(2) warns against.

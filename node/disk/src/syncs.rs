@@ -18,6 +18,8 @@ use seedlog_core::disk::Path as DiskPath;
 /// From this many files on, one `syncfs` is cheaper than a sync per file, even on a shared file system. With 5,000
 /// partitions, a sync per file takes about 480 device flushes per produce request, and producers wait for journal
 /// space. `.ci/power/flushes.py` checks this.
+///
+/// A sync per file would not avoid the stalls beside a busy neighbour, whose pages the kernel writes in bursts anyway.
 const SYNC_ALL_FROM: usize = 32;
 
 /// Whether `syncfs` reports all errors on this kernel, which it does from Linux 5.17 on. From 5.8 on it reports failed

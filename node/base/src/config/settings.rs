@@ -26,7 +26,8 @@ const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
 const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 
 /// The default of `fetch.max.bytes`. Kafka's is 55 MiB, but librdkafka reads smaller responses faster: it takes one
-/// buffer per response, and pauses for a second once it holds 100,000 records.
+/// buffer per response, and pauses for a second once it holds 100,000 records. Above 32 MiB, glibc also maps each
+/// such buffer afresh.
 const FETCH_MAX_DEFAULT: usize = 8 << 20;
 /// The default grows to this much per shard, up to twice [`FETCH_MAX_DEFAULT`]. A shard whose share is smaller than a
 /// batch would read that batch in vain.
