@@ -19,6 +19,7 @@ use super::error::ApiError;
 use super::login::Session;
 use super::memory::{Charge, Pool};
 use super::reply::{self, Reply};
+use super::workers;
 use super::{body, json};
 
 /// The most consumer instances, tails, long polls and produce streams, together.
@@ -29,7 +30,9 @@ const FETCHES_MAX: usize = 16;
 /// The limits that all requests share.
 pub struct Limits {
     pub pool: Pool,
-    pub fetches: Arc<Semaphore>,
+    pub fetches: Semaphore,
+    /// One permit for each worker thread. A queue for them would hold fetched records and pages outside the pool.
+    pub encoders: Arc<Semaphore>,
     streams: Arc<Semaphore>,
 }
 
@@ -37,7 +40,8 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             pool: Pool::default(),
-            fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
+            fetches: Semaphore::new(FETCHES_MAX),
+            encoders: Arc::new(Semaphore::new(workers::threads())),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }

@@ -7,7 +7,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog_client::error::first_error;
@@ -19,7 +18,7 @@ use seedlog_core::image::QuotaKind;
 use seedlog_core::work::plain;
 use seedlog_net::consumer::Isolation::ReadCommitted;
 use seedlog_net::consumer::{self, topic_ref, Offsets, ReadError, ReadLimits, TopicPartition};
-use tokio::sync::{Notify, OwnedSemaphorePermit};
+use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, sleep_until, Instant};
 
@@ -118,17 +117,19 @@ async fn decode(
     fetched: PartitionFetched,
     position: &mut i64,
     page: &mut Page,
-    permit: Arc<Option<OwnedSemaphorePermit>>,
+    limits: &Limits,
 ) -> Result<(), ApiError> {
+    let Ok(permit) = limits.encoders.clone().try_acquire_owned() else {
+        return add_records(&partition, &fetched, position, page);
+    };
     let mut next = *position;
     let mut filled = page.take();
     let job = workers::run(fetched.bytes(), move || {
         let result = add_records(&partition, &fetched, &mut next, &mut filled);
-        drop(permit);
-        (next, filled, result)
+        (next, filled, result, permit)
     });
     let result;
-    (*position, *page, result) = job.await;
+    (*position, *page, result, _) = job.await;
     result
 }
 
@@ -200,7 +201,7 @@ impl Reader {
         );
         rotate(&mut shares, turn);
         // The permit also covers the page, which is outside the pool until it is complete.
-        let permit = Arc::new(self.limits.fetches.clone().acquire_owned().await.ok());
+        let _permit = self.limits.fetches.acquire().await;
         for share in shares {
             let Some((topic, of_topic)) = share.first_key_value().filter(|_| !page.is_full())
             else {
@@ -226,7 +227,7 @@ impl Reader {
                     } else if let Some(position) =
                         positions.get_mut(&key).filter(|_| !page.is_full())
                     {
-                        let decoded = decode(key, part, position, page, permit.clone()).await;
+                        let decoded = decode(key, part, position, page, &self.limits).await;
                         obstacles.lasting = decoded.err().or(obstacles.lasting);
                     }
                 }
