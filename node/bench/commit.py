@@ -14,24 +14,22 @@ so nothing else should write to it. Each value goes to stderr when it is measure
 
 import argparse
 import contextlib
-import json
 import math
 import os
 import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import plot
 from checkout import TARGET
 from compare import P50, P99, figure
 from security import Table, new_table, rotated
-from subjects import Kind, Running, SlowSync, Subject, build_client, find_kafka, run, started
+from subjects import Kind, Running, SlowSync, Subject, build_client, find_kafka, run, started, warm_up
 
 PARTS = ("commit", "curve", "mixed", "slow")
 TOPIC, PARTITIONS, RECORD_BYTES = "commit", 6, 200
@@ -42,8 +40,6 @@ BEHIND = 1.1
 # Falling behind ends the curve only from this rate on. Below it the cause may be one stall, and going on is cheap.
 ENDS_CURVE_FROM = 20_000
 SLOW_SYNC_MS = 2
-# Kafka is warm when this many rounds in a row differ by at most this factor.
-STEADY_ROUNDS, STEADY_SPREAD = 3, 1.1
 # High enough that the JVM soon compiles the path of a request.
 WARM_UP_RATE = 2_000
 CPU = "CPU per record, µs"
@@ -123,21 +119,9 @@ def connected(setup: Setup, cluster: Running) -> Iterator[Producer]:
             process.kill()
 
 
-def warm_up(setup: Setup, subject: Subject, load: str, one_round: Callable[[], Values]) -> None:
-    """Runs one round. Kafka repeats it until every value stands still, or until the time for that is over."""
-    # The first round may create a topic, so the limit starts after it.
-    rounds = [one_round()]
-    deadline = time.monotonic() + setup.warm_up_seconds
-    while True:
-        report(subject, f"warm-up for {load}", rounds[-1])
-        series = [[it[measure] for it in rounds[-STEADY_ROUNDS:]] for measure in rounds[0]]
-        is_steady = len(rounds) >= STEADY_ROUNDS and all(max(it) <= STEADY_SPREAD * min(it) for it in series)
-        if is_steady or subject.kind is not Kind.KAFKA:
-            return
-        if time.monotonic() > deadline:
-            setup.note(f"In one run, {subject.name} was not steady under {load} after {len(rounds)} rounds of warm-up.")
-            return
-        rounds.append(one_round())
+def warm_up_for(setup: Setup, subject: Subject, load: str, costs_of_round: Callable[[], list[float]]) -> None:
+    if not warm_up(subject, setup.warm_up_seconds, costs_of_round):
+        setup.note(f"In one run, {subject.name} was not steady under {load} after its warm-up.")
 
 
 def measure_curve(setup: Setup, producer: Producer) -> None:
@@ -159,37 +143,25 @@ def measure_single_records(setup: Setup, cluster: Running) -> None:
     with connected(setup, cluster) as producer:
         seconds = setup.seconds if cluster.subject.kind is Kind.KAFKA else min(setup.seconds, 0.5)
 
-        def one_round() -> Values:
+        def costs_of_round() -> list[float]:
             costs = producer.costs(WARM_UP_RATE, seconds)
-            return {measure: costs[measure] for measure in (P50, CPU)}
+            return [costs[P50], costs[CPU]]
 
-        warm_up(setup, cluster.subject, "single records", one_round)
+        warm_up_for(setup, cluster.subject, "single records", costs_of_round)
         for rate in setup.rates if "commit" in setup.parts else ():
             setup.record("commit", f"{rate:,} records/s", cluster.subject, producer.costs(rate, setup.seconds))
         if "curve" in setup.parts:
             measure_curve(setup, producer)
 
 
-def mixed(setup: Setup, cluster: Running, *flags: str) -> Any:
-    """Runs the mixed load, and returns its JSON."""
-    fixed = "--replication-factor=3", f"--record-size={RECORD_BYTES}B", f"--duration={setup.seconds * 1000:.0f}ms"
-    return json.loads(run(setup.tool, "bench", "mixed", "-b", cluster.addresses, *fixed, *flags, "-o", "json"))
-
-
-def at_full_speed(setup: Setup, cluster: Running) -> Values:
-    """The CPU time includes accepting the load's connections."""
-    before = cluster.cpu_seconds()
-    result = mixed(setup, cluster)
-    return {"records/s": result["records_per_second"], CPU: (cluster.cpu_seconds() - before) * 1e6 / result["records"]}
-
-
 def measure_mixed(setup: Setup, cluster: Running, part: str) -> None:
-    best = at_full_speed(setup, cluster)
-    setup.record(part, "full speed", cluster.subject, best | {"memory of all three, MiB": cluster.resident_mib()})
-    result = mixed(setup, cluster, f"--rate={math.ceil(best['records/s'] / 2)}")
-    if not result["rate_kept"]:
+    best = cluster.mixed(setup.tool, setup.seconds)
+    values = {"records/s": best.records_per_second, CPU: best.cpu_us_per_record}
+    setup.record(part, "full speed", cluster.subject, values | {"memory of all three, MiB": cluster.resident_mib()})
+    paced = cluster.mixed(setup.tool, setup.seconds, math.ceil(best.records_per_second / 2))
+    if not paced.has_kept_rate:
         setup.note(f"In one run of the part {part}, {cluster.subject.name} did not keep half of its best rate.")
-    latencies = {f"end-to-end {it}, ms": result["end_to_end_ms"][it] for it in ("p50", "p99")}
+    latencies = {f"end-to-end {it}, ms": paced.end_to_end_ms[it] for it in ("p50", "p99")}
     setup.record(part, "half of that rate", cluster.subject, latencies)
 
 
@@ -217,7 +189,8 @@ def measure(setup: Setup, subject: Subject, folder: Path) -> None:
         if has_single:
             measure_single_records(setup, cluster)
         if mixed_parts:
-            warm_up(setup, subject, "the mixed load", lambda: at_full_speed(setup, cluster))
+            one_round = partial(cluster.mixed, setup.tool, setup.seconds)
+            warm_up_for(setup, subject, "the mixed load", lambda: [one_round().cpu_us_per_record])
         for part in mixed_parts:
             if part == "slow":
                 setup.slow_sync.set(SLOW_SYNC_MS)

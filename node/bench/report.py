@@ -7,27 +7,23 @@ load. Each round's values go to stderr.
 import argparse
 import dataclasses
 import itertools
-import json
 import os
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import rest
 from checkout import TARGET
 from compare import CPU, MEMORY, P50, P99, RATE, Load, measure_load
 from security import Table, new_table, print_table, rotated
-from subjects import Kind, Running, Subject, build_client, find_kafka, run, started
+from subjects import Kind, Running, Subject, build_client, find_kafka, run, started, warm_up
 
 RUNS = 3
 SECONDS = 5
 WARM_UP_SECONDS = 360
-# Kafka is warm when so many rounds in a row have not lowered its CPU time in any load by this factor.
-STEADY_ROUNDS, STEADY_GAIN = 3, 1.05
 CPU_PER_RECORD = "CPU µs/record"
 # Records a second. Both brokers keep this rate with ease, so that the latency is not a queue's.
 PACED_RATE = 5_000
@@ -50,21 +46,17 @@ class Setup:
     numbers: Iterator[int] = field(default_factory=itertools.count)
 
 
-def mixed(setup: Setup, cluster: Running, *flags: str) -> Any:
-    fixed = f"--replication-factor={len(cluster.pids)}", f"--duration={SECONDS}s", "--format=json"
-    return json.loads(run(setup.tool, "bench", "mixed", "-b", cluster.addresses, *fixed, *flags))
-
-
 def usual_load(setup: Setup, cluster: Running) -> Round:
-    before = cluster.cpu_seconds()
-    result = mixed(setup, cluster)
+    best = cluster.mixed(setup.tool, SECONDS)
     values = {
-        ("Usual load", "records/s"): result["records_per_second"],
-        ("Usual load", CPU_PER_RECORD): (cluster.cpu_seconds() - before) * 1e6 / result["records"],
+        ("Usual load", "records/s"): best.records_per_second,
+        ("Usual load", CPU_PER_RECORD): best.cpu_us_per_record,
     }
-    paced = mixed(setup, cluster, f"--rate={PACED_RATE}")["end_to_end_ms"]
+    paced = cluster.mixed(setup.tool, SECONDS, PACED_RATE)
     title = f"Usual load, {PACED_RATE:,} records/s"
-    return values | {(title, f"end to end {it}, ms"): paced[it] for it in ("p50", "p99")}
+    if not paced.has_kept_rate:
+        print(f"In one round, {cluster.subject.name} did not keep {PACED_RATE:,} records/s.\n")
+    return values | {(title, f"end to end {it}, ms"): paced.end_to_end_ms[it] for it in ("p50", "p99")}
 
 
 def one_round(setup: Setup, cluster: Running) -> Round:
@@ -84,29 +76,14 @@ def one_round(setup: Setup, cluster: Running) -> Round:
     return values
 
 
-def is_steady(rounds: list[Round]) -> bool:
-    costs = ([it[load, name] for it in rounds] for load, name in rounds[0] if name in (CPU, CPU_PER_RECORD))
-    return len(rounds) > STEADY_ROUNDS and all(min(it[:-STEADY_ROUNDS]) <= STEADY_GAIN * min(it) for it in costs)
-
-
-def warm_up(setup: Setup, kafka: Running) -> None:
-    began = time.monotonic()
-    rounds: list[Round] = []
-    while True:
-        rounds.append(one_round(setup, kafka))
-        seconds = time.monotonic() - began
-        if is_steady(rounds) or seconds + seconds / len(rounds) > WARM_UP_SECONDS:
-            break
-    state = "steady" if is_steady(rounds) else "NOT steady"
-    print(f"Kafka was {state} after {len(rounds)} rounds and {seconds:.0f} s of warm-up.\n")
+def costs_of_round(setup: Setup, cluster: Running) -> list[float]:
+    return [it for (_, name), it in one_round(setup, cluster).items() if name in (CPU, CPU_PER_RECORD)]
 
 
 def measure(setup: Setup, clusters: list[Running]) -> Table:
     for cluster in clusters:
-        if cluster.subject.kind is Kind.KAFKA:
-            warm_up(setup, cluster)
-        else:
-            one_round(setup, cluster)
+        if not warm_up(cluster.subject, WARM_UP_SECONDS, partial(costs_of_round, setup, cluster)):
+            print(f"{cluster.subject.name} was not steady after {WARM_UP_SECONDS} s of warm-up.\n")
     table = new_table()
     for number in range(RUNS):
         for cluster in rotated(clusters, number):

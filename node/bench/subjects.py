@@ -1,6 +1,7 @@
 """Starts one or three processes of Seedlog, of the bound or of Kafka for a benchmark, and reads what they cost."""
 
 import contextlib
+import json
 import os
 import re
 import socket
@@ -8,7 +9,8 @@ import struct
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
@@ -48,6 +50,8 @@ KAFKA_REPLICATED = {
     "transaction.state.log.replication.factor": 3,
     "transaction.state.log.min.isr": 2,
 }
+# Kafka is warm when so many rounds in a row have not lowered any cost by this factor.
+STEADY_ROUNDS, STEADY_GAIN = 3, 1.05
 
 
 class Kind(Enum):
@@ -122,6 +126,17 @@ class SlowSync:
 
 
 @dataclass(frozen=True)
+class Mixed:
+    """The result of `seedlog bench mixed`."""
+
+    records_per_second: float
+    # The brokers' CPU time, which includes accepting the load's connections.
+    cpu_us_per_record: float
+    end_to_end_ms: dict[str, float]
+    has_kept_rate: bool
+
+
+@dataclass(frozen=True)
 class Running:
     """The processes of a subject."""
 
@@ -155,12 +170,43 @@ class Running:
         disk = device.parent if (device / "partition").exists() else device
         return int((disk / "stat").read_text().split()[15])
 
+    def mixed(self, tool: Path, seconds: float, rate: int | None = None) -> Mixed:
+        """Runs `seedlog bench mixed` at this many records a second, or as fast as possible."""
+        flags = [f"--replication-factor={len(self.pids)}", f"--duration={seconds * 1000:.0f}ms", "--format=json"]
+        if rate is not None:
+            flags.append(f"--rate={rate}")
+        before = self.cpu_seconds()
+        result = json.loads(run(tool, "bench", "mixed", "-b", self.addresses, *flags))
+        return Mixed(
+            records_per_second=result["records_per_second"],
+            cpu_us_per_record=(self.cpu_seconds() - before) * 1e6 / result["records"],
+            end_to_end_ms=result["end_to_end_ms"],
+            has_kept_rate=result["rate_kept"] is not False,
+        )
+
     def create_topic(self, tool: Path, topic: str, partitions: int) -> None:
         """In the bound every topic exists."""
         if len(self.pids) == 1:
             run(tool, "topic", "create", topic, f"--partitions={partitions}", "-b", self.addresses)
         elif self.subject.kind is not Kind.BOUND:
             create_topic(tool, self.addresses, topic, partitions, LIMIT_SECONDS)
+
+
+def warm_up(subject: Subject, seconds: float, one_round: Callable[[], Sequence[float]]) -> bool:
+    """Runs one round, which returns its costs. Kafka repeats it for at most `seconds`, until no cost falls any more.
+
+    Returns whether the subject is steady.
+    """
+    began = time.monotonic()
+    rounds = [one_round()]
+    while subject.kind is Kind.KAFKA:
+        series = zip(*rounds, strict=True)
+        if len(rounds) > STEADY_ROUNDS and all(min(it[:-STEADY_ROUNDS]) <= STEADY_GAIN * min(it) for it in series):
+            break
+        if (time.monotonic() - began) * (len(rounds) + 1) / len(rounds) > seconds:
+            return False
+        rounds.append(one_round())
+    return True
 
 
 def wait_for_port(process: Process, port: int) -> None:
