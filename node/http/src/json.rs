@@ -179,7 +179,8 @@ impl Scanner {
     }
 }
 
-/// Whether a text has no white space at all, and too few brackets to nest deeply. This needs no state, so it vectorises.
+/// Whether a text has no white space at all, and too few brackets to nest deeply. This is several times faster than the
+/// [`Scanner`], which the text then skips.
 fn is_plainly_compact(text: &[u8]) -> bool {
     let mut brackets = 0;
     text.chunks(128).all(|chunk| {

@@ -242,12 +242,14 @@ impl Reader {
         let most = most.min(self.opened_at.elapsed().clamp(RECHECK, WAIT_MAX));
         let mut obstacles = Obstacles::default();
         let shares = Reader::by_leader(client, positions, &mut obstacles).await;
-        let waits_for_all = obstacles.passing.is_none() && obstacles.lasting.is_none();
+        let mut timeout = most;
         for (leader, share) in shares {
             let mut leaders = self.waits.leaders.borrow_mut();
             if leaders.insert(leader, share.clone()).as_ref() == Some(&share) {
                 continue;
             }
+            // The new Fetch ends this wait. If the timer came first, that Fetch would end the next wait at once.
+            timeout = most + BACKOFF;
             let waits = self.waits.clone();
             let brokers = client.brokers.clone();
             spawn_local(async move {
@@ -260,13 +262,16 @@ impl Reader {
                     .leaders
                     .borrow_mut()
                     .retain(|node, it| *node != leader || *it != share);
-                waits.ended.notify_one();
+                waits.ended.notify_waiters();
             });
+        }
+        if obstacles.passing.is_some() || obstacles.lasting.is_some() {
+            timeout = timeout.min(RECHECK);
         }
         tokio::select! {
             () = self.waits.ended.notified() => {}
             () = self.metadata_changed(client) => {}
-            () = sleep(if waits_for_all { most } else { most.min(RECHECK) }) => {}
+            () = sleep(timeout) => {}
         }
     }
 

@@ -7,9 +7,9 @@ use std::thread::available_parallelism;
 
 use tokio::task::spawn_blocking;
 
-/// A job on fewer bytes runs in place, because waking a thread would cost as much.
+/// A job on fewer bytes runs in place, which saves two thread switches.
 const JOB_BYTES_MIN: usize = 4 << 10;
-/// One HTTP thread cannot feed more.
+/// Each thread may decode a body of the largest size, so this bounds that memory.
 const THREADS_MAX: usize = 4;
 
 /// The most worker threads. They start on demand, and end when they are idle.
