@@ -53,7 +53,7 @@ impl Now {
     }
 }
 
-/// The earliest of these deadlines or blocks. Every turn asks for it, and `flatten().min()` does not unroll.
+/// The earliest of these deadlines or blocks.
 #[inline(always)]
 pub(crate) fn earliest<T: Copy + Ord, const N: usize>(all: [Option<T>; N]) -> Option<T> {
     all.iter().fold(None, |first, next| match (first, *next) {

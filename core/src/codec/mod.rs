@@ -14,6 +14,7 @@ mod writer;
 
 pub use description::{Field, Source, Type, NEVER, OWN_TAG};
 pub use form::{Form, Malformed};
+pub(crate) use reader::is_copied;
 pub use reader::Reader;
 pub(crate) use versioned::{read_versioned, write_versioned};
 pub use wire::{Element, Nullable, Wire};

@@ -5,6 +5,11 @@ use bytes::{Buf, Bytes};
 use super::description::Type;
 use super::form::{Form, Malformed};
 
+/// Whether a reader copies a field of bytes out of its frame. A small slice would keep a large frame in memory.
+pub(crate) fn is_copied(field_bytes: usize, frame_bytes: usize) -> bool {
+    field_bytes * 2 < frame_bytes
+}
+
 /// Reads a message from a frame.
 #[derive(Clone, Debug)]
 pub struct Reader {
@@ -157,10 +162,9 @@ impl Reader {
         let Some(len) = self.length(false)? else {
             return Ok(None);
         };
-        if len * 2 >= self.frame {
+        if !is_copied(len, self.frame) {
             return self.raw(len).map(Some);
         }
-        // A small slice of a large frame would keep the whole frame in memory.
         let copy = Bytes::copy_from_slice(self.bytes.get(..len).ok_or(SHORT)?);
         self.bytes.advance(len);
         Ok(Some(copy))

@@ -125,15 +125,6 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.events.pop_front()
     }
 
-    /// Whether there is an event, a request to decide, or a timer that is due at `timers_at`.
-    #[inline]
-    pub(crate) fn has_work(&self, timers_at: Option<Instant>) -> bool {
-        self.has_events()
-            || self.held.is_some()
-            || !self.undecided.is_empty()
-            || timers_at.is_some_and(|now| self.wakes.is_due(now))
-    }
-
     /// Whether an event waits to be taken.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
@@ -366,6 +357,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Queues a request. [`Ledgers::next_proposal`] decides the requests in order.
     pub fn submit(&mut self, id: PartitionId, request: L::Request, caller: C) {
         self.undecided.push_back((id, request, caller));
+    }
+
+    /// Whether there is an event, or [`Ledgers::next_proposal`] has a source. A shard tests this many times in a turn.
+    #[inline]
+    pub(crate) fn has_work(&self, timers_at: Option<Instant>) -> bool {
+        self.has_events()
+            || self.held.is_some()
+            || !self.undecided.is_empty()
+            || timers_at.is_some_and(|now| self.wakes.is_due(now))
     }
 
     /// Returns the next proposal to append: the held one, else that of the next request, else that of a due timer if

@@ -172,14 +172,8 @@ impl Session {
 
 /// Whether it pays to save datagrams after this response. After a large one, the next batches must overlap the sync, and
 /// the high watermark must free the journal. Every broker waits to apply the metadata, so that never counts as small.
-fn is_small(response: &[Continuation]) -> bool {
-    response.iter().all(|it| it.position.id != METADATA)
-        && batch_bytes(response) <= SMALL_RESPONSE_BYTES
-}
-
-fn batch_bytes(response: &[Continuation]) -> usize {
-    let batches = response.iter().flat_map(|it| &it.batches);
-    batches.map(|it| it.len()).sum()
+fn is_small(response: &[Continuation], bytes: usize) -> bool {
+    response.iter().all(|it| it.position.id != METADATA) && bytes <= SMALL_RESPONSE_BYTES
 }
 
 /// The durable state of this log, as a follower reports it.
@@ -271,9 +265,11 @@ impl Fetcher {
         }
         (session.expected, session.heard_at) =
             (session.expected.max(pulled.sequence + 1), turn.now.mono);
+        let batches = pulled.continuations.iter().flat_map(|it| &it.batches);
+        let all_bytes = batches.map(|it| it.len()).sum();
         if !pulled.continuations.is_empty() {
             (session.awaits_batches, session.response_at) = (false, turn.now.mono);
-            session.has_small_response = is_small(&pulled.continuations);
+            session.has_small_response = is_small(&pulled.continuations, all_bytes);
         }
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
@@ -286,7 +282,6 @@ impl Fetcher {
                 self.restarted.insert(id);
             }
         }
-        let all_bytes = batch_bytes(&pulled.continuations);
         let continuations = pulled.continuations.into_iter();
         let responses = continuations.map(|it| FetchedBatches::new(it, all_bytes));
         session.responses.extend(responses);

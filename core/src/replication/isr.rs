@@ -108,6 +108,16 @@ pub struct InSync {
     responses: Vec<(PartId, PartitionResult)>,
 }
 
+/// The replica and its partition's state, if this shard leads it.
+#[inline]
+fn led<'a>(
+    turn: &'a Turn,
+    replica: Option<&'a Replica>,
+) -> Option<(&'a Replica, &'a PartitionState)> {
+    let replica = replica.filter(|it| it.leader_epoch() >= 0)?;
+    Some((replica, turn.image.partition(replica.log().id())?))
+}
+
 /// The replicas that are not in the ISR.
 #[inline]
 fn outside_isr(state: &PartitionState) -> impl Iterator<Item = &NodeId> {
@@ -151,22 +161,26 @@ impl InSync {
         None
     }
 
-    /// Runs a sweep if one is due. Adds the partitions that it polls, and those of brokers that are unfenced.
-    pub fn add_due(&mut self, turn: &Turn, due: &mut PartitionSet) {
+    /// Runs a sweep if one is due. Adds the partitions that it polls, and those of brokers that are unfenced. Returns
+    /// the partitions whose review has waited for this sweep.
+    pub fn add_due(&mut self, turn: &Turn, due: &mut PartitionSet) -> Vec<PartitionId> {
+        let mut deferred = Vec::new();
         if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_some() {
             self.sweeps += 1;
-            for id in self.deferred.take() {
-                self.watched.get_or_default(id).is_deferred = true;
-            }
             self.to_send
                 .extend(self.watched.values().filter_map(|it| it.proposal));
             due.extend(self.watched.keys().copied());
+            deferred = self.deferred.take();
+            for id in &deferred {
+                self.watched.get_or_default(*id).is_deferred = true;
+            }
         }
         for (node, ids) in &mut self.fenced {
             if !ids.is_empty() && turn.image.unfenced(*node).is_some() {
                 due.extend(std::mem::take(ids));
             }
         }
+        deferred
     }
 
     fn await_fenced(&mut self, turn: &Turn, id: PartitionId, state: &PartitionState) {
@@ -215,19 +229,15 @@ impl InSync {
         replica: Option<&Replica>,
         has_unhealthy_follower: bool,
     ) -> Option<NodeId> {
-        let led = replica.filter(|it| it.leader_epoch() >= 0);
-        let Some((replica, state)) = led.and_then(|it| Some((it, turn.image.partition(id)?)))
-        else {
+        let Some((replica, state)) = led(turn, replica) else {
             self.forget(id);
             return None;
         };
         let is_healthy = !has_unhealthy_follower && !storage.is_log_unhealthy(replica.log());
         let may_wait = |it: &Watch| it.reviewed_in == Some(self.sweeps) && it.deletes.is_empty();
-        // The sweep's poll would hide this bug in every partition whose replicas are healthy.
-        let may_wait = self.watched.get(&id).is_none_or(may_wait)
-            && !planted!(turn, ReconnectedFollowerHoldsTombstones);
+        let may_wait = self.watched.get(&id).is_none_or(may_wait);
         if !(is_healthy && may_wait && is_fully_replicated(replica, state)) {
-            return self.review(turn, storage, server, replica, state);
+            return self.review(turn, storage, server, id);
         }
         if !replica.counted().is_empty() {
             self.deferred.insert(id);
@@ -236,15 +246,18 @@ impl InSync {
         None
     }
 
-    fn review(
+    /// Reviews the ISR of a partition now. Returns a follower that now counts for commits.
+    pub fn review(
         &mut self,
         turn: &Turn,
         storage: &Storage,
         server: &Server,
-        replica: &Replica,
-        state: &PartitionState,
+        id: PartitionId,
     ) -> Option<NodeId> {
-        let id = replica.log().id();
+        let Some((replica, state)) = led(turn, storage.replica(id)) else {
+            self.forget(id);
+            return None;
+        };
         self.await_fenced(turn, id, state);
         let mut watch = self.watch(storage, id);
         self.resigned

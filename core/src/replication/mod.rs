@@ -201,7 +201,7 @@ impl Replication {
     }
 
     /// Begins the end of a turn. Updates the leaders of the `changed` partitions first, so that no message of a past
-    /// epoch is applied or sent. Adds the other partitions that need a poll, and returns the new high watermarks.
+    /// epoch is applied or sent. Adds the other partitions that need a poll, and returns the replicas' updates.
     pub fn begin(
         &mut self,
         turn: &Turn,
@@ -214,12 +214,20 @@ impl Replication {
         }
         let due = self.server.due(turn);
         self.fetcher.add_due(turn, due);
-        self.in_sync.add_due(turn, due);
+        let deferred = self.in_sync.add_due(turn, due);
         if !due.is_empty() {
             due.extend(changed.drain(..));
             *changed = due.take();
         }
-        self.fetcher.take_watermarks()
+        let mut updates = self.fetcher.take_watermarks();
+        for id in deferred {
+            // The poll of a changed partition reviews it, after the server has verified its followers' progress.
+            if changed.binary_search(&id).is_err() {
+                let counts = self.in_sync.review(turn, storage, &self.server, id);
+                updates.extend(counts.map(|node| (id, ReplicaUpdate::Proposed(node))));
+            }
+        }
+        updates
     }
 
     /// The next response to apply to a follower's log. The caller then calls [`Replication::response_applied`].

@@ -137,7 +137,7 @@ impl Shard {
 
     /// Starts the next client request that is admitted. Returns false if there is none.
     fn start_next_request(&mut self, now: Now, out: &mut Effects) -> bool {
-        self.gateway.has_runnable()
+        self.gateway.has_scheduled()
             && self.accepts_requests()
             && self.gateway.run_next_conn(turn!(self, now, out))
     }

@@ -91,7 +91,10 @@ impl MetadataShard {
 
     /// Runs the election, and gives the metadata log the role that results.
     pub fn elect(&mut self, turn: &mut Turn, storage: &mut Storage, replication: &mut Replication) {
-        let (Some(member), Some(replica)) = (&mut self.member, storage.replica(METADATA)) else {
+        let Some(member) = &mut self.member else {
+            return;
+        };
+        let Some(replica) = storage.replica(METADATA) else {
             return;
         };
         member.set_unhealthy(turn, storage.is_unhealthy(METADATA));
@@ -110,8 +113,10 @@ impl MetadataShard {
 
     /// Applies newly committed metadata, or the result of reading it, and publishes it to all shards.
     pub fn publish(&mut self, turn: &mut Turn, storage: &mut Storage, read: Option<DiskResult>) {
-        let (Some(member), Some(replica)) = (&mut self.member, storage.replica_mut(METADATA))
-        else {
+        let Some(member) = &mut self.member else {
+            return;
+        };
+        let Some(replica) = storage.replica_mut(METADATA) else {
             return;
         };
         let (from, records) = match self.committed.step(turn, replica, read) {

@@ -63,11 +63,6 @@ impl Shard {
 
     /// Runs the election, replication and the controller, and publishes the committed metadata.
     pub(super) fn step_cluster(&mut self, now: Now, out: &mut Effects) {
-        // Only the metadata shard joins the quorum. Before it has, its journal may not be open.
-        if self.metadata.member.is_none() {
-            self.replicate(now, out);
-            return self.run_pending(now, 0, out);
-        }
         let turn = turn!(self, now, out);
         self.metadata
             .elect(turn, &mut self.storage, &mut self.replication);
@@ -75,7 +70,8 @@ impl Shard {
         let turn = turn!(self, now, out);
         self.metadata.publish(turn, &mut self.storage, None);
         self.run_pending(now, 0, out);
-        if !self.storage.is_halted() {
+        // Before the node has joined the quorum, the journal may not be open.
+        if self.metadata.member.is_some() && !self.storage.is_halted() {
             let turn = turn!(self, now, out);
             self.metadata.run_commands(turn, &mut self.storage);
         }

@@ -102,3 +102,20 @@ fn the_shards_forget_a_session_with_its_connection() {
     world.pass(1_000);
     assert_eq!(world.shards[0].unrest(), None);
 }
+
+#[test]
+fn a_rack_longer_than_a_topic_name_gets_no_session() {
+    let (mut world, _) = in_session();
+    for (bytes, has_session) in [(249, true), (250, false)] {
+        let request = FetchRequest {
+            session_epoch: 0,
+            rack_id: "r".repeat(bytes),
+            ..fetch("a", &[0], 100_000, 0)
+        };
+        let Response::Fetch(response) = world.ask(0, Request::Fetch(request)) else {
+            panic!("another response");
+        };
+        assert_eq!(response.error, ErrorCode::None);
+        assert_eq!(response.session_id != 0, has_session, "{bytes} bytes");
+    }
+}

@@ -79,6 +79,12 @@ impl Gateway {
         next.is_some()
     }
 
+    /// Whether a connection is ready or waits for memory.
+    #[inline]
+    pub fn has_scheduled(&self) -> bool {
+        !self.work.is_empty()
+    }
+
     /// Whether a connection can start a request without further input.
     #[inline]
     pub fn has_runnable(&self) -> bool {
@@ -99,7 +105,7 @@ impl Gateway {
     /// not stalled yet.
     pub fn has_queued_requests(&self, turn: &Turn) -> bool {
         let sockets = &mut self.sockets_waited_for(&turn.config.limits);
-        !self.work.is_empty() || sockets.any(|until| until > turn.now.mono)
+        self.has_scheduled() || sockets.any(|until| until > turn.now.mono)
     }
 
     /// For each connection that waits for its socket, the time until which a shutdown waits for it.

@@ -1,7 +1,7 @@
 //! Fetch as the client sees it: size limits across shards, waiting for records, and fetch sessions.
 
-mod hosts;
 mod rounds;
 mod session;
 pub(super) mod sessions;
+mod shards;
 pub(super) mod state;

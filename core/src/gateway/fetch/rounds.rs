@@ -4,8 +4,8 @@
 //! concurrently, so the gateway cuts the excess at a batch boundary. The reservation covers all that the shards may
 //! read: up to twice the response if there are several, and at least one batch from each.
 
-use super::hosts::Hosts;
 use super::sessions::InSession;
+use super::shards::FetchShards;
 use super::state::{wanted_bytes, FetchState};
 use crate::api::*;
 use crate::contract::{PartitionRequest, SessionRequest, ShardParts, ShardRequest};
@@ -42,15 +42,15 @@ fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
 
 /// The request of this round for each shard. Together they read at most `most` bytes.
 fn shard_requests(turn: &Turn, fetch: &FetchState, most: usize) -> Vec<(ShardId, ShardRequest)> {
-    let hosts = fetch.hosts.all();
-    let partitions: usize = hosts.iter().map(|it| it.partitions).sum();
+    let shards = fetch.shards.all();
+    let partitions: usize = shards.iter().map(|it| it.partitions).sum();
     let missing = (fetch.wanted_least() as u64).saturating_sub(fetch.available());
     let groups = by_shard(fetch.parts_to_send(), turn.config.shards);
     let mut groups = groups.into_iter().peekable();
-    Vec::from_iter(hosts.iter().map(|host| {
-        let group = groups.next_if(|(shard, _)| *shard == host.shard);
-        let share = (most / partitions).saturating_mul(host.partitions);
-        let more = missing.div_ceil(hosts.len() as u64).max(1);
+    Vec::from_iter(shards.iter().map(|source| {
+        let group = groups.next_if(|(shard, _)| *shard == source.shard);
+        let share = (most / partitions).saturating_mul(source.partitions);
+        let more = missing.div_ceil(shards.len() as u64).max(1);
         let parts = ShardParts {
             parts: group.map_or(Vec::new(), |(_, parts)| parts),
             max_bytes: if fetch.wanted <= fetch.granted {
@@ -58,14 +58,14 @@ fn shard_requests(turn: &Turn, fetch: &FetchState, most: usize) -> Vec<(ShardId,
             } else {
                 fetch.granted.min(share)
             },
-            interest: (!fetch.last).then_some(host.available + more),
+            interest: (!fetch.last).then_some(source.available + more),
             is_read_committed: fetch.partial.committed,
         };
-        let request = match fetch.session_slots {
+        let request = match fetch.ranks {
             Some(_) => SessionRequest::Fetch(parts).into(),
             None => parts.into(),
         };
-        (ShardId(host.shard), request)
+        (ShardId(source.shard), request)
     }))
 }
 
@@ -113,31 +113,31 @@ impl Gateway {
         if takes_any_replica {
             serve_as_follower(turn, &mut parts);
         }
-        let mut hosts = Hosts::default();
-        let mut session_slots = None;
+        let mut shards = FetchShards::default();
+        let mut ranks = None;
         let wanted = if let Some(session) = self.sessions.get(in_flight.conn, in_flight.session) {
-            session_slots = Some(session.route(turn, &partial, &parts));
-            hosts.clone_from(session.hosts());
+            ranks = Some(session.route(turn, &partial, &parts));
+            shards.clone_from(session.shards());
             session.wanted()
         } else {
-            hosts.add(turn, parts.iter().map(|(_, id, _)| *id));
+            shards.add(turn, parts.iter().map(|(_, id, _)| *id));
             let each = parts.iter().map(|(.., part)| match part {
                 PartitionRequest::Fetch(fetch) => wanted_bytes(fetch),
                 _ => 0,
             });
             each.sum()
         };
-        let last = wait == 0 || hosts.all().is_empty() || self.is_leaving(in_flight.conn);
+        let last = wait == 0 || shards.all().is_empty() || self.is_leaving(in_flight.conn);
         let fetch = FetchState {
             partial,
             parts,
-            session_slots,
+            ranks,
             wanted: usize::try_from(wanted).unwrap_or(usize::MAX),
             min_bytes,
             max_bytes,
             granted: 0,
             reserved: 0,
-            hosts,
+            shards,
             woken: false,
             last,
             gone: false,
@@ -179,18 +179,18 @@ impl Gateway {
         // A shard reads up to twice its share, because others may have less. For a large response that would waste too
         // much.
         let exact = granted >= LARGE_RESPONSE && fetch.min_bytes <= granted / 16;
-        let hosts = fetch.hosts.all();
-        let shares = if exact || hosts.len() <= 1 { 1 } else { 2 };
+        let shards = fetch.shards.all();
+        let shares = if exact || shards.len() <= 1 { 1 } else { 2 };
         let most = granted.saturating_mul(shares);
-        let least: u64 = hosts.iter().map(|it| it.largest_batch).sum();
+        let least: u64 = shards.iter().map(|it| it.largest_batch).sum();
         let reserved = least.max(fetch.wanted.min(most) as u64);
         self.pools.fetches.take(reserved);
         let before = std::mem::replace(&mut fetch.reserved, reserved);
         if !planted!(turn, WokenFetchKeepsReservation) {
             self.pools.fetches.give(before);
         }
-        *pending = hosts.len();
-        if hosts.is_empty() {
+        *pending = shards.len();
+        if shards.is_empty() {
             return self.fetch_joined(turn, token);
         }
         for (shard, request) in shard_requests(turn, fetch, most) {

@@ -4,13 +4,13 @@
 //! got an error or a redirect for. The hosting shards remember the others, and add those that have changed
 //! (`requests/fetch/sessions.rs`). All are due once after a change of the metadata.
 //!
-//! Both sides know a partition by its *slot*, which is its position in the fetch order. A partition that has returned
-//! records takes a new slot at the end, so that none starves.
+//! Both sides know a partition by its *rank*, which is its position in the fetch order. A partition that has returned
+//! records takes a new rank at the end, so that none starves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::hosts::Hosts;
+use super::shards::FetchShards;
 use super::state::{wanted_bytes, Changed};
 use crate::api::*;
 use crate::contract::{PartitionRequest, SessionRequest, ShardMessage};
@@ -24,8 +24,8 @@ use crate::turn::Turn;
 /// A topic weighs as much as this many partitions, plus one for each `NAME_BYTES_PER_WEIGHT` of its name.
 const TOPIC_WEIGHT: usize = 8;
 const NAME_BYTES_PER_WEIGHT: usize = 100;
-/// The slots are numbered anew once so many have been used.
-const SLOTS_MAX: u32 = 1 << 30;
+/// The ranks are numbered anew once so many have been used.
+const RANKS_MAX: u32 = 1 << 30;
 
 /// A partition of a session.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ struct Cached {
     fetch: PartitionFetch,
     /// The topic id, high watermark and log start that the client last received.
     reported: Option<(Uuid, i64, i64)>,
-    /// `Some` while a shard remembers the partition for this session.
+    /// `Some` while a shard remembers the partition for this fetch session.
     hosted: Option<PartitionId>,
 }
 
@@ -53,15 +53,15 @@ pub struct Session {
     conn: ConnId,
     by_id: bool,
     partitions: BTreeMap<u32, Cached>,
-    /// The slot of each partition. Topics are keyed by id or by name, as the client names them.
-    slots: BTreeMap<Arc<TopicRef>, BTreeMap<i32, u32>>,
-    next_slot: u32,
-    /// The slots that the next fetch requests.
+    /// The rank of each partition. Topics are keyed by id or by name, as the client names them.
+    ranks: BTreeMap<Arc<TopicRef>, BTreeMap<i32, u32>>,
+    next_rank: u32,
+    /// The ranks that the next fetch requests.
     due: Vec<u32>,
     /// The inputs with which the hosted partitions were authorized and routed.
     routing: Routing,
     identity: Identity,
-    hosts: Hosts,
+    shards: FetchShards,
     /// The sum of the partitions' limits.
     wanted: u64,
     name_bytes: usize,
@@ -73,12 +73,12 @@ impl Session {
             conn,
             by_id,
             partitions: BTreeMap::new(),
-            slots: BTreeMap::new(),
-            next_slot: 0,
+            ranks: BTreeMap::new(),
+            next_rank: 0,
             due: Vec::new(),
             routing: Routing::default(),
             identity: Identity::default(),
-            hosts: Hosts::default(),
+            shards: FetchShards::default(),
             wanted: 0,
             name_bytes: 0,
         }
@@ -88,8 +88,8 @@ impl Session {
         self.by_id
     }
 
-    pub fn hosts(&self) -> &Hosts {
-        &self.hosts
+    pub fn shards(&self) -> &FetchShards {
+        &self.shards
     }
 
     pub fn wanted(&self) -> u64 {
@@ -102,7 +102,7 @@ impl Session {
 
     /// The session's size, in the unit of `max.fetch.session.partitions`.
     pub fn weight(&self) -> u64 {
-        let topics = self.slots.len() * TOPIC_WEIGHT + self.name_bytes / NAME_BYTES_PER_WEIGHT;
+        let topics = self.ranks.len() * TOPIC_WEIGHT + self.name_bytes / NAME_BYTES_PER_WEIGHT;
         (topics + self.partitions.len()) as u64
     }
 
@@ -119,17 +119,17 @@ impl Session {
     /// Adds the partitions that a request names, or updates their positions.
     pub fn update(&mut self, topics: &[TopicFetch]) {
         for named in topics.iter().filter(|it| !it.partitions.is_empty()) {
-            let entry = self.slots.entry(Arc::new(self.key(&named.topic)));
+            let entry = self.ranks.entry(Arc::new(self.key(&named.topic)));
             let topic = entry.key().clone();
-            let slots = entry.or_default();
-            if slots.is_empty() {
+            let ranks = entry.or_default();
+            if ranks.is_empty() {
                 self.name_bytes += topic.name.len();
             }
             for fetch in named.partitions.iter().copied() {
-                let slot = *slots.entry(fetch.index).or_insert(self.next_slot);
-                self.due.push(slot);
+                let rank = *ranks.entry(fetch.index).or_insert(self.next_rank);
+                self.due.push(rank);
                 self.wanted += wanted_bytes(&fetch);
-                if let Some(cached) = self.partitions.get_mut(&slot) {
+                if let Some(cached) = self.partitions.get_mut(&rank) {
                     self.wanted -= wanted_bytes(&std::mem::replace(&mut cached.fetch, fetch));
                     continue;
                 }
@@ -139,8 +139,8 @@ impl Session {
                     reported: None,
                     hosted: None,
                 };
-                self.partitions.insert(slot, new);
-                self.next_slot += 1;
+                self.partitions.insert(rank, new);
+                self.next_rank += 1;
             }
         }
     }
@@ -149,16 +149,16 @@ impl Session {
         let mut hosted = Vec::new();
         for ForgottenTopic { topic, partitions } in forgotten {
             let key = self.key(topic);
-            let Some(slots) = self.slots.get_mut(&key) else {
+            let Some(ranks) = self.ranks.get_mut(&key) else {
                 continue;
             };
-            let removed = partitions.iter().filter_map(|index| slots.remove(index));
-            for cached in removed.filter_map(|slot| self.partitions.remove(&slot)) {
+            let removed = partitions.iter().filter_map(|index| ranks.remove(index));
+            for cached in removed.filter_map(|rank| self.partitions.remove(&rank)) {
                 self.wanted -= wanted_bytes(&cached.fetch);
                 hosted.extend(cached.hosted);
             }
-            if slots.is_empty() {
-                self.slots.remove(&key);
+            if ranks.is_empty() {
+                self.ranks.remove(&key);
                 self.name_bytes -= key.name.len();
             }
         }
@@ -173,7 +173,7 @@ impl Session {
     }
 
     fn release(&mut self, turn: &mut Turn, ids: Vec<PartitionId>) {
-        self.hosts.remove(turn, &ids);
+        self.shards.remove(turn, &ids);
         let mut by_shard = BTreeMap::<u16, Vec<PartitionId>>::new();
         for id in ids {
             let shard = shard_of(id, turn.config.shards);
@@ -191,24 +191,24 @@ impl Session {
         }
     }
 
-    /// Makes every partition due, and numbers the slots from 0.
+    /// Makes every partition due, and numbers the ranks from 0.
     fn restart(&mut self, turn: &mut Turn) {
         self.release_all(turn);
-        self.next_slot = 0;
+        self.next_rank = 0;
         self.due.clear();
         for cached in std::mem::take(&mut self.partitions).into_values() {
             self.push_due(cached);
         }
     }
 
-    /// Gives a partition the last slot, and makes it due.
+    /// Gives a partition the last rank, and makes it due.
     fn push_due(&mut self, cached: Cached) {
-        if let Some(slots) = self.slots.get_mut(&cached.topic) {
-            slots.insert(cached.fetch.index, self.next_slot);
+        if let Some(ranks) = self.ranks.get_mut(&cached.topic) {
+            ranks.insert(cached.fetch.index, self.next_rank);
         }
-        self.partitions.insert(self.next_slot, cached);
-        self.due.push(self.next_slot);
-        self.next_slot += 1;
+        self.partitions.insert(self.next_rank, cached);
+        self.due.push(self.next_rank);
+        self.next_rank += 1;
     }
 
     /// Replaces the request's partitions with those that are due. All are due if their rights or routes may have changed.
@@ -225,7 +225,7 @@ impl Session {
             replica_ids: [request.replica_id, request.replica_state.replica_id],
             rack: request.rack_id.clone(),
         };
-        if routing != self.routing || *identity != self.identity || self.next_slot > SLOTS_MAX {
+        if routing != self.routing || *identity != self.identity || self.next_rank > RANKS_MAX {
             self.routing = routing;
             self.identity.clone_from(identity);
             self.restart(turn);
@@ -233,7 +233,7 @@ impl Session {
         self.due.sort_unstable();
         self.due.dedup();
         let due = std::mem::take(&mut self.due).into_iter();
-        let due = Vec::from_iter(due.filter_map(|slot| self.partitions.get(&slot)));
+        let due = Vec::from_iter(due.filter_map(|rank| self.partitions.get(&rank)));
         let runs = due.chunk_by(|one, next| Arc::ptr_eq(&one.topic, &next.topic));
         request.topics = Vec::from_iter(runs.map(|run| {
             let partitions = run.iter().map(|it| PartitionFetch {
@@ -244,28 +244,28 @@ impl Session {
         }));
     }
 
-    /// Records the parts that go to shards. Returns the session's slot for each slot of the response.
+    /// Records the parts that go to shards. Returns the rank of each slot of the response.
     pub fn route(&mut self, turn: &Turn, partial: &PartialResponse, parts: &Parts) -> Vec<u32> {
-        let mut slots = Vec::with_capacity(partial.slots.len());
+        let mut ranks = Vec::with_capacity(partial.slots.len());
         for (topic, count) in &partial.topics {
-            let of_topic = &self.slots[&self.key(topic)];
-            let indexes = partial.slots[slots.len()..][..*count].iter();
-            slots.extend(indexes.map(|(index, _)| of_topic[index]));
+            let of_topic = &self.ranks[&self.key(topic)];
+            let indexes = partial.slots[ranks.len()..][..*count].iter();
+            ranks.extend(indexes.map(|(index, _)| of_topic[index]));
         }
         let new = parts.iter().filter_map(|(at, id, part)| {
-            let cached = self.partitions.get_mut(&slots[*at as usize])?;
+            let cached = self.partitions.get_mut(&ranks[*at as usize])?;
             if let PartitionRequest::Fetch(fetch) = part {
                 cached.fetch.follower = fetch.follower;
             }
             cached.hosted.replace(*id).is_none().then_some(*id)
         });
-        self.hosts.add(turn, new);
-        slots
+        self.shards.add(turn, new);
+        ranks
     }
 
     /// The partition for which a shard has added a result.
-    pub fn changed(&self, slot: u32) -> Option<Changed<'_>> {
-        let cached = self.partitions.get(&slot)?;
+    pub fn changed(&self, rank: u32) -> Option<Changed<'_>> {
+        let cached = self.partitions.get(&rank)?;
         Some(Changed {
             name: (!self.by_id).then_some(&cached.topic.name),
             id: cached.hosted?,
@@ -273,29 +273,22 @@ impl Session {
         })
     }
 
-    /// Records what the client receives, and drops the unchanged partitions. An incremental response is sorted by slot,
+    /// Records what the client receives, and drops the unchanged partitions. An incremental response is sorted by rank,
     /// because the partitions that shards have added stand at its end.
     pub fn respond(&mut self, turn: &Turn, topics: &mut Vec<TopicFetched>, is_incremental: bool) {
         let mut results = Vec::new();
-        let mut order = Vec::new();
         for (at, topic) in topics.iter_mut().enumerate() {
-            let slots = &self.slots[&self.key(&topic.topic)];
-            results.reserve(topic.partitions.len());
-            for part in topic.partitions.drain(..) {
-                order.push((slots[&part.index], results.len()));
-                results.push(Some((at, part)));
-            }
+            let ranks = &self.ranks[&self.key(&topic.topic)];
+            let parts = topic.partitions.drain(..);
+            results.extend(parts.map(|part| (ranks[&part.index], at, part)));
         }
         if is_incremental {
-            order.sort_unstable();
+            results.sort_by_cached_key(|(rank, ..)| *rank);
         }
         let names = std::mem::take(topics);
-        for (slot, result) in order {
-            let Some((at, part)) = results[result].take() else {
-                continue;
-            };
+        for (rank, at, part) in results {
             let topic = &names[at].topic;
-            if !self.record(turn, slot, topic.id, &part) {
+            if !self.record(turn, rank, topic.id, &part) {
                 continue;
             }
             match topics.last_mut() {
@@ -310,8 +303,8 @@ impl Session {
     }
 
     /// Records a partition's result. Returns whether the client needs it.
-    fn record(&mut self, turn: &Turn, slot: u32, topic: Uuid, part: &PartitionFetched) -> bool {
-        let Some(cached) = self.partitions.get_mut(&slot) else {
+    fn record(&mut self, turn: &Turn, rank: u32, topic: Uuid, part: &PartitionFetched) -> bool {
+        let Some(cached) = self.partitions.get_mut(&rank) else {
             return true;
         };
         let start = planted!(turn, SessionOmitsLogStart => 0, else part.log_start_offset);
@@ -322,11 +315,11 @@ impl Session {
         let is_new = std::mem::replace(&mut cached.reported, reported) != reported;
         let is_repeated = !is_ok || part.redirects() || !part.records.is_empty();
         if !part.records.is_empty() && !planted!(turn, SessionDoesNotRotate) {
-            if let Some(cached) = self.partitions.remove(&slot) {
+            if let Some(cached) = self.partitions.remove(&rank) {
                 self.push_due(cached);
             }
         } else if is_repeated || cached.fetch.fetch_offset != part.high_watermark {
-            self.due.push(slot);
+            self.due.push(rank);
         }
         is_new || is_repeated
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::hosts::Hosts;
+use super::shards::FetchShards;
 use crate::api::{PartitionFetch, PartitionFetched, TopicRef};
 use crate::batch::headers_in;
 use crate::contract::{PartitionRequest, PartitionResult};
@@ -26,8 +26,8 @@ pub struct FetchState {
     pub(in crate::gateway) partial: PartialResponse,
     /// In the order in which they may fill the response.
     pub(in crate::gateway) parts: Parts,
-    /// In a session, the session's slot for each slot of the response.
-    pub(in crate::gateway) session_slots: Option<Vec<u32>>,
+    /// In a session, the rank of each slot of the response.
+    pub(in crate::gateway) ranks: Option<Vec<u32>>,
     /// The sum of the partitions' limits.
     pub(in crate::gateway) wanted: usize,
     pub(in crate::gateway) min_bytes: usize,
@@ -36,7 +36,7 @@ pub struct FetchState {
     /// The bytes that this round may return, and the bytes that it has reserved in the pool.
     pub(in crate::gateway) granted: usize,
     pub(in crate::gateway) reserved: u64,
-    pub(in crate::gateway) hosts: Hosts,
+    pub(in crate::gateway) shards: FetchShards,
     /// A shard woke the fetch during the current round.
     pub(in crate::gateway) woken: bool,
     /// The wait is over, so this round responds with what there is.
@@ -48,7 +48,7 @@ pub struct FetchState {
 impl FetchState {
     /// The bytes that all shards had in the last round.
     pub fn available(&self) -> u64 {
-        self.hosts.all().iter().map(|it| it.available).sum()
+        self.shards.all().iter().map(|it| it.available).sum()
     }
 
     /// Records the bytes that each shard had in the round that has ended.
@@ -57,45 +57,45 @@ impl FetchState {
             let bytes = self.partial.slot(*slot)?.counted_bytes();
             (bytes > 0).then_some((*id, bytes))
         });
-        self.hosts.set_available(turn, each);
+        self.shards.set_available(turn, each);
     }
 
-    /// The parts, with the slots by which the shards know them.
+    /// The parts to send. In a session, the shards know them by their ranks.
     pub fn parts_to_send(&self) -> Parts {
         let mut parts = self.parts.clone();
-        if let Some(slots) = &self.session_slots {
+        if let Some(ranks) = &self.ranks {
             parts
                 .iter_mut()
-                .for_each(|(at, ..)| *at = slots[*at as usize]);
+                .for_each(|(slot, ..)| *slot = ranks[*slot as usize]);
         }
         parts
     }
 
-    /// Stores a shard's results for a session. A partition that the shard has added stays a part of the fetch.
-    pub fn put_of_session<'a>(
+    /// Stores a shard's results. A partition that the shard has added for a session stays a part of the fetch.
+    pub fn put_all<'a>(
         &mut self,
         image: &Image,
         results: Vec<(u32, PartitionResult)>,
         changed: impl Fn(u32) -> Option<Changed<'a>>,
     ) {
-        let Some(slots) = &mut self.session_slots else {
-            return;
+        let Some(ranks) = &mut self.ranks else {
+            return self.partial.put_all(results);
         };
         let known = self.parts.len();
-        for (slot, result) in results {
+        for (rank, result) in results {
             let parts = &self.parts[..known];
-            if let Ok(nth) = parts.binary_search_by_key(&slot, |(at, ..)| slots[*at as usize]) {
-                let (at, ..) = parts[nth];
-                self.partial.put(at, result);
-            } else if let Some(changed) = changed(slot) {
+            if let Ok(nth) = parts.binary_search_by_key(&rank, |(slot, ..)| ranks[*slot as usize]) {
+                let (slot, ..) = parts[nth];
+                self.partial.put(slot, result);
+            } else if let Some(changed) = changed(rank) {
                 let part = PartitionRequest::Fetch(changed.fetch);
-                self.parts.push((slots.len() as u32, changed.id, part));
-                slots.push(slot);
+                self.parts.push((ranks.len() as u32, changed.id, part));
+                ranks.push(rank);
                 self.partial.push(image, changed, result);
             }
         }
         if self.parts.len() > known {
-            self.parts.sort_by_key(|(at, ..)| slots[*at as usize]);
+            self.parts.sort_by_key(|(slot, ..)| ranks[*slot as usize]);
         }
     }
 

@@ -184,7 +184,7 @@ impl Gateway {
         if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
             self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
             if !planted!(turn, FinishedFetchStaysRegistered) {
-                for shard in fetch.hosts.all().iter().map(|it| ShardId(it.shard)) {
+                for shard in fetch.shards.all().iter().map(|it| ShardId(it.shard)) {
                     turn.send_to_shard(shard, ShardMessage::Cancel { token });
                 }
             }
@@ -404,14 +404,10 @@ impl Gateway {
             ShardResponse::Partitions(parts) => {
                 match &mut in_flight.awaits {
                     Awaited::Partitions { partial, .. } => partial.put_all(parts),
-                    Awaited::Fetch(fetch) if fetch.session_slots.is_none() => {
-                        fetch.partial.put_all(parts)
-                    }
                     Awaited::Fetch(fetch) => {
-                        if let Some(session) = self.sessions.get(in_flight.conn, in_flight.session)
-                        {
-                            fetch.put_of_session(turn.image, parts, |slot| session.changed(slot));
-                        }
+                        let session = self.sessions.get(in_flight.conn, in_flight.session);
+                        let session = session.as_deref();
+                        fetch.put_all(turn.image, parts, |rank| session?.changed(rank));
                     }
                     _ => {}
                 }

@@ -39,7 +39,8 @@ impl Bounds {
 
 #[derive(Clone, Debug)]
 struct Cached {
-    slot: u32,
+    /// The position in the fetch order, by which the gateway knows the partition.
+    rank: u32,
     fetch: PartitionFetch,
     /// The bounds at the last read. With `None` the next fetch reads the partition.
     read_at: Option<Bounds>,
@@ -60,9 +61,9 @@ struct Session {
 
 impl Session {
     /// Stores a partition's position, and makes the next fetch read it.
-    fn update(&mut self, slot: u32, id: PartitionId, fetch: PartitionFetch) {
+    fn update(&mut self, rank: u32, id: PartitionId, fetch: PartitionFetch) {
         let new = Cached {
-            slot,
+            rank,
             fetch,
             read_at: None,
             is_idle: false,
@@ -110,9 +111,9 @@ impl FetchSessions {
         let key = (caller.shard, conn);
         let session = self.sessions.entry(key).or_default();
         session.token = caller.token;
-        for (slot, id, part) in request.parts.drain(..) {
+        for (rank, id, part) in request.parts.drain(..) {
             if let PartitionRequest::Fetch(fetch) = part {
-                session.update(slot, id, fetch);
+                session.update(rank, id, fetch);
             }
         }
         if session.metadata != turn.image.offset() || !turn.has_lease() {
@@ -132,7 +133,7 @@ impl FetchSessions {
                 replica.is_some_and(|it| isolation.visible(it).end() == it.log().end());
             if std::mem::replace(&mut cached.read_at, bounds) != bounds || bounds.is_none() {
                 let part = PartitionRequest::Fetch(cached.fetch);
-                request.parts.push((cached.slot, *id, part));
+                request.parts.push((cached.rank, *id, part));
                 session.reads_follower |= cached.fetch.follower == Some(turn.config.node);
             } else if !cached.is_idle {
                 uncommitted.push(*id);
@@ -142,7 +143,7 @@ impl FetchSessions {
             }
             !cached.is_idle
         });
-        request.parts.sort_unstable_by_key(|(slot, ..)| *slot);
+        request.parts.sort_unstable_by_key(|(rank, ..)| *rank);
         Skipped {
             uncommitted,
             has_follower: session.reads_follower,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::planted::ends_after;
 use crate::batch::parse_header;
+use crate::codec::is_copied;
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::error_code::ErrorCode;
 use crate::log::Committed;
@@ -36,8 +37,7 @@ impl FetchedBatches {
     pub fn new(mut response: Continuation, all_bytes: usize) -> FetchedBatches {
         let mut bytes = match &mut std::mem::take(&mut response.batches)[..] {
             [one] if one.len() == all_bytes && one.len() >= 16 << 10 => std::mem::take(one),
-            // The codec has copied a field that is less than half of its frame.
-            [one] if one.len() * 2 < all_bytes => std::mem::take(one),
+            [one] if is_copied(one.len(), all_bytes) => std::mem::take(one),
             pieces => pieces.concat().into(),
         };
         let batches = std::iter::from_fn(|| {

@@ -6,7 +6,7 @@ use crate::turn::Turn;
 
 /// A shard that a fetch reads from.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Host {
+pub struct FetchShard {
     pub shard: u16,
     /// The number of the fetch's partitions that it hosts.
     pub partitions: usize,
@@ -18,20 +18,20 @@ pub struct Host {
 
 /// The shards of a fetch or a fetch session, in ascending order.
 #[derive(Clone, Debug, Default)]
-pub struct Hosts(Vec<Host>);
+pub struct FetchShards(Vec<FetchShard>);
 
-impl Hosts {
-    pub fn all(&self) -> &[Host] {
+impl FetchShards {
+    pub fn all(&self) -> &[FetchShard] {
         &self.0
     }
 
-    fn of(&mut self, turn: &Turn, id: PartitionId) -> &mut Host {
+    fn of(&mut self, turn: &Turn, id: PartitionId) -> &mut FetchShard {
         let shard = shard_of(id, turn.config.shards);
         let at = self.0.partition_point(|it| it.shard < shard);
         if self.0.get(at).is_none_or(|it| it.shard != shard) {
-            let new = Host {
+            let new = FetchShard {
                 shard,
-                ..Host::default()
+                ..FetchShard::default()
             };
             self.0.insert(at, new);
         }
@@ -47,9 +47,9 @@ impl Hosts {
                 let bytes = topic.map_or(0, |it| it.effective().max_message_bytes.unsigned_abs());
                 largest_batch = bytes.min(turn.config.batch_bytes_max());
             }
-            let host = self.of(turn, id);
-            host.partitions += 1;
-            host.largest_batch = host.largest_batch.max(largest_batch);
+            let source = self.of(turn, id);
+            source.partitions += 1;
+            source.largest_batch = source.largest_batch.max(largest_batch);
         }
     }
 
